@@ -81,12 +81,14 @@ const averageOfIntegers = exact(
   averaging<SqlValue>(addExact, (sum, count) => divideNumeric(numericOf(toBigint(sum)), numericOf(count))),
 );
 
-function addFloats(a: number, b: number): number {
-  const sum = a + b;
+function checkedSum(a: number, b: number, sum: number): number {
   const isOverflow = !Number.isFinite(sum) && Number.isFinite(a) && Number.isFinite(b);
   if (isOverflow) throw new SqlError("22003", "value out of range: overflow");
   return sum;
 }
+
+const addFloats = (a: number, b: number): number => checkedSum(a, b, a + b);
+const addSingles = (a: number, b: number): number => checkedSum(a, b, Math.fround(a + b));
 
 const counting: AggregateBody = {
   start: () => 0,
@@ -141,7 +143,7 @@ export const aggregates: readonly FunctionDefinition[] = [
     exact(folding(addExact, (sum) => (sum === null ? null : numericOf(toBigint(sum))))),
   ),
   aggregate("sum(numeric) numeric", () => exact(folding((a, b) => addNumeric(a as Numeric, b as Numeric)))),
-  aggregate("sum(float4) float4", () => folding((a, b) => Math.fround(addFloats(a as number, b as number)))),
+  aggregate("sum(float4) float4", () => folding((a, b) => addSingles(a as number, b as number))),
   aggregate("sum(float8) float8", () => folding((a, b) => addFloats(a as number, b as number))),
   aggregate("sum(interval) interval", () => exact(folding((a, b) => addIntervals(a as Interval, b as Interval)))),
   ...["int2", "int4", "int8"].map((type) => aggregate(`avg(${type}) numeric`, () => averageOfIntegers)),

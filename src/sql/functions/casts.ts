@@ -96,7 +96,7 @@ function entryOf(from: SqlType, to: SqlType): Entry | undefined {
 type Convert = ResolvedCast["convert"];
 
 /** Types whose output, or input, depends on no setting, so an index may use the cast: `(data ->> 'id')::int`. */
-const immutableOutputs = /^(bool|int[248]|numeric|oid|uuid|jsonb?)$/;
+const immutableOutputs = /^(bool|int[248]|numeric|oid|uuid|jsonb?|time|timetz)$/;
 const immutableInputs = /^(bool|int[248]|numeric|oid|uuid|jsonb?|float[48]|bytea)$/;
 
 function volatilityOfText({ schema, name, codec, hasStableText }: SqlType, immutable: RegExp): Volatility {

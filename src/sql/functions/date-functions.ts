@@ -148,7 +148,7 @@ const overlaps = (type: string, add: AddTo, volatility: "immutable" | "stable"):
             other instanceof Interval ? (start === null ? null : add(start, other, environment)) : at(other);
           return overlap([at(a), end(at(a), b)], [at(c), end(at(c), d)]);
         },
-        { volatility, isStrict: false },
+        { volatility: first === type && second === type ? "immutable" : volatility, isStrict: false },
       ),
     ),
   );

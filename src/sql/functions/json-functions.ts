@@ -118,7 +118,7 @@ const mutators: readonly FunctionDefinition[] = [
   fn("jsonb_exists_any(jsonb, text[]) bool", existsAny),
   fn("jsonb_exists_all(jsonb, text[]) bool", existsAll),
   fn(
-    "jsonb_set(jsonb, text[], jsonb, create_if_missing bool=) jsonb",
+    "jsonb_set(jsonb_in jsonb, path text[], replacement jsonb, create_if_missing bool=) jsonb",
     (_, json: Jsonb, path: SqlArray, value: Jsonb, isCreated) =>
       new Jsonb(changeRoot(json.root, flat(path), { type: "set", value: value.root, isCreated: isCreated !== false })),
   ),
@@ -141,7 +141,7 @@ const mutators: readonly FunctionDefinition[] = [
     lax,
   ),
   fn(
-    "jsonb_insert(jsonb, text[], jsonb, insert_after bool=) jsonb",
+    "jsonb_insert(jsonb_in jsonb, path text[], replacement jsonb, insert_after bool=) jsonb",
     (_, json: Jsonb, path: SqlArray, value: Jsonb, isAfter) =>
       new Jsonb(changeRoot(json.root, flat(path), { type: "insert", value: value.root, isAfter: isAfter === true })),
   ),
@@ -234,7 +234,7 @@ const sets: readonly FunctionDefinition[] = (["json", "jsonb"] as const).flatMap
   };
   return [
     setOf(
-      `${type}_each(${type}) key text, value ${type}`,
+      `${type}_each(from_json ${type}) key text, value ${type}`,
       () =>
         function* (_, value) {
           for (const [key, inner] of membersOf(`${type}_each`, value as SqlValue))
@@ -242,7 +242,7 @@ const sets: readonly FunctionDefinition[] = (["json", "jsonb"] as const).flatMap
         },
     ),
     setOf(
-      `${type}_each_text(${type}) key text, value text`,
+      `${type}_each_text(from_json ${type}) key text, value text`,
       () =>
         function* (_, value) {
           for (const [key, , text] of membersOf(`${type}_each_text`, value as SqlValue))
@@ -257,14 +257,14 @@ const sets: readonly FunctionDefinition[] = (["json", "jsonb"] as const).flatMap
         },
     ),
     setOf(
-      `${type}_array_elements(${type}) value ${type}`,
+      `${type}_array_elements(from_json ${type}) value ${type}`,
       () =>
         function* (_, value) {
           for (const [inner] of itemsOf(`${type}_array_elements`, value as SqlValue)) yield inner;
         },
     ),
     setOf(
-      `${type}_array_elements_text(${type}) value text`,
+      `${type}_array_elements_text(from_json ${type}) value text`,
       () =>
         function* (_, value) {
           for (const [, text] of itemsOf(`${type}_array_elements_text`, value as SqlValue)) yield text;

@@ -344,9 +344,11 @@ function roman(rest: number, { isFill, tokens }: Pattern): string {
       }
     }
   }
-  const isLower = tokens.some((token) => token.name === "RN" && token.text === "rn");
   const formatted = isFill ? text : text.padStart(15);
-  return isLower ? formatted.toLowerCase() : formatted;
+  const numeral = (spelling: string): string => (spelling === "rn" ? formatted.toLowerCase() : formatted);
+  return tokens
+    .map((token) => (token.name === "RN" ? numeral(token.text) : token.name === "" ? token.text : ""))
+    .join("");
 }
 
 function scientific(value: Numeric, { post, pre }: Pattern, round: Rounding): string {

@@ -31,7 +31,7 @@ const cache = new Map<string, Pattern>();
 
 /** `flags` are PostgreSQL's: i, c, n, m, s, x, q. The caller handles `g`. Throws 2201B for an invalid pattern. */
 export function compilePattern(source: string, flags = ""): Pattern {
-  const key = `${flags}/${source}`;
+  const key = `${flags}\0${source}`; // no text contains NUL
   const cached = cache.get(key);
   if (cached !== undefined) return cached;
   const pattern = new CompiledPattern(source, flags);

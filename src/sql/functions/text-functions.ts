@@ -16,6 +16,7 @@ import { checkItemCount, checkLength, joinChecked } from "../budget/size-limits.
 import { SqlError } from "../sql-error.ts";
 import { withoutPadding } from "../values/comparison.ts";
 import { utf8Length } from "../values/jsonb-order.ts";
+import { fullText, Inet } from "../values/network-types.ts";
 import { parseInteger } from "../values/number-types.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -127,9 +128,11 @@ function repeat(text: string, count: number): string {
   return text.repeat(count);
 }
 
-/** As a cast to text: `true`, where the output function says `t`. */
-const castText = (value: SqlValue, type: SqlType, environment: SqlEnvironment): string =>
-  typeof value === "boolean" ? String(value) : type.textOf(value, environment);
+/** As a cast to text: `true` and `10.0.0.1/32`, where the output functions say `t` and `10.0.0.1`. */
+function castText(value: SqlValue, type: SqlType, environment: SqlEnvironment): string {
+  if (value instanceof Inet) return fullText(value);
+  return typeof value === "boolean" ? String(value) : type.textOf(value, environment);
+}
 
 interface Directive {
   readonly position: string | undefined;

@@ -184,7 +184,9 @@ export const typeFunctions: readonly FunctionDefinition[] = [
     const isSmall = integer < 10_240n && integer > -10_240n;
     return isSmall ? `${numericText(size)} bytes` : prettySize(integer);
   }),
-  fn("parse_ident(text, strict bool=) text[]", (_, text: string, isStrict) => identifiersOf(text, isStrict !== false)),
+  fn("parse_ident(str text, strict bool=) text[]", (_, text: string, isStrict) =>
+    identifiersOf(text, isStrict !== false),
+  ),
   fn("bit_count(bytea) int8", (_, bytes: Uint8Array) => {
     let count = 0;
     for (let byte of bytes) for (; byte > 0; byte >>= 1) count += byte & 1;
