@@ -164,3 +164,21 @@ test("lifecycle/only-if-unchanged: an object that is put while a rule removes th
   expect(await world.text("old/21")).toBe("the new text");
   await world.until(world.store.close());
 });
+
+test("lifecycle/current-rules: a rule that is removed during a pass deletes nothing more", async () => {
+  const world = await worldWith([rule({ expireAfterDays: 1, abortUploadsAfterDays: 1 })], "never");
+  for (let i = 10; i < 40; i++) await world.until(world.put(`old/${i}`, "the text"));
+  const attributes = { headers: {}, metadata: {}, tags: {}, owner: "" };
+  await world.until(world.store.startUpload(world.nameOf("a"), attributes));
+  const other = world.open({ tuning });
+  world.cluster.link.clock.wallOffsetMs += 3 * DAY_MS;
+  world.store.beginLifecycle();
+  while ((await keysIn(world)).length === 30) await world.cluster.pass(10);
+  await world.until(other.changeBucket("photos", (settings) => ({ ...settings, lifecycle: [] })));
+  const left = await keysIn(world);
+  expect(left.length).toBeGreaterThan(20);
+  await pass(world, 0);
+  expect(await keysIn(world)).toEqual(left);
+  expect((await world.until(other.listUploads({ bucket: "photos", limit: 9 }))).uploads).toHaveLength(1);
+  await world.until(world.store.close());
+});

@@ -12,6 +12,8 @@
  *
  * lifecycle/only-if-unchanged. A version that was changed or replaced after its evaluation is not removed. Neither is
  *     an old version that became the newest again because the delete marker above it was removed.
+ * lifecycle/current-rules. A pass can take hours. Once the rules of a bucket have changed, it removes no more versions
+ *     there, and the next pass applies the new rules.
  * lifecycle/buckets-isolated. A bucket whose rules fail, for example because it was deleted concurrently, does not
  *     block other buckets.
  * lifecycle/majority-time. Data expires when the clocks of a majority of the voters have passed its date. So a node
@@ -26,7 +28,7 @@ import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
 import type { TaskRegistry } from "../../ports/task-registry.ts";
 import { listTree, type TreeListing, type TreeListOptions } from "../namespace/tree-list.ts";
-import type { BucketTable } from "./bucket-table.ts";
+import { type BucketRow, type BucketTable, bucketIn } from "./bucket-table.ts";
 import { isRequestError } from "./change-queue.ts";
 import type { Garbage } from "./garbage.ts";
 import { isUploadDue, type LifecycleAction, verdictOn } from "./lifecycle-rules.ts";
@@ -144,10 +146,13 @@ export class Lifecycle {
 
   async #bucket(name: string, nowMs: number): Promise<boolean> {
     if (!(await this.#trashOf(name, nowMs))) return false;
-    const { settings } = await this.#options.buckets.get(name);
-    const rules = settings.lifecycle.filter(({ isEnabled }) => isEnabled);
-    if (rules.length === 0) return true;
-    return (await this.#objectsOf(name, rules, nowMs)) && (await this.#uploadsOf(name, rules, nowMs));
+    const rules = await this.#rulesOf(name);
+    if (!rules.some(({ isEnabled }) => isEnabled)) return true;
+    return (await this.#objectsOf(name, rules, nowMs)) && (await this.#uploadsOf(name, nowMs));
+  }
+
+  async #rulesOf(bucket: string): Promise<readonly LifecycleRule[]> {
+    return (await bucketIn(this.#options.parts.database, bucket)).settings.lifecycle;
   }
 
   /** Returns false if this node is stopping or another node has taken over. */
@@ -169,19 +174,21 @@ export class Lifecycle {
   async #objectsOf(bucket: string, rules: readonly LifecycleRule[], nowMs: number): Promise<boolean> {
     const { parts, pageRows = PAGE_ROWS } = this.#options;
     const evaluator = new RuleEvaluator(bucket, rules, nowMs);
+    const hasRules = sameRules(rules);
     let next: TreeListOptions | undefined = { limit: pageRows, everything: {} };
     while (next !== undefined) {
       const options: TreeListOptions = next;
-      const page: TreeListing = await parts.database.snapshot(async (snapshot) => {
+      const page: TreeListing | undefined = await parts.database.snapshot(async (snapshot) => {
         const { bucket: row } = await targetIn(snapshot, { bucket, key: "" });
-        return await listTree(parts.names, snapshot, row.id, options);
+        return hasRules(row) ? await listTree(parts.names, snapshot, row.id, options) : undefined;
       });
+      if (page === undefined) return true; // lifecycle/current-rules
       const evaluated = page.files.flatMap(({ path, value, suffix }) =>
         evaluator.next(path, decodeObjectValue(value), suffix.length > 0),
       );
       const last = page.files.at(-1);
       if (page.next === undefined || last === undefined) evaluated.push(...evaluator.end());
-      await Promise.all(evaluated.map((one) => this.#apply(one).catch(ignoreLocked)));
+      await Promise.all(evaluated.map((one) => this.#apply(one, hasRules).catch(ignoreLocked)));
       if (page.next === undefined || last === undefined) return true;
       const behind = last.path === page.next ? [VERSION, ...last.suffix.slice(1), null] : [];
       next = { limit: pageRows, from: page.next, everything: { behind } };
@@ -190,14 +197,15 @@ export class Lifecycle {
     return true;
   }
 
-  /** lifecycle/only-if-unchanged */
-  async #apply({ name, row, isNewest, verdict }: Evaluated): Promise<void> {
+  /** lifecycle/only-if-unchanged, lifecycle/current-rules */
+  async #apply({ name, row, isNewest, verdict }: Evaluated, hasRules: (bucket: BucketRow) => boolean): Promise<void> {
     const { changes, versions } = this.#options.parts;
     await changes.submit({
       objects: [name],
       cause: "lifecycle",
       run: async (work) => {
         const target = await targetIn(work.rows, name);
+        if (!hasRules(target.bucket)) return;
         const now = await versions.peek(work.rows, target, row.versionId);
         if (now?.number !== row.number || now.etag !== row.etag || now.modifiedMs !== row.modifiedMs) return;
         if (JSON.stringify(now.attributes.tags) !== JSON.stringify(row.attributes.tags)) return; // rules filter on tags
@@ -212,11 +220,12 @@ export class Lifecycle {
     });
   }
 
-  async #uploadsOf(bucket: string, rules: readonly LifecycleRule[], nowMs: number): Promise<boolean> {
+  async #uploadsOf(bucket: string, nowMs: number): Promise<boolean> {
     const { uploads, pageRows: limit = PAGE_ROWS } = this.#options;
     let after: { readonly key: string; readonly uploadId: string } | undefined;
     for (;;) {
       const page = await uploads.list({ bucket, limit, ...(after !== undefined && { after }) });
+      const rules = await this.#rulesOf(bucket);
       const due = page.uploads.filter((upload) => isUploadDue(upload, rules, nowMs));
       const abort = ({ key, uploadId }: (typeof due)[number]): Promise<void> =>
         uploads.abort({ bucket, key, uploadId });
@@ -226,6 +235,16 @@ export class Lifecycle {
       if (!(await this.#pause())) return false;
     }
   }
+}
+
+/** Returns a test of whether a bucket still has these rules. */
+function sameRules(rules: readonly LifecycleRule[]): (bucket: BucketRow) => boolean {
+  const text = JSON.stringify(rules);
+  let same = rules; // a decoded row is cached, so its rules are compared once
+  return ({ settings: { lifecycle } }) => {
+    if (lifecycle !== same && JSON.stringify(lifecycle) === text) same = lifecycle;
+    return lifecycle === same;
+  };
 }
 
 /** A locked version stays until a pass after its lock has ended. */
