@@ -165,6 +165,27 @@ test("lifecycle/only-if-unchanged: an object that is put while a rule removes th
   await world.until(world.store.close());
 });
 
+test.each(["rename", "restore"])("a version ages from the %s that puts an older file in its place", async (how) => {
+  const world = await worldWith([rule({ expireNoncurrentAfterDays: 30 })], "never");
+  const { store } = world;
+  await world.until(store.changeBucket("photos", (settings) => ({ ...settings, trashDays: 365 })));
+  await world.until(world.put(how === "rename" ? "b" : "a", "the old text"));
+  await world.until(store.delete(world.nameOf("a")));
+  await world.until(store.changeBucket("photos", (settings) => ({ ...settings, versioning: "enabled" })));
+  await pass(world, 100 * 24);
+  const { versionId } = await world.until(world.put("a", "the new text"));
+  const options = { replace: true };
+  await world.until(
+    how === "rename" ? store.rename("photos", "b", "a", options) : store.trash.restore(world.nameOf("a"), options),
+  );
+  store.beginLifecycle();
+  await pass(world, 29 * 24);
+  expect([await world.text("a"), await world.text("a", versionId)]).toEqual(["the old text", "the new text"]);
+  await pass(world, 3 * 24);
+  expect(await keysIn(world)).not.toContain("a older");
+  await world.until(store.close());
+});
+
 test("lifecycle/current-rules: a rule that is removed during a pass deletes nothing more", async () => {
   const world = await worldWith([rule({ expireAfterDays: 1, abortUploadsAfterDays: 1 })], "never");
   for (let i = 10; i < 40; i++) await world.until(world.put(`old/${i}`, "the text"));

@@ -247,6 +247,12 @@ function sameRules(rules: readonly LifecycleRule[]): (bucket: BucketRow) => bool
   };
 }
 
+/**
+ * No earlier than when a version got its key. A renamed or restored file keeps `modifiedMs`, which may be years before
+ * it replaced the previous version. Only its change time records that.
+ */
+const placedMs = ({ modifiedMs, posix }: ObjectRow): number => Math.max(modifiedMs, (posix?.changed?.[0] ?? 0) * 1_000);
+
 /** A locked version stays until a pass after its lock has ended. */
 function ignoreLocked(error: unknown): void {
   if (!(error instanceof ObjectStoreError && error.reason === "locked")) throw error;
@@ -294,7 +300,7 @@ class RuleEvaluator {
         byteCount: byteCountOf(row.content),
         modifiedMs: row.modifiedMs,
         isDeleteMarker: row.isDeleteMarker,
-        ...(newer !== undefined && { noncurrent: { sinceMs: newer.modifiedMs, newerCount: olderCount - 1 } }),
+        ...(newer !== undefined && { noncurrent: { sinceMs: placedMs(newer), newerCount: olderCount - 1 } }),
         isAlone: newer === undefined && !hasOlder,
       },
       this.#rules,

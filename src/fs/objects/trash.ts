@@ -21,6 +21,7 @@ import { VERSION } from "./object-keys.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
 import { type ObjectName, ObjectStoreError, type TrashedObject, type TrashStore } from "./object-store.ts";
 import { countedBucket, type FoundObject, type Target, targetIn } from "./object-versions.ts";
+import { timeOf } from "./posix-fields.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { byteCountOf, storedBytesOf } from "./stored-content.ts";
 
@@ -69,7 +70,7 @@ export class DatabaseTrash implements TrashStore {
   }
 
   async restore(name: ObjectName, { replace = false }: { readonly replace?: boolean } = {}): Promise<void> {
-    const { versions, changes } = this.#options;
+    const { versions, changes, clock } = this.#options;
     await changes.submit({
       objects: [name],
       cause: "restore",
@@ -88,7 +89,9 @@ export class DatabaseTrash implements TrashStore {
         const sharing = await versions.removeNewest(work, trashed, found, "object");
         await this.#uncount(work, target.bucket, found.newest);
         if (existing !== undefined && hasTrash(target.bucket)) await moveToTrash(this.#options, work, target, existing);
-        await versions.add(work, target, { ...newVersionOf(found.newest), ...sharing });
+        const restored = newVersionOf(found.newest);
+        const posix = { ...restored.posix, changed: timeOf(clock.wallMs()) }; // a replaced version ages from now on
+        await versions.add(work, target, { ...restored, ...sharing, posix });
       },
     });
   }
