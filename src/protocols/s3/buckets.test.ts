@@ -109,7 +109,7 @@ describe("buckets", () => {
       {
         ID: "rest",
         Status: "Disabled",
-        Filter: { And: { Prefix: "tmp/", Tags: [{ Key: "a", Value: "b" }], ObjectSizeGreaterThan: 100 } },
+        Filter: { And: { Prefix: "tmp/", Tags: [{ Key: " a", Value: "b " }], ObjectSizeGreaterThan: 100 } },
         Expiration: { ExpiredObjectDeleteMarker: true },
         NoncurrentVersionExpiration: { NoncurrentDays: 3, NewerNoncurrentVersions: 2 },
       },

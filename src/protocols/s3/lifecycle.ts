@@ -56,9 +56,7 @@ function readRule(rule: XmlElement, index: number): LifecycleRule {
     hasBarePrefix: conditions === rule && childOf(rule, "Prefix") !== undefined ? true : undefined,
     isEnabled: status === "Enabled",
     prefix: childOf(conditions, "Prefix")?.text ?? "",
-    tags: Object.fromEntries(
-      childrenOf(conditions, "Tag").map((tag) => [requiredText(tag, "Key"), requiredText(tag, "Value")]),
-    ),
+    tags: Object.fromEntries(childrenOf(conditions, "Tag").map((tag) => [tagText(tag, "Key"), tagText(tag, "Value")])),
     bytesOver: numberOf(conditions, "ObjectSizeGreaterThan"),
     bytesUnder: numberOf(conditions, "ObjectSizeLessThan"),
     expireAfterDays: numberOf(expiration, "Days", 1),
@@ -69,6 +67,9 @@ function readRule(rule: XmlElement, index: number): LifecycleRule {
     abortUploadsAfterDays: numberOf(uploads, "DaysAfterInitiation", 1),
   });
 }
+
+/** Not trimmed, because spaces count in the tags of objects. Fails with MalformedXML. */
+const tagText = (tag: XmlElement, name: string): string => childOf(tag, name)?.text ?? requiredText(tag, name);
 
 const filters = ["Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan"];
 
@@ -81,7 +82,7 @@ function conditionsOf(rule: XmlElement): XmlElement {
   onlyChildren(filter, [...filters, "And"]);
   onlyChildren(and, filters);
   const conditions = and ?? filter ?? rule;
-  const nameOf = (one: XmlElement): string => (one.name === "Tag" ? `Tag ${requiredText(one, "Key")}` : one.name);
+  const nameOf = (one: XmlElement): string => (one.name === "Tag" ? `Tag ${tagText(one, "Key")}` : one.name);
   const hasDuplicate = [rule, conditions].some(({ children }) => new Set(children.map(nameOf)).size < children.length);
   // Some clients send an empty Prefix in addition to the actual filter.
   const isOutside = (one: XmlElement): boolean =>
