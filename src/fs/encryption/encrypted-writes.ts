@@ -19,6 +19,7 @@ import {
   type WriteResult,
 } from "../objects/object-store.ts";
 import { startSum } from "../objects/part-checksums.ts";
+import { ofCopy } from "../objects/posix-fields.ts";
 import { type EncryptedContents, type EncryptionKey, MANAGED } from "./encrypted-contents.ts";
 import { needsCustomerKey } from "./encryption-error.ts";
 import { isCustomerMark } from "./object-encryption.ts";
@@ -110,14 +111,14 @@ export async function reencrypt(
 /** Copies an object whose bytes cannot be shared, because the copy has another key. */
 export async function copyReencrypted(
   { store, kernels }: { readonly store: ObjectStore; readonly kernels: Kernels },
-  { info, content }: StoredObject,
+  { info, content, posix }: StoredObject,
   target: Omit<NewObject, "content" | "etag">,
   keys: CopyKeys,
   algorithm: ChecksumAlgorithm | undefined = info.checksum?.algorithm,
 ): Promise<WriteResult & Pick<NewObject, "checksum">> {
   const range = { content, from: 0, to: info.byteCount };
   const written = await reencrypt({ contents: store.contents, kernels }, range, keys, algorithm);
-  const result = await store.put({ ...target, ...written, ...withKey(store, keys.target) });
+  const result = await store.put({ ...target, ...written, ...withKey(store, keys.target), posix: ofCopy(posix) });
   return { ...result, ...(written.checksum && { checksum: written.checksum }) };
 }
 

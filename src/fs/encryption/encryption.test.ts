@@ -238,6 +238,23 @@ describe("inodes", () => {
       expect([await world.paths.read("g"), written.includes("SECRET")]).toEqual(["SECRET", false]);
     }));
 
+  test("a copy that is encrypted on the way keeps the type, mode and owner, as a new inode", () =>
+    inEncryptedWorld(async (world) => {
+      const { paths } = world;
+      const files = new StoredFiles(world.store, nodeKernels);
+      await paths.create("f", { mode: 0o600, uid: 7 });
+      await paths.write("f", [0, TEXT]);
+      await paths.link("f", "g");
+      await setDefault(world, true);
+      await paths.create("l", { type: "symlink", target: "Zg==" });
+      await paths.create("d", { type: "directory", mode: 0o700 });
+      for (const key of ["f", "l", "d/"]) await files.call("copy", { from: `photos/${key}`, to: `photos/copy-${key}` });
+      expect(await paths.stat("copy-l")).toMatchObject({ type: "symlink", target: "Zg==" });
+      expect(await paths.stat("copy-d")).toMatchObject({ type: "directory", mode: 0o700 });
+      expect(await paths.stat("copy-f")).toMatchObject({ mode: 0o600, uid: 7, links: 1 });
+      expect([await paths.read("copy-f"), (await paths.stat("f")).links]).toEqual([TEXT, 2]);
+    }));
+
   test("a file with a customer's key can be neither read nor changed, and fails no other request of its batch", () =>
     inEncryptedWorld(async (world) => {
       const key = { type: "customer", key: CUSTOMER } as const;

@@ -18,7 +18,7 @@ import {
   type WriteResult,
 } from "./object-store.ts";
 import { type FoundObject, type NewVersion, resultOf, type Target, targetIn } from "./object-versions.ts";
-import { detached, numbered, timeOf, withoutTimes } from "./posix-fields.ts";
+import { detached, numbered, ofCopy, timeOf } from "./posix-fields.ts";
 import { followFolder, hidesFiles, type Source, snapshotsOf, sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
 
@@ -53,7 +53,7 @@ export async function copy(
         modifiedMs: clock.wallMs(),
         isShared: inheritsBlobs ? row.isShared : await shareVersion(versions, work, from, source.versionId, row),
         inheritsBlobs,
-        posix: row.posix && detached(withoutTimes(row.posix)),
+        posix: ofCopy(row.posix),
         lock,
         attributes: replace ?? attributes,
         ...(checksum !== undefined && { checksum }),

@@ -473,10 +473,11 @@ class DatabaseObjectStore implements OpenObjectStore {
   ): StoredObject | Promise<StoredObject> {
     if (conditions !== undefined) checkRead(conditions, row, key);
     const info = infoOf(key, row);
-    if (row.content.type === "inline") return { info, content: row.content };
+    if (row.content.type === "inline") return { info, content: row.content, posix: row.posix };
     return this.#parts.versions.layouts.load(rows, row).then(({ content, ...parts }) => ({
       info: parts.partSizes === undefined ? info : { ...info, ...parts },
       content,
+      posix: row.posix,
     }));
   }
 

@@ -243,6 +243,7 @@ export interface ObjectInfo extends ObjectAttributes {
 export interface StoredObject {
   readonly info: ObjectInfo;
   readonly content: Content;
+  readonly posix?: PosixFields | undefined;
 }
 
 /** All given conditions must be true. ETags are without quotes; `*` matches any object. */
@@ -271,7 +272,7 @@ export interface Origin {
 }
 
 export interface NewObject extends ObjectName, ObjectAttributes, Origin {
-  /** Only for a restore. */
+  /** Only for a restore, and for a copy with another key. */
   readonly posix?: PosixFields | undefined;
   readonly content: Content;
   /** With SSE-C: encrypts the checksum. It is not stored. */

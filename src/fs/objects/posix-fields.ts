@@ -94,6 +94,10 @@ export const withoutTimes = (fields: PosixFields): PosixFields => ({
   changed: undefined,
 });
 
+/** The fields of a copy, which is a new inode. */
+export const ofCopy = (fields: PosixFields | undefined): PosixFields | undefined =>
+  fields && detached(withoutTimes(fields));
+
 export const timeOf = (ms: number): InodeTime => [Math.floor(ms / 1_000), Math.floor((ms % 1_000) * 1e6)];
 
 /** Hashes a string to a number of 63 bits that is at least 2: FUSE reserves 0 and 1. */

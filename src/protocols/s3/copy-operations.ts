@@ -77,7 +77,7 @@ export async function copyObject(
     { ...source, conditions },
     async (locked, exact) => {
       const { encryption } = context.store;
-      const found = await encryption.unlock(locked, keys.source);
+      const found = { ...locked, ...(await encryption.unlock(locked, keys.source)) };
       if (found.info.byteCount > PUT_BYTES_MAX) {
         throw new S3Error(
           "InvalidRequest",
