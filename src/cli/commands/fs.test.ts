@@ -2,7 +2,7 @@
 import { link, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { diskFull, FileWorld, type PacedContents } from "../../fs/testing/file-world.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
@@ -68,6 +68,47 @@ test("a file goes in, is listed and described, moves, and comes back", async () 
   expect(await ok("rm", "box/cat.txt")).toBe("removed box/cat.txt\n");
   expect(await ok("rm", "-r", "box")).toBe("removed box, 1 files\n");
   expect(await ok("ls")).toMatch(/^BUCKET +CREATED \(UTC\)\n$/);
+});
+
+describe("mv between buckets", () => {
+  /** Moves box/in/, while another client writes a file just after the first copy. */
+  async function moveWhileWriting(key: string): Promise<CliResult> {
+    await ok("mkdir", "other");
+    await ok("append", "box/in/a", "old");
+    const { objects } = world;
+    const copy = objects.copy.bind(objects);
+    vi.spyOn(objects, "copy").mockImplementationOnce(async (...args) => {
+      const result = await copy(...args);
+      await objects.append({ bucket: "box", key }, { type: "inline", bytes: new TextEncoder().encode("new") });
+      return result;
+    });
+    return await run("mv", "box/in/", "other/out/");
+  }
+
+  test("leaves a file that is added meanwhile", async () => {
+    expect((await moveWhileWriting("in/b")).code).toBe(0);
+    expect(await ok("cat", "other/out/a", "box/in/b")).toBe("oldnew");
+    expect((await run("stat", "box/in/a")).code).not.toBe(0);
+  });
+
+  test("leaves a file that is changed meanwhile, and fails", async () => {
+    expect((await moveWhileWriting("in/a")).stderr).toContain("Cannot move box/in/a: it was changed");
+    expect(await ok("cat", "box/in/a")).toBe("oldnew");
+    await ok("mv", "--force", "box/in/", "other/out/");
+    expect(await ok("cat", "other/out/a")).toBe("oldnew");
+    expect((await run("mv", "box/in/", "other/out/")).stderr).toContain("there is no such folder");
+  });
+});
+
+test("cp -r and mv take a created folder to the root of a bucket, and cp -r rejects its own subfolder", async () => {
+  await ok("mkdir", "other");
+  await ok("mkdir", "box/in");
+  await ok("append", "box/in/a", "x");
+  expect((await run("cp", "-r", "box/in/", "box/in/sub/")).stderr).toContain("into itself");
+  await ok("cp", "-r", "box/in/", "box/");
+  await ok("mv", "box/in/", "other");
+  expect(await ok("cat", "box/a", "other/a")).toBe("xx");
+  expect(await ok("du", "box")).toMatch(/1 B +1 +box\n$/);
 });
 
 test("rm -r of a bucket that keeps data does not suggest itself", async () => {

@@ -2,6 +2,7 @@
 
 import { isCoreError } from "../../base/errors.ts";
 import { forEachConcurrently } from "../../client/files/for-each-concurrently.ts";
+import type { FileInfo } from "../../fs/files/file-service.ts";
 import type { FileEntry, Files } from "../../fs/files/files.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
@@ -132,7 +133,7 @@ function explainRemains(error: unknown): never {
   throw new CliFailure("conflict", error.message, { code: error.code, next, cause: error });
 }
 
-/** Within a bucket, a move is an atomic rename. Between buckets it is a copy. */
+/** Within a bucket, a move is an atomic rename. Between buckets it removes each file that it has copied. */
 export async function mv(
   context: CommandContext,
   from: string,
@@ -145,8 +146,14 @@ export async function mv(
     const to = destinationPath(target, isFolder ? "" : nameOf(from), isFolder);
     if (bucketOf(from) === bucketOf(to)) await files.rename(from, to, { replace: force, signal });
     else {
-      await copyAll(files, from, to, { createNew: !force, signal });
-      await files.remove(from, { recursive: isFolder, signal });
+      await forEachFile(files, { verb: "move", from, to, signal }, async (file, path) => {
+        await copyFile(files, file, path, { createNew: !force, signal });
+        if ((await files.stat(file.path, { signal })).etag !== file.etag) {
+          const message = `Cannot move ${file.path}: it was changed during the move; it was copied, but not removed`;
+          throw new CliFailure("conflict", message, { next: "stop its writer, and repeat the command with --force" });
+        }
+        await files.remove(file.path, { signal });
+      });
     }
     output.record({ from, to });
     output.line(`moved ${from} to ${to}`);
@@ -163,30 +170,44 @@ export async function cp(
   await withFiles(context, options, async ({ files }) => {
     const to = destinationPath(target, nameOf(from), recursive);
     const source = recursive && !from.endsWith("/") ? `${from}/` : from;
-    const copied = await copyAll(files, source, to, { createNew: false, signal });
-    if (copied === 0) throw new CliFailure("notFound", `Cannot copy ${source}: there is no such folder`);
+    // Later pages of the listing would contain the copies
+    if (source.endsWith("/") && to !== source && to.startsWith(source)) {
+      throw new CliFailure("usage", `Cannot copy ${source} to ${to}: a folder cannot be copied into itself`, {
+        next: "choose a destination outside it, or take a snapshot",
+      });
+    }
+    const copied = await forEachFile(files, { verb: "copy", from: source, to, signal }, (file, path) =>
+      copyFile(files, file, path, { createNew: false, signal }),
+    );
     output.record({ from: source, to, copied });
     output.line(recursive ? `copied ${copied} files to ${to}` : `copied ${from} to ${to}`);
   });
 }
 
-/** `from` ends in `/` if it is a folder. Only metadata is written; the contents are shared. */
-async function copyAll(
+/** Calls `work` with a file, or with each file of a folder, whose path ends in `/`. Returns their number. */
+async function forEachFile(
   files: Files,
-  from: string,
+  { verb, from, to, signal }: { verb: string; from: string; to: string; signal: AbortSignal },
+  work: (file: FileInfo, to: string) => Promise<void>,
+): Promise<number> {
+  const entries = from.endsWith("/") ? files.list(from, { signal }) : [await files.stat(from, { signal })];
+  let count = 0;
+  await forEachConcurrently<FileEntry | FileInfo>(entries, CONCURRENT_COPIES, async (entry) => {
+    if ("etag" in entry) await work(entry, to + entry.path.slice(from.length));
+    count++;
+  });
+  if (count === 0) throw new CliFailure("notFound", `Cannot ${verb} ${from}: there is no such folder`);
+  return count;
+}
+
+/** Only metadata is written; the contents are shared. The root of a bucket has no marker, so it does not get one. */
+async function copyFile(
+  files: Files,
+  { path, size }: FileInfo,
   to: string,
   options: { readonly createNew: boolean; readonly signal: AbortSignal },
-): Promise<number> {
-  if (!from.endsWith("/")) {
-    await files.copy(from, to, options);
-    return 1;
-  }
-  let copied = 0;
-  await forEachConcurrently(files.list(from, { signal: options.signal }), CONCURRENT_COPIES, async ({ path }) => {
-    await files.copy(path, to + path.slice(from.length), options);
-    copied++;
-  });
-  return copied;
+): Promise<void> {
+  if (size > 0 || to !== `${bucketOf(to)}/`) await files.copy(path, to, options);
 }
 
 export async function du(context: CommandContext, arg: readonly string[], options: ClientOptions): Promise<void> {
