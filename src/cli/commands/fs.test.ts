@@ -1,5 +1,5 @@
 /** `althing fs` against a real protocol server over an object store in memory. */
-import { link, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { link, mkdir, mkdtemp, readdir, readFile, readlink, rm, symlink, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
@@ -109,6 +109,14 @@ test("cp -r and mv take a created folder to the root of a bucket, and cp -r reje
   await ok("mv", "box/in/", "other");
   expect(await ok("cat", "box/a", "other/a")).toBe("xx");
   expect(await ok("du", "box")).toMatch(/1 B +1 +box\n$/);
+});
+
+test("put and get reject a device, which they would take for an empty file or replace", async () => {
+  await symlink("/dev/zero", at("device"));
+  await ok("append", "box/a", "x");
+  expect((await run("put", at("device"), "box/a")).stderr).toContain("it is not a regular file");
+  expect((await run("get", "box/a", at("device"))).stderr).toContain("it is not a regular file");
+  expect([await ok("cat", "box/a"), await readlink(at("device"))]).toEqual(["x", "/dev/zero"]);
 });
 
 test("rm -r of a bucket that keeps data does not suggest itself", async () => {

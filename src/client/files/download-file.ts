@@ -9,7 +9,7 @@
  *     resumes only in a regular file of its user that has no other name, and otherwise creates a new one.
  */
 import { createHash } from "node:crypto";
-import { constants, type FileHandle, lstat, mkdir, open, rename, rm, unlink } from "node:fs/promises";
+import { constants, type FileHandle, lstat, mkdir, open, rename, rm, stat, unlink } from "node:fs/promises";
 import path from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
@@ -24,6 +24,17 @@ const CONCURRENT_RANGES = 8;
 export async function downloadFile(job: CopyJob, file: FileInfo, local: string): Promise<boolean> {
   const { progress } = job;
   const { size, etag } = file;
+  const existing = await stat(local).catch(() => undefined); // the write reports the cause
+  if (existing !== undefined && !existing.isFile() && !existing.isDirectory()) {
+    // download/atomic-rename would replace a pipe or a device, such as /dev/null
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot write to ${local}: it is not a regular file; nothing was changed`,
+      {
+        details: { localPath: local, next: "redirect the output of `althing fs cat` to it" },
+      },
+    );
+  }
   if (await isUpToDate(local, file)) {
     progress.skipped(size);
     progress.file();

@@ -46,6 +46,16 @@ export async function uploadFile(job: CopyJob, local: string, path: string, know
   const handle = await open(local, "r");
   try {
     const before = await handle.stat();
+    if (!before.isFile()) {
+      // A pipe or a device has the size 0
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot store ${local}: it is not a regular file; nothing was changed`,
+        {
+          details: { localPath: local, next: "give - as the source, and send the data to standard input" },
+        },
+      );
+    }
     const { size } = before;
     if (known?.size === size && (await hasSameContents(handle, known)) === true) {
       progress.skipped(size);
