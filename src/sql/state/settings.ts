@@ -51,6 +51,10 @@ export interface RoleRules {
 /** They are assigned only together, and RESET ALL leaves them. */
 const identityKeys: readonly string[] = ["role", "session_authorization", "is_superuser"];
 
+/** The key, and those that an assignment to it also changes. */
+const assignedWith = (key: string): readonly string[] =>
+  key === "session_authorization" ? identityKeys : key === "role" ? [key, "is_superuser"] : [key];
+
 interface SettingsState {
   readonly rules: RoleRules;
   readonly zones: TimeZones;
@@ -82,7 +86,7 @@ export class SessionSettings {
   readonly #state: SettingsState;
   /** Computed lazily. */
   #values: ValueSettings | undefined;
-  #path: readonly string[] | undefined;
+  #paths: Map<string, readonly string[]> | undefined;
   #user: string | undefined;
   #appliesPolicies: boolean | undefined;
   #allowsDirectReads: boolean | undefined;
@@ -267,7 +271,7 @@ export class SessionSettings {
   /** Restores the SET LOCAL values of `before` for these names, at the end of a routine with SET clauses. */
   withLocalsOf(before: SessionSettings, names: readonly string[]): SessionSettings {
     const local = new Map(this.#state.local);
-    for (const key of names.map(keyOf)) {
+    for (const key of names.map(keyOf).flatMap(assignedWith)) {
       const value = before.#state.local.get(key);
       if (value === undefined) local.delete(key);
       else if (local.has(key)) local.set(key, value); // otherwise a plain SET has replaced it
@@ -302,6 +306,8 @@ export class SessionSettings {
       case "choice": {
         const found = kind.values.find((each) => each === value.toLowerCase());
         if (found !== undefined) return found;
+        const isOn = kind.values.includes("on") ? booleanOf(value) : undefined;
+        if (isOn !== undefined) return isOn ? "on" : "off";
         throw invalid(`Available values: ${kind.values.join(", ")}.`);
       }
       case "integer": {
@@ -366,10 +372,14 @@ export class SessionSettings {
     };
   }
 
-  /** Schemas of `search_path`, whether they exist or not. */
-  get path(): readonly string[] {
-    this.#path ??= schemasOf(this.get("search_path")).map((name) => (name === "$user" ? this.user : name));
-    return this.#path;
+  /** Schemas of `search_path`, whether they exist or not. For one user, it always returns the same array. */
+  pathOf(user: string): readonly string[] {
+    let path = this.#paths?.get(user);
+    if (path === undefined) {
+      path = schemasOf(this.get("search_path")).map((name) => (name === "$user" ? user : name));
+      (this.#paths ??= new Map()).set(user, path);
+    }
+    return path;
   }
 
   isOn(name: string): boolean {
