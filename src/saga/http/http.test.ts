@@ -5,14 +5,16 @@
 import * as v from "valibot";
 import { expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
-import type { OutboundRequest } from "../../ports/outbound.ts";
+import type { OutboundRequest, OutboundResponse } from "../../ports/outbound.ts";
 import { crashEverywhere, rehearse } from "../../saga-testing.ts";
 import { RetryLater, SagaAbort } from "../failure.ts";
 import { type Handlers, responseOf } from "../participant/participant.ts";
 import { MemoryBarrier } from "../participant/testing/memory-barrier.ts";
 import type { ServiceReply } from "../rehearsal/rehearse.ts";
 import { saga } from "../saga.ts";
+import { SagaRig } from "../testing/saga-rig.ts";
 import { branchSignature } from "./branch-protocol.ts";
+import { Participants } from "./participants.ts";
 
 const shop = "https://shop.example";
 const order = saga("order", async (ctx, cents: number) => {
@@ -53,6 +55,24 @@ it("a service with the barrier does each effect once, wherever the saga's proces
     expect(end).toMatchObject({ status: "aborted", reason: "we do not deliver there" });
     expect(barrier.committed).toEqual(['charge {"cents":990}', 'undo charge {"cents":990}']);
   });
+});
+
+it("a participant ignores what its compensation returns, such as the result of a query", async () => {
+  class QueryResult {
+    readonly rowCount = 1;
+  }
+  const barrier = new MemoryBarrier();
+  const end = await rehearse(order, 990, {
+    services: (request) =>
+      served(request, barrier, {
+        action: ({ branch }) => (branch === "ship" ? Promise.reject(new SagaAbort("no")) : { id: "r" }),
+        compensate: ({ branch }, db) => {
+          db.push(`undo ${branch}`);
+          return new QueryResult();
+        },
+      }),
+  });
+  expect([end.status, barrier.committed]).toEqual(["aborted", ["undo charge"]]);
 });
 
 it("a request has the headers of its branch, and its response is the result", async () => {
@@ -119,6 +139,24 @@ it.each<readonly [string, readonly ServiceReply[], durationMs: number, asked: re
   expect(end.durationMs).toBeGreaterThanOrEqual(durationMs);
   expect(end.durationMs).toBeLessThan(durationMs + 2_000);
   if (asked.length > 0) expect(seen.slice(1)).toEqual(asked);
+});
+
+it("saga-http/keeps-location: Location is polled even if Retry-After is long enough for an eviction", async () => {
+  const rig = new SagaRig();
+  const seen: string[] = [];
+  const send = ({ method }: OutboundRequest): Promise<OutboundResponse> => {
+    seen.push(method);
+    // A duplicate request receives the original response.
+    const status = method === "GET" && seen.length > 2 ? 200 : 202;
+    return Promise.resolve({ status, headers: { location: "/jobs/7" }, body: "", retryAfterMs: 3_000 });
+  };
+  rig.services = { participants: new Participants({ send }, rig.clock) };
+  const go = saga("go", (ctx) => ctx.http("go", `${shop}/go`).then(() => ctx.signal("end")));
+  const engine = await rig.engine([go], { evictAfterMs: 500 });
+  const run = await rig.until(engine.start(go, undefined));
+  await rig.clock.advance(10_000);
+  expect(seen).toEqual(["POST", "GET", "GET"]);
+  expect((await rig.until(run.status())).wakeMs).toBeDefined();
 });
 
 it.each([
@@ -209,4 +247,16 @@ it("saga-service/signed-only, saga-service/opaque-errors: a participant returns 
   expect(heard).toEqual([]);
   expect(await response(branch, "700")).toBe('500 {"reason":"the service has failed; its log says why"}');
   expect(heard).toEqual([new Error("the table account is locked")]);
+});
+
+it("a participant responds if its schema throws, or if the details of an abort are not JSON", async () => {
+  const headers = { "idempotency-key": '"r/a"', "saga-run": "r", "saga-branch": "a", "saga-op": "action" };
+  const body = v.pipe(v.string(), v.transform<string, unknown>(BigInt));
+  const action = ({ body: cents }: { readonly body: unknown }): never => {
+    throw new SagaAbort("insufficient funds", { cents: cents as number });
+  };
+  const respond = (text: string) =>
+    responseOf({ method: "POST", target: "/", headers, body: utf8(text) }, { body }, { action }, 0);
+  expect(await respond('"x"')).toMatchObject({ status: 500 });
+  expect(await respond('"7"')).toMatchObject({ status: 409, body: expect.stringContaining("insufficient funds") });
 });

@@ -6,6 +6,8 @@
  * saga-run/serialize-first. An entry is serialized before the program receives the result in it. So mutating that
  *     object cannot change the journal.
  * saga-run/no-reentry. User code runs in a later microtask, never in the middle of an event.
+ * saga-run/undo-after-replay. A compensation begins only when the function has received the recorded outcomes. So it
+ *     sees the same variables as in the first execution.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -161,6 +163,8 @@ export class LiveRun implements ProgramHost {
   /** What the saga function has received. A schema may have changed it (saga-input/checked-first). */
   #input: JsonValue;
   #childTimes: ReadonlyMap<string, number> | undefined;
+  /** The steps that have had a URL to poll, for their action or their compensation. */
+  #polling: Set<string> | undefined;
   #stallTimer: Timer | undefined;
   #recorded: number;
   #durable: number;
@@ -259,6 +263,9 @@ export class LiveRun implements ProgramHost {
   waiting(): RunWaits | undefined {
     if (this.status === undefined || this.activity.holds > 0 || this.#durable < this.#recorded) return undefined;
     if (this.#machine.waitsWith !== this.#attempts.size || !this.#settlements.isIdle) return undefined;
+    const { operations } = this.#machine.record;
+    // saga-http/keeps-location
+    for (const path of this.#polling ?? []) if (operations.get(path)?.work.type === "waiting") return undefined;
     const confirmations: RunWaits["confirmations"][number][] = [];
     for (const [path, { isWait, timer, controller }] of this.#attempts) {
       const confirm = this.#calls.get(path)?.work?.confirm;
@@ -348,10 +355,6 @@ export class LiveRun implements ProgramHost {
   }
 
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue> {
-    if (this.isInStep) {
-      const reason = "replay after a crash would not repeat this call; call it after that step";
-      return Promise.reject(new UsageError(`Cannot begin ${quote(path)} inside of another step: ${reason}`));
-    }
     this.#hasLocks ||= isLock(path);
     return new Promise((resolve, reject) => {
       const settle = (outcome: CallOutcome): void => {
@@ -403,7 +406,8 @@ export class LiveRun implements ProgramHost {
 
   service(branch: Omit<Branch, "run">, request: ServiceRequest): (attempt: Attempt) => Promise<unknown> {
     const { participants } = this.#host.services;
-    if (participants !== undefined) return participants.attempts({ run: this.run, ...branch }, request);
+    const onLocation = (): void => void (this.#polling ??= new Set()).add(branch.branch);
+    if (participants !== undefined) return participants.attempts({ run: this.run, ...branch }, request, onLocation);
     throw new UsageError("Cannot call a service: this engine has no access to the network");
   }
 
@@ -646,6 +650,7 @@ export class LiveRun implements ProgramHost {
     };
     this.#attempts.set(path, running);
     try {
+      if (!isAction && !this.#settlements.isIdle) await this.#settlements.whenIdle(); // saga-run/undo-after-replay
       await this.#host.mayBegin(this.run); // saga-run/no-reentry too: it resolves later
       controller.throwIfAborted();
       this.#host.attempting("begin", running.isWait ? 0 : work.timeoutMs);
