@@ -187,10 +187,12 @@ function partStore(typed: TypedBody, variable: Variable, path: SqlText): Store {
   };
 }
 
-type Columns = readonly Pick<CompositeField, "name" | "type">[];
-
 /** Assigns a row to one record or to several scalars. Without a row, it assigns nulls. */
-export type RowStore = (frame: Frame, columns: Columns, row: SqlRow | undefined) => MaybePromise<unknown>;
+export type RowStore = (
+  frame: Frame,
+  columns: readonly CompositeField[],
+  row: SqlRow | undefined,
+) => MaybePromise<unknown>;
 
 export function compileRowStore(typed: TypedBody, targets: readonly Target[]): RowStore {
   const [first] = targets;
@@ -208,5 +210,9 @@ export function compileRowStore(typed: TypedBody, targets: readonly Target[]): R
   }
   const stores = targets.map((target, at) => ({ store: compileStore(typed, target), at }));
   return (frame, columns, row) =>
-    mapInOrder(stores, ({ store, at }) => store(frame, row?.[at] ?? null, columns[at]?.type ?? textType));
+    mapInOrder(stores, ({ store, at }) => {
+      const from = columns[at]?.type ?? textType;
+      // domain/checked-on-entry: without a row, the null is no value of the column's domain.
+      return row === undefined ? store(frame, null, baseTypeOf(from)) : store(frame, row[at] ?? null, from);
+    });
 }
