@@ -80,7 +80,8 @@ export class LineFields {
   /** Adds the last part, without the line feed. */
   finish(part: string): readonly CopyField[] {
     const whole = this.#rest + part;
-    const text = whole.endsWith("\r") ? whole.slice(0, -1) : whole;
+    const isCrLf = whole.endsWith("\r") && (this.#format.isCsv || !isEscaped(whole, whole.length - 1));
+    const text = isCrLf ? whole.slice(0, -1) : whole;
     this.#scan(text, text.length);
     this.#endField();
     return this.fields;
@@ -103,7 +104,6 @@ export class LineFields {
       const code = text.charCodeAt(i); // `text[i]` allocates a string for each character outside Latin-1
       if (!isCsv && code === BACKSLASH) {
         if (text[i + 1] === ".") throw new SqlError("22P04", "end-of-copy marker corrupt");
-        if (text[i + 1] === "\r" && i + 1 === end) break; // it may belong to the line terminator
         i++;
       } else if (isQuoted && code === escapeCode && (text[i + 1] === quote || text[i + 1] === escape)) skip(i++);
       else if (isCsv && code === quoteCode) {

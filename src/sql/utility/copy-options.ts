@@ -6,7 +6,7 @@ import type { CopyStmt, Node } from "@pgsql/types";
 import type { ParquetWriterOptions } from "../../formats/parquet/parquet.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
-import { booleanOption } from "../syntax/option-value.ts";
+import { booleanOption, optionText } from "../syntax/option-value.ts";
 import type { CopyFormat } from "./copy-fields.ts";
 import { formatOfName, parquetCodecOf } from "./copy-files.ts";
 
@@ -62,8 +62,7 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
     if (given.has(defname)) throw new SqlError("42601", "conflicting or redundant options");
     given.set(defname, arg);
   }
-  const text = (name: string): string | undefined =>
-    as(given.get(name), "String")?.sval ?? (given.has(name) ? "" : undefined);
+  const text = (name: string): string | undefined => optionText(given.get(name)) ?? (given.has(name) ? "" : undefined);
   const kind = text("format") ?? formatOfName(filename ?? "") ?? "text";
   // A file that is CSV only by its name has a header. It must match, so that a first row is never skipped by mistake.
   if (kind === "csv" && !given.has("format") && !given.has("header"))
@@ -108,6 +107,9 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
       throw new SqlError("0A000", `COPY ${name} must be a single one-byte character`);
     return value;
   };
+  const starred = ["force_not_null", "force_null"].find((name) => as(given.get(name), "A_Star") !== undefined);
+  if (starred !== undefined)
+    throw new SqlError("22023", `argument to option "${starred}" must be a list of column names`);
   const quote = single("quote", '"');
   const list = (name: string): ReadonlySet<string> => new Set(namesOf(as(given.get(name), "List")?.items));
   return {
