@@ -5,7 +5,7 @@
  *     if a function that it calls runs that statement. Most blocks that catch errors of casts need none.
  */
 import type { SessionContext } from "../execution/session-context.ts";
-import { awaited, type Coroutine } from "../maybe-promise.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise } from "../maybe-promise.ts";
 import { portalsCreated } from "../state/portal.ts";
 import type { BlockState, TransactionBlock } from "../state/transaction-block.ts";
 
@@ -13,6 +13,8 @@ export interface Subtransaction {
   readonly block: TransactionBlock;
   readonly state: BlockState;
   readonly portals: number;
+  /** `set_config` changes it without a savepoint. */
+  readonly isReadOnly: boolean;
   hasSavepoint: boolean;
 }
 
@@ -32,7 +34,13 @@ export class Subtransactions {
   }
 
   begin(block: TransactionBlock): Subtransaction {
-    const subtransaction = { block, state: block.state, portals: portalsCreated(), hasSavepoint: false };
+    const subtransaction = {
+      block,
+      state: block.state,
+      isReadOnly: block.isReadOnly,
+      portals: portalsCreated(),
+      hasSavepoint: false,
+    };
     this.#open.push(subtransaction);
     return subtransaction;
   }
@@ -48,19 +56,22 @@ export class Subtransactions {
   }
 
   /** Ends the innermost subtransaction, and keeps its changes. */
-  release({ block, hasSavepoint }: Subtransaction): Promise<void> | undefined {
+  release({ block, isReadOnly, hasSavepoint }: Subtransaction): MaybePromise<void> {
     this.#open.pop();
-    return hasSavepoint ? block.release(NAME) : undefined;
+    return andThen(hasSavepoint ? block.release(NAME) : undefined, () => {
+      block.isReadOnly = isReadOnly;
+    });
   }
 
   /** Ends the innermost subtransaction, and undoes its changes. Fails if the whole transaction has been aborted. */
-  *rollBack({ block, state, portals, hasSavepoint }: Subtransaction): Coroutine<void> {
+  *rollBack({ block, state, portals, isReadOnly, hasSavepoint }: Subtransaction): Coroutine<void> {
     this.#open.pop();
     if (hasSavepoint) {
       yield* awaited(block.rollBackTo(NAME));
       yield* awaited(block.release(NAME));
     }
     block.state = state;
+    block.isReadOnly = isReadOnly;
     this.#session.closePortals(portals);
     this.#session.advisoryLocks.unpin(state.advisoryPins ?? 0);
     this.#session.report();
