@@ -19,17 +19,19 @@ import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { characterCount } from "../values/text-order.ts";
 import { textType } from "../values/text-types.ts";
 import { checkedIfNested } from "../values/value-size.ts";
-import { convert, converted, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
+import { convert, converted, declaredFields, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
 import { type Evaluate, ExpressionSite, isPending, overSlots } from "./expressions.ts";
 import type { Frame, PlanScope } from "./frame.ts";
 import { type Guard, inSource } from "./nested-statements.ts";
 import {
   boundVariable,
   fieldsOfRecord,
+  hasFields,
   isDynamicRecord,
   noField,
   notAssigned,
   type TypedBody,
+  typeChanged,
   typeOfVariable,
   variablesAt,
 } from "./variables.ts";
@@ -61,9 +63,13 @@ function withField(
     : recordWith(fields, values);
 }
 
-function putField({ slot }: Variable, fields: readonly CompositeField[], index: number): Put {
+function putField(variable: Variable, fields: readonly CompositeField[], index: number): Put {
+  const [{ slot }, { oids }, name] = [variable, shapeOf(fields), fields[index]?.name];
   return ({ slots }, value) => {
-    slots[slot] = withField(slots[slot], fields, index, value);
+    const before = slots[slot];
+    const isOther = before instanceof SqlRecord && before.typeOids !== oids && declaredFields(before) !== undefined;
+    if (isOther && !hasFields(before, fields, name)) throw typeChanged(variable);
+    slots[slot] = withField(before, fields, index, value);
   };
 }
 
@@ -117,7 +123,10 @@ export function compileStore(typed: TypedBody, target: Target): Store {
     const index = fields.findIndex(({ name }) => name === field);
     const to = fields[index];
     if (to === undefined) throw noField(variable, field);
-    return andThen(convert(frame.execution, value, from, to), (it) => putField(variable, fields, index)(frame, it));
+    return andThen(convert(frame.execution, value, from, to), (it) => {
+      frame.slots[variable.slot] = withField(record, fields, index, it);
+      return undefined;
+    });
   };
 }
 
@@ -203,10 +212,12 @@ export function compileRowStore(typed: TypedBody, targets: readonly Target[]): R
     const store = isRow(type) ? put : compileStore(typed, { variable: whole });
     if (fields === undefined)
       return (frame, columns, row) => put(frame, recordWith(columns, row ?? columns.map(() => null)));
-    return (frame, columns, row) =>
-      andThen(recordFrom(frame.execution, row ?? [], shapeOf(columns).oids, fields), (it) =>
+    return (frame, columns, row) => {
+      const current = fieldsOfType(frame.scope.catalog.types.byOid(type.oid) ?? type) ?? fields; // DDL may have run
+      return andThen(recordFrom(frame.execution, row ?? [], shapeOf(columns).oids, current), (it) =>
         store(frame, it, baseTypeOf(type)),
       );
+    };
   }
   const stores = targets.map((target, at) => ({ store: compileStore(typed, target), at }));
   return (frame, columns, row) =>

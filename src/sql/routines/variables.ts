@@ -11,7 +11,7 @@ import { type Body, findVariable, type Variable, type Visible } from "../syntax/
 import type { CompositeField } from "../values/record-type.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
-import { declaredFields } from "./conversions.ts";
+import { declaredFields, recordWith } from "./conversions.ts";
 import type { Frame } from "./frame.ts";
 import type { Guard } from "./nested-statements.ts";
 
@@ -57,6 +57,19 @@ export const noField = ({ name }: Variable, field: string): SqlError =>
 const isSameList = <T>(a: readonly T[] | undefined, b: readonly T[] | undefined): boolean =>
   a === b || (a?.length === b?.length && a?.every((item, i) => item === b?.[i]) === true);
 
+export const typeChanged = ({ name }: Variable): SqlError =>
+  new SqlError("0A000", `the type of variable "${name}" was altered while the routine was running`, {
+    hint: "Assign the variable again with SELECT INTO, or declare it as record.",
+  });
+
+/** Whether the row has exactly these fields, or has the field `only` at the same position. */
+export function hasFields({ names, typeOids }: SqlRecord, fields: readonly CompositeField[], only?: string): boolean {
+  if (only === undefined && typeOids.length !== fields.length) return false;
+  return fields.every(
+    ({ name, type }, i) => name !== (only ?? name) || ((names?.[i] ?? name) === name && typeOids[i] === type.oid),
+  );
+}
+
 function modifiersOf(record: SqlRecord): readonly unknown[] {
   const declared = declaredFields(record);
   return record.typeOids.flatMap((_, i) => [
@@ -82,10 +95,19 @@ export function boundVariable(
   variable: Variable,
   frame: Pick<Frame, "slots">,
   guards: Guard[],
+  field?: string,
 ): Expression {
   const { type, typmod } = typeOfVariable(typed, variable);
-  if (!isDynamicRecord(type)) return slotOf(binding, variable.slot, type, typmod);
   const value = frame.slots[variable.slot];
+  if (!isDynamicRecord(type)) {
+    const e = slotOf(binding, variable.slot, type, typmod);
+    const [declared, current] = [fieldsOfType(type), fieldsOfType(e.dataType)];
+    if (declared === undefined || current === undefined || hasFields(recordWith(declared, []), current)) return e;
+    // DDL has changed the type since the routine started.
+    guards.push(sameShape(variable.slot, value));
+    if (value instanceof SqlRecord && !hasFields(value, current, field)) throw typeChanged(variable);
+    return e;
+  }
   guards.push(sameShape(variable.slot, value));
   const known = value instanceof SqlRecord ? recordOf(binding, fieldsOfRecord(binding.catalog.types, value)) : type;
   return slotOf(binding, variable.slot, known);
@@ -99,7 +121,7 @@ export function variablesAt(
   frame: Frame,
   guards: Guard[],
 ): RoutineVariables {
-  const hasFields = (variable: Variable): boolean => typeOfVariable(typed, variable).type.representation === "record";
+  const isRecord = (variable: Variable): boolean => typeOfVariable(typed, variable).type.representation === "record";
   // A plan may keep this object to bind the statement again, so it keeps the values of now, and not the frame.
   const snapshot = { slots: frame.slots.map((value) => (value instanceof SqlRecord ? withoutValues(value) : null)) };
   return {
@@ -107,13 +129,13 @@ export function variablesAt(
     // The setting accepts only the values of this field.
     conflicts: typed.body.conflicts ?? (frame.stack.session.settings.get("plpgsql.variable_conflict") as "error"),
     find(binding, names, isOptional) {
-      const found = findVariable(visible, names, hasFields);
+      const found = findVariable(visible, names, isRecord);
       if (found === undefined || found.rest.length > 1) return undefined;
       const {
         variable,
         rest: [field],
       } = found;
-      const e = boundVariable(binding, typed, variable, snapshot, guards);
+      const e = boundVariable(binding, typed, variable, snapshot, guards, field);
       if (field === undefined) return e;
       const part = fieldNamed(e, field);
       if (part !== undefined || isOptional) return part;

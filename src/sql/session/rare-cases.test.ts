@@ -415,3 +415,31 @@ test("a simple query cannot fetch from a BINARY cursor", async () => {
   expect(await a.run("select is_binary from pg_cursors; move 0 in c")).toEqual(["t", "MOVE 0"]);
   expect(await a.run("fetch c")).toEqual([expect.stringMatching(/^0A000 .*BINARY/)]);
 });
+
+test("a row variable follows DDL of its routine, or fails", async () => {
+  const { a } = await setUp("create table t (a int, b int, c int)", "insert into t values (1, 2, 3)");
+  const run = async (body: string) =>
+    (await a.run(`do $$ declare r t; begin ${body}; end $$; rollback`))[0]?.slice(0, 5);
+  const [read, add, drop] = ["select * into r from t", "alter table t add d int default 4", "alter table t drop a"];
+  expect(await run(`${add}; ${read}; r.a := 0; r.d := r.d + 1; assert r::text = '(0,2,3,5)'`)).toBe("DO");
+  expect(await run(`${drop}; ${read}; assert r.b = 2`)).toBe("DO");
+  expect(await run(`${read}; ${add}; assert r.b = 2`)).toBe("DO");
+  expect(await run(`${read}; ${add}; perform r.d`)).toBe("0A000");
+  expect(await run(`${read}; ${drop}; perform r.b`)).toBe("0A000");
+  expect(await run(`${drop}; ${read}; r.b := 0`)).toBe("0A000");
+});
+
+test("the read-only mode that set_config sets ends with its exception block", async () => {
+  const { a } = await setUp("create table t (n int)");
+  for (const last of ["null", "raise 'undo'"]) {
+    const block = `begin perform set_config('transaction_read_only', 'on', true); ${last}; exception when others then end`;
+    expect(await a.run(`do $$ begin ${block}; insert into t values (1); end $$`)).toEqual(["DO"]);
+  }
+});
+
+test("COPY keeps an escaped carriage return at the end of a line, and reads a number as an option", async () => {
+  const { server, a } = await setUp("create table t (id int, v text)");
+  await load(server, a, "copy t from stdin (null 0)", "1\ta\\\r\n2\t0\n3\t\n");
+  expect(await a.run("select v from t order by id")).toEqual(["a\r\n∅\n"]);
+  expect(await a.run("copy t from stdin (format csv, force_null *)")).toEqual([expect.stringMatching(/^22023 /)]);
+});
