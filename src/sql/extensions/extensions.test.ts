@@ -64,7 +64,7 @@ describe("extensions", () => {
       create extension hstore; create domain positive as int not null check (value > 0);
       create table t (a positive, b text); insert into t values (1, 'x')`);
     for (const call of ["t #= 'a=>-1'", "populate_record(t, 'a=>NULL')", "populate_record(null::t, 'b=>y')"])
-      expect(await session.rows(`select ${call} from t`)).toMatch(/^0A000 populating the field "a"/);
+      expect(await session.rows(`select ${call} from t`)).toMatch(/^235(02|14) .*domain positive/);
     expect(await session.run("select t #= 'b=>y' from t")).toEqual(["(1,y)"]);
     const advised = "select jsonb_populate_record(t, hstore_to_jsonb('a=>2')) from t";
     expect(await session.run(advised)).toEqual(["(2,x)"]);

@@ -16,7 +16,6 @@ import {
 } from "../functions/define-function.ts";
 import type { Evaluate } from "../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
-import { involvesDomain } from "../values/domain-type.ts";
 import { parseJson } from "../values/json-parser.ts";
 import { jsonbText, jsonString } from "../values/jsonb-text.ts";
 import { isComposite } from "../values/record-type.ts";
@@ -77,21 +76,14 @@ const ofRecord =
 const populateRecord =
   ({ resultType }: CallTypes): Evaluate =>
   (environment: SqlEnvironment, base: SqlRecord | null, store: Hstore | null) => {
-    if (resultType.kind === "pseudo") throw notSupported("populating an anonymous record from hstore");
+    if (resultType.name === "record") throw notSupported("populating an anonymous record from hstore");
     if (!isComposite(resultType)) throw new SqlError("42804", "first argument must be a rowtype");
     if (store === null) return base;
     const { fields } = resultType;
     const values = fields.map(({ name, type, typmod }, i) => {
       const text = store.pairs.get(name);
-      if (text === undefined && base !== null) return base.fields[i] ?? null;
-      // domain/checked-on-entry: only the binder can add the checks.
-      if (involvesDomain(type)) {
-        throw new SqlError("0A000", `populating the field "${name}" from hstore is not supported`, {
-          detail: "The constraints of its domain would not be checked.",
-          hint: "Use jsonb_populate_record with hstore_to_jsonb.",
-        });
-      }
-      return text === undefined || text === null ? null : type.parse(text, typmod, environment);
+      if (text === undefined) return base?.fields[i] ?? null;
+      return text === null ? null : type.parse(text, typmod, environment);
     });
     return new SqlRecord(
       values,
