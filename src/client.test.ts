@@ -44,6 +44,15 @@ describe("connect()", () => {
     expect(await node.db.get("large")).toBe(large);
   });
 
+  test("sends its first write to the node that has responded, not to an endpoint that drops connections", async () => {
+    await using proxy = createServer((request) => request.socket.destroy()).listen(0, "127.0.0.1");
+    await new Promise((resolve) => proxy.once("listening", resolve));
+    const { port } = proxy.address() as AddressInfo; // it listens on an address, not on a path
+    await using other = await connect([`127.0.0.1:${port}`, node.address]);
+    await other.db.put("first", 1);
+    expect(await node.db.get("first")).toBe(1);
+  });
+
   test("ends a watch on return() while it waits for a change", async () => {
     for (const { kv } of [client, node]) {
       const events = await kv.watch("never/");

@@ -1,9 +1,8 @@
 /** Opens the transaction service of a remote cluster. */
 import { AlthingError } from "../base/errors.ts";
-import { RemoteTransactions } from "../database/remote/remote-transactions.ts";
+import { type RemoteOptions, RemoteTransactions } from "../database/remote/remote-transactions.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import type { TransactionService } from "../txn/transaction-service.ts";
 import { clock } from "./clock.ts";
 import type { Credentials } from "./credentials.ts";
 import { HttpLink } from "./http-link.ts";
@@ -16,19 +15,19 @@ export async function openRemoteTransactions(
   const link = new HttpLink({ urls, clock: new NodeClock(), credentials });
   return new RemoteTransactions({
     link,
-    limits: await limitsOf(link),
+    ...(await firstResponse(link)),
     clock,
     background: new NodeClock(),
     random: new NodeRandom(),
   });
 }
 
-/** Returns the limits of the first node that responds. */
-async function limitsOf(link: HttpLink): Promise<TransactionService["limits"]> {
+/** Returns the first node that responds, and its limits. */
+async function firstResponse(link: HttpLink): Promise<Pick<RemoteOptions, "firstNode" | "limits">> {
   const failures: string[] = [];
   for (let node = 0; node < link.nodes; node++) {
     try {
-      return await link.limits(node);
+      return { firstNode: node, limits: await link.limits(node) };
     } catch (error) {
       if (!(error instanceof AlthingError) || error.code === "REQUEST_INVALID" || error.code === "UNAUTHENTICATED")
         throw error;

@@ -47,6 +47,8 @@ export interface CallLink {
 
 export interface RemoteOptions {
   readonly link: CallLink;
+  /** The node of the first transaction. Default 0. */
+  readonly firstNode?: number;
   readonly limits: TransactionService["limits"];
   readonly clock: Clock;
   readonly random: Random;
@@ -69,12 +71,13 @@ export class RemoteTransactions implements TransactionService {
   readonly limits: TransactionService["limits"];
   readonly #options: RemoteOptions;
   /** New transactions begin on this node. */
-  #node = 0;
+  #node: number;
   #isClosed = false;
 
   constructor(options: RemoteOptions) {
     this.#options = options;
     this.limits = options.limits;
+    this.#node = options.firstNode ?? 0;
   }
 
   begin(options: PlainTransactionOptions): PlainTransaction {
