@@ -51,6 +51,9 @@ describe("connect()", () => {
     await using other = await connect([`127.0.0.1:${port}`, node.address]);
     await other.db.put("first", 1);
     expect(await node.db.get("first")).toBe(1);
+    await other.files.createBucket("first"); // not idempotent, so it would not be retried
+    await other.kv.put("first", "1");
+    expect((await node.files.buckets()).map(({ name }) => name)).toContain("first");
   });
 
   test("ends a watch on return() while it waits for a change", async () => {

@@ -57,7 +57,9 @@ export type {
   ReadOptions,
   WriteOptions,
 } from "./fs/files/files.ts";
+
 import { savepointScope } from "./host/savepoint-scope.ts";
+
 export type { FileSplit } from "./fs/files/splits.ts";
 export { float64 } from "./keyspace/tuple.ts";
 export type { WaitOptions } from "./ports/deadline.ts";
@@ -119,15 +121,16 @@ export async function connect(endpoints?: string | readonly string[], options: C
   const { credentials } = settings;
   const urls = urlsOf(settings.endpoints);
   credentialsByEndpoints.set(urls, credentials);
-  // These three connect on first use.
-  const files = openHttpFiles(urls, credentials);
-  const sessions = remoteSqlSessions(urls, options.sql, credentials);
-  const kv = new RemoteKv(urls, credentials);
+  const sessions = remoteSqlSessions(urls, options.sql, credentials); // connects on first use
   const transactions = await withDeadline(clock, "connect", options, async (signal) => {
     const opened = await openRemoteTransactions(urls, credentials);
     if (signal?.aborted === true) opened.close();
     return opened;
   });
+  // These two also connect on first use. A write to an endpoint that has not responded could have an unknown outcome.
+  const ordered = [...urls.slice(transactions.node), ...urls.slice(0, transactions.node)];
+  const files = openHttpFiles(ordered, credentials);
+  const kv = new RemoteKv(ordered, credentials);
   const ports = { clock, random: new NodeRandom() };
   const close = async (): Promise<void> => {
     transactions.close();

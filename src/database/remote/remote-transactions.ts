@@ -80,6 +80,11 @@ export class RemoteTransactions implements TransactionService {
     this.#node = options.firstNode ?? 0;
   }
 
+  /** The node of the next transaction. */
+  get node(): number {
+    return this.#node;
+  }
+
   begin(options: PlainTransactionOptions): PlainTransaction {
     if (this.#isClosed) throw new AlthingError("CLOSED", "Cannot begin a transaction: the client was closed");
     const nodes = { preferred: () => this.#node, avoid: (node: number) => this.#avoid(node) };
