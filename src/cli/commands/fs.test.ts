@@ -1,5 +1,5 @@
 /** `althing fs` against a real protocol server over an object store in memory. */
-import { link, mkdir, mkdtemp, readdir, readFile, readlink, rm, symlink, writeFile } from "node:fs/promises";
+import { link, mkdir, mkdtemp, open, readdir, readFile, readlink, rm, symlink, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
@@ -115,8 +115,17 @@ test("put and get reject a device, which they would take for an empty file or re
   await symlink("/dev/zero", at("device"));
   await ok("append", "box/a", "x");
   expect((await run("put", at("device"), "box/a")).stderr).toContain("it is not a regular file");
+  expect((await run("put", "/proc/version", "box/a")).code).not.toBe(0); // its size is 0 too
   expect((await run("get", "box/a", at("device"))).stderr).toContain("it is not a regular file");
   expect([await ok("cat", "box/a"), await readlink(at("device"))]).toEqual(["x", "/dev/zero"]);
+});
+
+test("get does not replace a link to a file descriptor, as /dev/stdout is when it is redirected to a file", async () => {
+  await using redirected = await open(at("out"), "w");
+  await symlink(`/dev/fd/${redirected.fd}`, at("stdout"));
+  await ok("append", "box/a", "x");
+  expect((await run("get", "box/a", at("stdout"))).stderr).toContain("it is not a regular file");
+  expect(await readlink(at("stdout"))).toBe(`/dev/fd/${redirected.fd}`);
 });
 
 test("rm -r of a bucket that keeps data does not suggest itself", async () => {

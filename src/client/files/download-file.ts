@@ -9,7 +9,7 @@
  *     resumes only in a regular file of its user that has no other name, and otherwise creates a new one.
  */
 import { createHash } from "node:crypto";
-import { constants, type FileHandle, lstat, mkdir, open, rename, rm, stat, unlink } from "node:fs/promises";
+import { constants, type FileHandle, lstat, mkdir, open, readlink, rename, rm, stat, unlink } from "node:fs/promises";
 import path from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
@@ -24,9 +24,8 @@ const CONCURRENT_RANGES = 8;
 export async function downloadFile(job: CopyJob, file: FileInfo, local: string): Promise<boolean> {
   const { progress } = job;
   const { size, etag } = file;
-  const existing = await stat(local).catch(() => undefined); // the write reports the cause
-  if (existing !== undefined && !existing.isFile() && !existing.isDirectory()) {
-    // download/atomic-rename would replace a pipe or a device, such as /dev/null
+  if (await isSpecial(local)) {
+    // download/atomic-rename would replace it
     throw new AlthingError(
       "REQUEST_INVALID",
       `Cannot write to ${local}: it is not a regular file; nothing was changed`,
@@ -122,4 +121,11 @@ async function isUpToDate(local: string, file: FileInfo): Promise<boolean> {
   } finally {
     await handle.close();
   }
+}
+
+/** A pipe, a device, or a link to a file descriptor: `/dev/stdout` looks like a file if it is redirected to one. */
+async function isSpecial(local: string): Promise<boolean> {
+  const existing = await stat(local).catch(() => undefined); // the write reports the cause
+  if (existing === undefined || existing.isDirectory()) return false;
+  return !existing.isFile() || /^(?:\/proc\/self\/|\/dev\/)?fd\/\d+$/.test(await readlink(local).catch(() => ""));
 }

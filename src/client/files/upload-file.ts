@@ -46,7 +46,7 @@ export async function uploadFile(job: CopyJob, local: string, path: string, know
   const handle = await open(local, "r");
   try {
     const before = await handle.stat();
-    if (!before.isFile()) {
+    if (!before.isFile() || (before.size === 0 && (await hidesSize(handle)))) {
       // A pipe or a device has the size 0
       throw new AlthingError(
         "REQUEST_INVALID",
@@ -88,6 +88,12 @@ export async function uploadFile(job: CopyJob, local: string, path: string, know
   } finally {
     await handle.close();
   }
+}
+
+/** Whether a file of size 0 has contents, as those in `/proc` do. */
+async function hidesSize(handle: FileHandle): Promise<boolean> {
+  const { bytesRead } = await handle.read(new Uint8Array(1), 0, 1, 0);
+  return bytesRead > 0 && (await handle.stat()).size === 0;
 }
 
 type PartRef = Pick<UploadedPart, "part" | "etag">;
