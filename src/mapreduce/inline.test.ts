@@ -488,6 +488,20 @@ test("a number of `jsonb` beyond the range of a double is not read as Infinity",
   expect(JSON.stringify(bad)).toContain("is out of range");
 });
 
+test.each([
+  [null, ["é", 1], "é,1\n"],
+  [["é", 1], null, "é,1\n"],
+  [[null], 1, ",1\n"],
+  ["é", [null], "é,\n"],
+])("CSV output has no field for a key or value that is null as a whole: %j, %j", (key, value, expected) => {
+  const one = job<string, unknown, unknown>({
+    input: lines(),
+    map: (_, emit) => emit(key, value),
+    output: csvOutput(),
+  });
+  expect(runInline(one, { input: ["x"] }).text).toBe(expected);
+});
+
 test("CSV output writes null as an empty field", () => {
   const one = job({ input: lines(), value: json(), map: (line, emit) => emit(line, [null, 1]), output: csvOutput() });
   expect(runInline(one, { input: ["é"] }).text).toBe("é,,1\n");

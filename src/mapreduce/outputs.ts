@@ -62,7 +62,10 @@ export function jsonl(path?: string, ...extra: never[]): OutputFormat {
   };
 }
 
-/** One CSV row per record (RFC 4180): the elements of the key, then those of the value. Null is empty. */
+/**
+ * One CSV row per record (RFC 4180): the elements of the key, then those of the value. A null element is an empty
+ * field. A key or value that is null has no field, so write `emit([city], 3)` if `city` can be null.
+ */
 export function csv(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "csv",
