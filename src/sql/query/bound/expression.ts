@@ -4,9 +4,9 @@ import { hasIcuOrder } from "../../values/collation.ts";
 import { exactKeyOf } from "../../values/exact-key.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
-import type { Computed, Expression, QueryNode, Variable } from "./bound-tree.ts";
+import type { Computed, Cte, Expression, QueryNode, Variable } from "./bound-tree.ts";
 import { spend } from "./planning-steps.ts";
-import { hasLocks, mapTree, someExpression, visitExpressions } from "./query-node.ts";
+import { hasLocks, mapExpressions, mapInputs, someExpression, visitExpressions, withCopiedCtes } from "./query-node.ts";
 
 /** The direct children, excluding the bodies of subqueries. */
 export function childrenOf(e: Expression): readonly Expression[] {
@@ -129,13 +129,15 @@ export function mapChildren(e: Expression, map: (child: Expression) => Expressio
   }
 }
 
-/** Replaces variables, including those in subqueries. */
+/** Replaces variables, including those in subqueries. Leaves `e` unchanged, because the caller may still use it. */
 export function substitute(e: Expression, expressions: ReadonlyMap<number, Expression>): Expression {
   if (expressions.size === 0) return e;
+  const copies = new WeakMap<Cte, Cte>();
+  const inside = (node: QueryNode): QueryNode => mapExpressions(mapInputs(withCopiedCtes(node, copies), inside), map);
   const map = (at: Expression): Expression => {
     if (at.type === "variable") return expressions.get(at.variable.id) ?? at;
     const mapped = mapChildren(at, map);
-    return mapped.type === "subquery" ? { ...mapped, query: mapTree(mapped.query, map) } : mapped;
+    return mapped.type === "subquery" ? { ...mapped, query: inside(mapped.query) } : mapped;
   };
   return map(e);
 }

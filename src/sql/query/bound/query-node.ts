@@ -1,5 +1,5 @@
 /** The output variables of query nodes, and tree traversal. */
-import type { Expression, QueryNode, SetFunction, SortKey, Variable, WindowFrame } from "./bound-tree.ts";
+import type { Cte, Expression, QueryNode, SetFunction, SortKey, Variable, WindowFrame } from "./bound-tree.ts";
 import { spend } from "./planning-steps.ts";
 
 /** A cache, because each join in a chain needs the variables of all joins below it. */
@@ -119,6 +119,18 @@ export function mapInputs(node: QueryNode, map: (input: QueryNode) => QueryNode)
     case "lock":
       return { ...node, input: map(node.input) };
   }
+}
+
+/**
+ * Copies the CTEs that the node defines, so that `mapInputs` leaves the original ones unchanged, and redirects a
+ * reference to its copy. Call it for each node from the top down, with the same `copies`.
+ */
+export function withCopiedCtes(node: QueryNode, copies: WeakMap<Cte, Cte>): QueryNode {
+  const copyOf = (cte: Cte): Cte => copies.get(cte) ?? cte;
+  if (node.type === "cte-scan" || node.type === "recursive-union") return { ...node, cte: copyOf(node.cte) };
+  if (node.type !== "with") return node;
+  for (const cte of node.ctes) copies.set(cte, { ...cte });
+  return { ...node, ctes: node.ctes.map(copyOf) };
 }
 
 type Map = (e: Expression) => Expression;
