@@ -6,13 +6,13 @@
  */
 
 import type { Expression } from "../bound/bound-tree.ts";
-import { conjunctsOf, isVolatile, readsAny, some, variablesIn } from "../bound/expression.ts";
+import { conjunctsOf, isVolatile, readsAny, some } from "../bound/expression.ts";
 import { mayReplan, stepsSpent } from "../bound/planning-steps.ts";
-import { idsOf } from "../bound/query-node.ts";
 import { compile, isAsync } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
 import { append, either } from "../run/row-operators.ts";
 import { isKeyColumn } from "./estimate.ts";
+import { isComputable } from "./order-plans.ts";
 import { type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
 import { planScan, rowIdsOf, type Scan, sortingCost } from "./scan-plans.ts";
 
@@ -82,10 +82,7 @@ function planEither(
   [a, b]: readonly [Planned, Planned],
   required: RequiredProperties,
 ): Planned {
-  // the order may reference subqueries and columns that only a projection above computes
-  const has = idsOf(a.operator.variables);
-  const isAvailable = (e: Expression): boolean => !isAsync(e) && [...variablesIn(e)].every((id) => has.has(id));
-  const maySort = (required.order ?? []).every(({ expression }) => isAvailable(expression));
+  const maySort = isComputable(required.order, a.operator.variables);
   const isOrdered = maySort ? a.isOrdered || b.isOrdered : a.isOrdered && b.isOrdered;
   const inOrder = (one: Planned): Operator =>
     isOrdered && !one.isOrdered && required.order !== undefined

@@ -7,7 +7,7 @@ import type { SqlValue } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { isVolatile, passThrough, variablesIn, variablesInAll } from "../bound/expression.ts";
 import { mayReplan, stepsSpent } from "../bound/planning-steps.ts";
-import { variablesOf } from "../bound/query-node.ts";
+import { idsOf, variablesOf } from "../bound/query-node.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
@@ -29,6 +29,12 @@ export const compileKeys = (keys: readonly SortKey[], layout: RowLayout): readon
     isDescending,
     nullsFirst,
   }));
+
+/** A required order may reference subqueries, and columns that only a projection above computes. */
+export function isComputable(order: readonly SortKey[] | undefined, variables: readonly Variable[]): boolean {
+  const ids = idsOf(variables);
+  return expressionsOf(order ?? []).every((e) => !isAsync(e) && [...variablesIn(e)].every((id) => ids.has(id)));
+}
 
 export function planSort(planner: Planning, node: Node<"sort">, required: RequiredProperties): Planned {
   const postponed = postponeColumns(node, node.keys, () => true);

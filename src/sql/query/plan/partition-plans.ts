@@ -15,7 +15,7 @@ import type { Runtime } from "../run/runtime.ts";
 import { hasNoEffects } from "./join-plans.ts";
 import { isRowIndependent, spanOf } from "./key-spans.ts";
 import { planFilteredScan } from "./or-plans.ts";
-import { compileKeys } from "./order-plans.ts";
+import { compileKeys, isComputable } from "./order-plans.ts";
 import { operandsOf, prunedPartitions } from "./partition-pruning.ts";
 import { type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
 import { rowIdsOf, type Scan } from "./scan-plans.ts";
@@ -73,7 +73,8 @@ function planPartitions(
   const inputs = new Map(leaves.map((leaf, i) => [leaf, planner.ordered((plans[i] as Planned).operator, variables)]));
   const chosen = (runtime: Runtime): readonly Operator[] => choose(runtime).flatMap((leaf) => inputs.get(leaf) ?? []);
   const all = [...inputs.values()];
-  const isOrdered = above === undefined && plans.every((plan) => plan.isOrdered);
+  const mayMerge = all.length < 2 || isComputable(required.order, variables);
+  const isOrdered = above === undefined && mayMerge && plans.every((plan) => plan.isOrdered);
   const order = isOrdered && all.length > 1 ? required.order : undefined;
   const rows = all.reduce((sum, { info }) => sum + info.rows, 0);
   const title = all.length === 0 ? "Result" : order === undefined ? "Append" : "Merge Append";
