@@ -43,6 +43,8 @@ export interface ChangeSession extends TableLocks {
   spend(rows: number): Promise<void> | undefined;
   /** Counts the rows that a statement has changed, and by how many the table has grown, for automatic ANALYZE. */
   countChanges(table: Table, changed: number, grown: number): void;
+  /** The sum of those counts for the table in this transaction. A statement adds its own when it ends. */
+  changeCountOf(table: Table): number;
   /** Runs a referential action as the table's owner, whose privileges its BEFORE triggers then have. */
   runAsOwner<T>(table: Table, work: () => Promise<T>): Promise<T>;
   /** Evaluates the table's index expressions for existing rows (session-roles/owners-code). */

@@ -1,6 +1,6 @@
 /** Column defaults, for columns that a statement gives no value. */
 import { defaultOf } from "../catalog/domains.ts";
-import type { Table } from "../catalog/relation.ts";
+import type { Oid, Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { hasState, SqlError } from "../sql-error.ts";
@@ -9,7 +9,7 @@ import type { ChangeExecution } from "./change-execution.ts";
 
 export class ColumnDefaults {
   readonly #table: Table;
-  readonly #expressions: readonly (Pick<TableExpression, "evaluate"> | undefined)[];
+  readonly #expressions: readonly (Pick<TableExpression, "evaluate" | "volatileRoutines"> | undefined)[];
 
   /** `positions`: the columns whose defaults are needed. Default: all. */
   constructor(context: PlanContext, table: Table, positions?: readonly number[]) {
@@ -24,9 +24,14 @@ export class ColumnDefaults {
         return planStoredExpression(context, table, stored, { clause: "DEFAULT expressions", column: target });
       } catch (error) {
         if (!hasState(error, "42501")) throw error;
-        return { evaluate: () => Promise.reject(new SqlError("42501", error.message)) }; // only if the default is used
+        // It fails only if the default is used.
+        return { evaluate: () => Promise.reject(new SqlError("42501", error.message)), volatileRoutines: [] };
       }
     });
+  }
+
+  get volatileRoutines(): readonly Oid[] {
+    return this.#expressions.flatMap((expression) => expression?.volatileRoutines ?? []);
   }
 
   /** Null for generated columns: they are computed when the row is complete. */

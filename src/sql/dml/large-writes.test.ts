@@ -405,3 +405,16 @@ test("spill-files/removed: writes, checks and RETURNING spill, and no file outli
     await expect.poll(() => disk.list("sql-temporary"), { interval: 1, timeout: 20_000 }).toEqual([]);
   }
 });
+
+test("trigger/row-unchanged: a streamed UPDATE fails if a stable function changes its table", async () => {
+  const { session, stored } = await open(withBatchesOf(2));
+  await session.run(`create table u (id int primary key, n int, k int); create index on u (k);
+    insert into u select i, 0, i from generate_series(1, 20) i;
+    create function touch(i int) returns int language sql as 'update u set k = 0 where id = 12 and i = 10 returning 1';
+    create function hidden(i int) returns int language plpgsql stable as 'begin return touch(i); end'`);
+  const before = await stored();
+  expect((await session.run("update u set n = hidden(id)")).join()).toMatch(
+    /^0A000 a function cannot change table "u"/,
+  );
+  expect(await stored()).toEqual(before);
+});

@@ -25,6 +25,8 @@ export function changeLocked(plan: LockedChange): ChangeRun {
 
 interface LockedChange extends TargetChange {
   readonly strength: LockStrength | ((row: SqlRow) => LockStrength);
+  /** A function in a default, a check or a policy may read or change the table. */
+  readonly assignRunsSql?: boolean;
 }
 
 function* changeRows(
@@ -90,8 +92,8 @@ function* changeRows(
 }
 
 /** A stream writes a row before it checks it, which trigger/row-unchanged forbids. */
-const runsSql = ({ writer }: TargetChange, { session }: ChangeExecution): boolean =>
-  writer.mayRunSql || session.hasNestedChanges;
+const runsSql = ({ writer, assignRunsSql = false }: LockedChange, { session }: ChangeExecution): boolean =>
+  assignRunsSql || writer.mayRunSql || session.hasNestedChanges;
 
 /** Splits the row keys, in order, into runs with the same lock strength. */
 function runsOf(

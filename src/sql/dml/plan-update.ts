@@ -19,13 +19,24 @@ import type { PlannedChange } from "./planned-change.ts";
 import { withStatementTriggers } from "./relation-triggers.ts";
 import { isSame } from "./same-value.ts";
 import { TableWriter } from "./table-writer.ts";
+import { mayRunSql } from "./trigger-functions.ts";
 
 export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
   const targets = change.update(statement);
   if (change.instead !== undefined) return changeInstead(context, change.instead, "UPDATE", targets);
   const { table, returning, assigned, assignedAt } = targets;
   const writer = new TableWriter(context, table, assignedNames(change, table, statement.targetList));
-  const assign = withPolicyCheck(change.policyCheck(table, "update"), assignments(writer, assigned, context));
+  const defaults = defaultsOf(writer, assigned, context);
+  const assign = withPolicyCheck(
+    change.policyCheck(table, "update"),
+    assignments(writer, assigned, context, { defaults }),
+  );
+  // `locksRows` now also covers the functions in the policies for new rows.
+  const assignRunsSql =
+    change.binding.locksRows ||
+    [...defaults.volatileRoutines, ...writer.volatileRoutines].some((routine) =>
+      mayRunSql(context.catalog, { routine }),
+    );
   // As in PostgreSQL, the lock strength depends on the values, because many applications assign every column.
   const keys = assignedKeys(writer, assigned);
   const strengthOf = (row: SqlRow): LockStrength =>
@@ -46,7 +57,11 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
     table,
     description: { title: `Update on ${table.name}`, source: targets.operator },
     byKey: targets.isByKey && typeof strength === "string" ? { table, strength } : undefined,
-    run: withStatementTriggers(writer.triggers, ["UPDATE"], changeLocked({ targets, writer, strength, assign })),
+    run: withStatementTriggers(
+      writer.triggers,
+      ["UPDATE"],
+      changeLocked({ targets, writer, strength, assign, assignRunsSql }),
+    ),
   };
 }
 
@@ -68,12 +83,23 @@ export function assignedKeys(
     .filter(({ position }) => referablePositions.includes(position));
 }
 
+/** The defaults of the columns that are SET to DEFAULT. */
+function defaultsOf({ table }: TableWriter, assigned: readonly Assigned[], context: PlanContext): ColumnDefaults {
+  const positions = assigned
+    .filter(({ isDefault }) => isDefault)
+    .map(({ column }) => table.columns.findIndex(({ number }) => number === column));
+  return new ColumnDefaults(context, table, positions);
+}
+
 /** The row after SET and the BEFORE ROW triggers, complete and checked. undefined: a trigger has skipped it. */
 export function assignments(
   writer: TableWriter,
   assigned: readonly Assigned[],
   context: PlanContext,
-  { mayMove }: { readonly mayMove: boolean } = { mayMove: true },
+  {
+    mayMove = true,
+    defaults = defaultsOf(writer, assigned, context),
+  }: { readonly mayMove?: boolean; readonly defaults?: ColumnDefaults } = {},
 ): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow | undefined> {
   const { table } = writer;
   const positions = assigned.map(({ column }) => table.columns.findIndex(({ number }) => number === column));
@@ -88,7 +114,6 @@ export function assignments(
     });
   }
   const byDefault = positions.filter((_, i) => assigned[i]?.isDefault === true);
-  const defaults = new ColumnDefaults(context, table, byDefault);
   const setDefaults = async (after: SqlValue[], execution: ChangeExecution): Promise<void> => {
     for (const position of byDefault) after[position] = await defaults.value(position, execution);
   };

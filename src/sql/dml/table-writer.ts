@@ -24,6 +24,7 @@ import {
   hasEntries,
   type Index,
   isOrderedIndex,
+  type Oid,
   type Table,
 } from "../catalog/relation.ts";
 import { type EncodedEntry, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../catalog/table-entries.ts";
@@ -220,6 +221,11 @@ export class TableWriter {
 
   #completed(result: MaybePromise<SqlRow | undefined>, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
     return andThen(result, (row) => row && this.complete([...row], execution));
+  }
+
+  /** The volatile functions that `complete` calls. */
+  get volatileRoutines(): readonly Oid[] {
+    return [...this.#generated, ...this.#checks].flatMap(({ expression }) => expression.volatileRoutines);
   }
 
   get #hasRowExpressions(): boolean {

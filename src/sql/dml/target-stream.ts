@@ -20,9 +20,11 @@
 import { ByteWriter, compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { IngestWriter, rowRule } from "../../txn/ingest-writer.ts";
 import { keyName } from "../../txn/key-name.ts";
+import type { Table } from "../catalog/relation.ts";
 import { type QueryRows, rowChanged, type TargetRows } from "../query/query-plan.ts";
 import { RowFormat } from "../query/run/row-file.ts";
 import { bytesOf } from "../query/run/runtime.ts";
+import { SqlError } from "../sql-error.ts";
 import { ExternalSort } from "../storage/external-sort.ts";
 import { newestChunks } from "../storage/large-values.ts";
 import { isChunkKey, moveMarkerOf } from "../storage/row-keys.ts";
@@ -104,6 +106,7 @@ export class TargetStream {
     const { table, types } = this.#plan.targets;
     const [format, out] = [new RowFormat(types, environment.types), new ByteWriter()];
     const scattered = new ExternalSort(statement.large);
+    const changeCount = session.changeCountOf(table);
     await session.lockForWrites(table);
     try {
       let last: Uint8Array | undefined = EMPTY_BYTES;
@@ -130,6 +133,7 @@ export class TargetStream {
       }
       await this.#send();
       await this.#send(); // completes the last batch
+      if (session.changeCountOf(table) !== changeCount) throw nestedChange(table);
       if (this.#mustRestart) throw rowChanged;
       return this.#count;
     } finally {
@@ -277,6 +281,12 @@ export class TargetStream {
     if (results.length > 0) await this.#emit(results);
   }
 }
+
+/** trigger/row-unchanged. A statement with volatile functions is not streamed, but a stable one may call them. */
+const nestedChange = ({ name }: Table): SqlError =>
+  new SqlError("0A000", `a function cannot change table "${name}" while a statement changes many of its rows`, {
+    hint: "The statement has changed nothing. Declare each function that leads to the change as VOLATILE.",
+  });
 
 /** target-stream/recheck: a chunk that the snapshot lacks belongs to the newest version (large-value/immutable). */
 function withNewestChunks({ reads, statement }: ChangeExecution): StatementReads {

@@ -56,7 +56,10 @@ export function triggerFunction(
  * False only if the function certainly reads and writes no table: its source has no keyword that begins a statement or
  * a query, and names no other user-defined routine.
  */
-export function mayRunSql(catalog: Catalog, { routine: oid, condition }: Trigger): boolean {
+export function mayRunSql(
+  catalog: Catalog,
+  { routine: oid, condition }: Pick<Trigger, "routine" | "condition">,
+): boolean {
   const routine = catalog.objectOf(oid);
   const source = `${routine?.kind === "routine" ? routine.source : ""} ${condition?.sql ?? ""}`.toLowerCase();
   const words = source.replaceAll(/'(insert|update|delete)'/g, "").match(/[\w$\u0080-\uffff]+/g) ?? [];

@@ -145,6 +145,10 @@ export class StatementChanges implements ChangeSession {
     });
   }
 
+  changeCountOf({ rows }: Table): number {
+    return this.#scope.block.changedRows?.get(rows.storage)?.changed ?? 0;
+  }
+
   countChanges({ rows }: Table, changed: number, grown: number): void {
     this.#scope.block.changeCount += changed;
     this.#changeCount += changed;

@@ -258,6 +258,8 @@ export interface TableExpression extends RowExpression {
   readonly isImmutable: boolean;
   /** The value may differ for each row. `now()` is neither volatile nor immutable. */
   readonly isVolatile: boolean;
+  /** The volatile user-defined functions that it calls. */
+  readonly volatileRoutines: readonly Oid[];
 }
 
 /** RETURNING over rows of a given shape. */

@@ -1,7 +1,7 @@
 /** Expressions stored in the catalog: defaults, checks, generated columns, index expressions and index predicates. */
 
 import type { Node } from "@pgsql/types";
-import type { StoredExpression, Table } from "../catalog/relation.ts";
+import type { Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { findCast } from "../functions/casts.ts";
 import type { ResolvedCast } from "../functions/resolved-call.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -13,7 +13,7 @@ import { scanOf } from "./bind/from.ts";
 import type { Clause } from "./bind/scope.ts";
 import { parseStored, tableScope } from "./bind/stored-expressions.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
-import { isVolatile, readsAny, some, startOf, variableOf, variablesIn } from "./bound/expression.ts";
+import { childrenOf, isVolatile, readsAny, some, startOf, variableOf, variablesIn } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
 import type { PlanContext, RowExpression, TableExpression } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
@@ -40,7 +40,20 @@ function planOverTable(binding: Binding, table: Table, node: Node, use: TableExp
   const read = variablesIn(expression);
   const columns = variables.filter(({ id }) => read.has(id)).map(({ columnNumber }) => columnNumber);
   const isImmutable = !some(expression, mayVary);
-  return { ...rowExpression(binding, expression, variables), columns, isImmutable, isVolatile: isVolatile(expression) };
+  return {
+    ...rowExpression(binding, expression, variables),
+    columns,
+    isImmutable,
+    isVolatile: isVolatile(expression),
+    volatileRoutines: volatileRoutinesOf(expression),
+  };
+}
+
+function volatileRoutinesOf(e: Expression): readonly Oid[] {
+  const inner = childrenOf(e).flatMap(volatileRoutinesOf);
+  return e.type === "session-call" && e.call.routine?.volatility === "volatile"
+    ? [e.call.routine.oid, ...inner]
+    : inner;
 }
 
 /**
