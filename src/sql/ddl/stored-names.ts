@@ -1,15 +1,16 @@
 /** Names in the SQL text of stored expressions and views: a rename rewrites them, and a drop searches them. */
 
-import type { ColumnRef, FuncCall, Node, RangeVar, ResTarget } from "@pgsql/types";
+import type { CollateClause, ColumnRef, FuncCall, Node, RangeVar, ResTarget } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import { findCollation } from "../catalog/collations.ts";
 import { installedExtensions } from "../catalog/extensions.ts";
 import type { CatalogObject, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import { systemRelations, withSystemSchema } from "../catalog/system-relations.ts";
 import { functionsNamed } from "../functions/function-catalog.ts";
 import { quotedName } from "../functions/quote.ts";
 import { columnName } from "../query/bind/column-names.ts";
 import { planQuery } from "../query/plan-query.ts";
-import type { PlanContext } from "../query/query-plan.ts";
+import type { PlanContext, VirtualTable } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, firstTarget, nameOf, namesOf, replaceNode, visit } from "../syntax/node-tag.ts";
@@ -257,7 +258,8 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
       const oldName = before.relationOf(table?.oid ?? 0)?.name;
       if (column !== undefined && table !== undefined && oldName !== undefined && table.name !== oldName)
         return followOwnTable(column, table, oldName);
-      const collate = as(node, "CollateClause");
+      // The clause has no tag in a column definition list.
+      const collate = "collname" in node ? (node as CollateClause) : undefined;
       if (collate !== undefined) {
         const names = namesOf(collate.collname);
         const now = nowOf((catalog, where) => catalog.objectOf(Number(findCollation(catalog, names, where))), path);

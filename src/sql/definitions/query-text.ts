@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/ruleutils.c, get_select_query_def(), for the layout.
  */
 import type { CommonTableExpr, JoinExpr, Node, RangeFunction, SelectStmt, WithClause } from "@pgsql/types";
+import { findCollation } from "../catalog/collations.ts";
 import type { StoredExpression } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { columnName } from "../query/bind/column-names.ts";
@@ -17,7 +18,7 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 import { callTerm, writeKey, writeOrder, writeWindow } from "./call-terms.ts";
 import { hasColumns, termOf, variableIdOf } from "./expression-terms.ts";
 import { type DefinitionOptions, INDENT, Printer, type Printers } from "./printer.ts";
-import { fullName, relationName, typeName, virtualName } from "./sql-names.ts";
+import { collationName, fullName, relationName, typeName, virtualName } from "./sql-names.ts";
 
 export const printers: Printers = { term: termOf, subquery: (p, select) => writeQuery(p, select, { isNamed: false }) };
 
@@ -343,9 +344,11 @@ class FromClause {
 
   #writeDefinitions(list: readonly Node[] | undefined): void {
     const p = this.#p;
-    const definitions = nodesOf(list, "ColumnDef").map(({ colname = "", typeName: name }) => {
+    const definitions = nodesOf(list, "ColumnDef").map(({ colname = "", typeName: name, collClause }) => {
       const { type, typmod } = typeOf(p.binding, name);
-      return `${quoteIdentifier(colname)} ${typeName(p.plan, type, typmod)}`;
+      const id = collClause && findCollation(p.plan.catalog, namesOf(collClause.collname), p.binding.searchPath);
+      const collate = id === undefined || id === "default" ? "" : ` COLLATE ${collationName(p.plan, id)}`;
+      return `${quoteIdentifier(colname)} ${typeName(p.plan, type, typmod)}${collate}`;
     });
     p.write(`(${definitions.join(", ")})`);
   }
