@@ -30,6 +30,7 @@ import { reindex } from "./reindex.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
 import { createAggregate } from "./routines/create-aggregate.ts";
 import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
+import { preserveCallsFromConstructors } from "./routines/stored-calls.ts";
 import { createSchemaWithElements } from "./schema-elements.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
 import { checkTableNames } from "./stored-aliases.ts";
@@ -133,6 +134,7 @@ export async function preservingReferences<T>(ddl: DdlContext, work: (ddl: DdlCo
   const result = await work(ddl);
   await inheritTriggers(ddl, before);
   qualifyShadowed(ddl, before); // first, or a new view that shadows its own table would read itself
+  preserveCallsFromConstructors(ddl, before);
   freezeTimeLiterals(ddl, before);
   checkFieldsKept(ddl, before);
   checkTableNames(ddl, before);

@@ -151,6 +151,13 @@ function anyTypeOfName({ types }: Catalog, names: readonly string[], path: reado
   return holder === undefined ? undefined : types.byName(name, holder);
 }
 
+const systemTableOf = (
+  { plan }: DdlContext,
+  catalog: Catalog,
+  name: string,
+  path: readonly string[],
+): VirtualTable | undefined => plan.findVirtualTable?.(catalog, name, withSystemSchema(path));
+
 function relationOfText(catalog: Catalog, text: string, path: readonly string[]): CatalogObject | undefined {
   const [name = "", schema] = partsOf(text);
   return /^\d+$/.test(text)
@@ -244,6 +251,18 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
     if (now.element !== undefined) type.arrayBounds = [{ Integer: { ival: -1 } }];
     return true;
   };
+  /** For a call such as `citext('x')`, which may be a cast to the type of an extension. */
+  const hiddenType = (names: readonly string[], path: readonly string[]): SqlType | undefined => {
+    const [old, now] = [anyTypeOfName(before, names, path), anyTypeOfName(after, names, path.map(schemaNow))];
+    return old === undefined || now === undefined || old.oid === now.oid ? undefined : after.types.byOid(old.oid);
+  };
+  /** Qualifies a system table that a new table hides, because `pg_catalog` is not first in the path. */
+  const followSystemTable = (range: RangeVar, path: readonly string[]): boolean => {
+    const old = systemTableOf(ddl, before, range.relname ?? "", path);
+    if (old === undefined || systemTableOf(ddl, after, old.name, path.map(schemaNow)) !== undefined) return false;
+    range.schemaname = old.schema;
+    return true;
+  };
   /** FOR UPDATE OF names items of FROM, which keep their names. */
   const locked = new WeakSet<Node>();
   const change =
@@ -288,6 +307,15 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
         else replaceNode(node, { TypeCast: { arg: call.args?.[0] as Node, typeName: { names, typemod: -1 } } });
         return true;
       }
+      const hidden = call?.args?.length === 1 ? hiddenType(namesOf(call.funcname), path) : undefined;
+      if (
+        call !== undefined &&
+        hidden !== undefined &&
+        callsType({ ...ddl.plan, catalog: before }, stored, owner, call)
+      ) {
+        call.funcname = [hidden.schema, hidden.name].map((sval) => ({ String: { sval } }));
+        return true;
+      }
       const qualifier = as(call?.funcname?.at(-2), "String");
       if (qualifier?.sval !== undefined && schemaNow(qualifier.sval) !== qualifier.sval) {
         qualifier.sval = schemaNow(qualifier.sval);
@@ -308,6 +336,7 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
       const range = as(node, "RangeVar") ?? change?.relation;
       const { relname = "", schemaname } = range ?? {};
       if (range === undefined) return false;
+      if (schemaname === undefined && !ctes.has(relname) && followSystemTable(range, path)) return true;
       const now = nowOf(
         (catalog, where) => catalog.relation(relname, schemaname === undefined ? where : [schemaname]),
         path,
@@ -403,9 +432,12 @@ export function qualifyShadowed(ddl: DdlContext, before: Catalog): void {
   const extensions = installedExtensions(ddl.change.catalog);
   const namesIn = ({ oid, name }: CatalogObject): readonly string[] =>
     extensions.find(({ object }) => object.oid === oid)?.contents.types.map((type) => type.name) ?? [name];
+  if (added.length === 0) return;
   const names = new Set(added.flatMap(namesIn));
-  if (!objects.some((it) => before.objectOf(it.oid) !== undefined && namesIn(it).some((name) => names.has(name))))
-    return;
+  const isTaken =
+    objects.some((it) => before.objectOf(it.oid) !== undefined && namesIn(it).some((name) => names.has(name))) ||
+    [...systemRelations()].some(({ name }) => names.has(name));
+  if (!isTaken) return;
   // With one schema per tenant, names repeat constantly. Parse only SQL with that schema in its search path.
   const schemas = new Set(added.map(({ schema }) => ddl.schemaName(schema)));
   propagateRenames(ddl, before, ({ searchPath }) => searchPath.some((name) => schemas.has(name)));

@@ -40,6 +40,20 @@ export function preserveCallsOfRoutines(ddl: DdlContext, before: Catalog, extens
   if (shared.length > 0) pinCalls(ddl, before, shared, installed);
 }
 
+/** routines/stored-calls-stable, after any DDL. A range type has constructors with its name. */
+export function preserveCallsFromConstructors(ddl: DdlContext, before: Catalog): void {
+  const names = newConstructors(ddl, before);
+  if (names.length > 0) preserveCalls(ddl, before, names);
+}
+
+/** The names of the range and multirange types that have been created, renamed or moved. */
+const newConstructors = ({ change }: DdlContext, before: Catalog): readonly string[] =>
+  [...change.catalog.objects()].flatMap((it) => {
+    if (it.kind !== "range" && it.kind !== "multirange") return [];
+    const old = before.objectOf(it.oid);
+    return old?.kind === it.kind && old.name === it.name && old.schema === it.schema ? [] : [it.name];
+  });
+
 function pinCalls(ddl: DdlContext, before: Catalog, names: readonly string[], extension?: InstalledExtension): void {
   const follow = (stored: StoredExpression, owner: SqlOwner): StoredExpression => {
     if (!names.some((name) => stored.sql.includes(name.replaceAll('"', '""')))) return stored;
@@ -53,8 +67,11 @@ function pinCalls(ddl: DdlContext, before: Catalog, names: readonly string[], ex
       );
       // A routine may hide the function in its new schema, and `followMoves` leaves a name that a routine shares.
       if (was === 0 && extension !== undefined) return callsExtension(ddl, before, call, stored.searchPath, extension);
+      const [name = "", schema] = namesOf(call.funcname).toReversed();
+      if (was === 0 && schema === undefined && isBuiltin(ddl.plan, name) && newConstructors(ddl, before).includes(name))
+        return true;
       // Any routine of its name hides a file function, even one that does not match the call.
-      return was !== undefined && (was !== is || isFileFunction(namesOf(call.funcname).at(-1)));
+      return was !== undefined && (was !== is || isFileFunction(name));
     };
     const pinned = rewritten(stored, owner.table === undefined ? "query" : "expression", (node) => {
       // A column or a FROM item is named after its function. Parents are visited first.
