@@ -4,7 +4,7 @@
  */
 import type { CommonTableExpr, JoinExpr, Node, SelectStmt, SubLink, WithClause } from "@pgsql/types";
 import { notSupported, type SqlError } from "../../sql-error.ts";
-import { as, namesOf } from "../../syntax/node-tag.ts";
+import { as, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { hasIcuOrder } from "../../values/collation.ts";
 import type { Cte, QueryNode, Variable, WithChange } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -234,12 +234,20 @@ function referencedNames(node: unknown): readonly unknown[] {
   const { relname, schemaname, withClause } = node as {
     readonly relname?: unknown;
     readonly schemaname?: unknown;
-    readonly withClause?: { readonly ctes?: readonly Node[] };
+    readonly withClause?: WithClause;
   };
   if (relname !== undefined && schemaname === undefined) return [relname];
-  const names = Object.values(node).flatMap(referencedNames);
+  const names = Object.values(node).flatMap((child) => (child === withClause ? [] : referencedNames(child)));
   spend(4 + names.length);
   if (withClause === undefined) return names;
-  const shadowed = new Set<unknown>(withClause.ctes?.map((cte) => as(cte, "CommonTableExpr")?.ctename));
-  return names.filter((name) => !shadowed.has(name));
+  // Without RECURSIVE, a CTE sees only those before it.
+  const ctes = nodesOf(withClause.ctes, "CommonTableExpr");
+  const shadowed = new Set<unknown>(withClause.recursive === true ? ctes.map(({ ctename }) => ctename) : []);
+  const isFree = (name: unknown): boolean => !shadowed.has(name);
+  const inCtes = ctes.flatMap(({ ctename, ctequery }) => {
+    const free = referencedNames(ctequery).filter(isFree);
+    shadowed.add(ctename);
+    return free;
+  });
+  return [...inCtes, ...names.filter(isFree)];
 }
