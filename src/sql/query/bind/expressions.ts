@@ -31,7 +31,7 @@ import { bindOperation, compareRows, operation } from "./operations.ts";
 import { qualifiedOperator } from "./resolution.ts";
 import { columnOrVariable, fieldsOfType } from "./routine-variables.ts";
 import type { NameScope, ScopeTable } from "./scope.ts";
-import { bindSubscripts, fieldsOf } from "./subscripts.ts";
+import { bindSubscripted, bindSubscripts, fieldsOf } from "./subscripts.ts";
 import { typeOf } from "./type-names.ts";
 
 export function bindExpression(binding: Binding, scope: NameScope, node: Node): Expression {
@@ -103,7 +103,7 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   if ("A_ArrayExpr" in node) return bindArray(binding, scope, node.A_ArrayExpr, undefined);
   if ("A_Indirection" in node) {
     const { arg, indirection = [] } = node.A_Indirection;
-    return bindSubscripts(binding, scope, bind(arg as Node), indirection);
+    return bindSubscripts(binding, scope, bindSubscripted(binding, scope, arg as Node), indirection);
   }
   if ("RowExpr" in node) {
     const args = expandRow(binding, scope, node.RowExpr.args ?? []);

@@ -34,7 +34,8 @@ import { NameScope } from "./scope.ts";
 import { atPosition, bindKey, byAlias, listedConstant } from "./select-positions.ts";
 import { bindSetOperation } from "./set-operations.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
-import { bindSubscripts, fieldsOf } from "./subscripts.ts";
+import { bindSubscripted, bindSubscripts, fieldsOf } from "./subscripts.ts";
+import { withWindows } from "./windows.ts";
 import { bindWith, checkNotRecursive } from "./with.ts";
 
 export function bindQuery(
@@ -241,7 +242,7 @@ export function bindTargets(
     const indirection = as(val, "A_Indirection");
     if (indirection?.indirection?.some((part) => "A_Star" in part) === true) {
       const { arg, indirection: parts = [] } = indirection;
-      const base = binding.binders.expression(binding, scope, arg as Node);
+      const base = bindSubscripted(binding, scope, arg as Node);
       const fields = fieldsOf(binding, bindSubscripts(binding, scope, base, parts.slice(0, -1)));
       binding.context.onStar?.(
         indirection,

@@ -17,6 +17,19 @@ import { asBaseType } from "./domain-checks.ts";
 import { operation } from "./operations.ts";
 import type { NameScope } from "./scope.ts";
 
+/** Binds the `t` of `(t).a` and `(t).*`. These see the column aliases of a table, although its row type does not. */
+export function bindSubscripted(binding: Binding, scope: NameScope, node: Node): Expression {
+  const e = binding.binders.expression(binding, scope, node);
+  const row = e.type === "case" && isOptionalRow(e) ? e.otherwise : e;
+  const name = as(node, "ColumnRef")?.fields?.findLast((field) => "String" in field);
+  if (row.type !== "row" || name === undefined) return e;
+  for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
+    const table = at.tables.find((it) => it.name === nameOf(name) && it.columns[0]?.expression === row.args[0]);
+    if (table !== undefined) return { ...row, names: table.columns.map((column) => column.name) };
+  }
+  return e; // the argument of an inlined function
+}
+
 export function bindSubscripts(
   binding: Binding,
   scope: NameScope,
