@@ -29,6 +29,7 @@ import { isOn, requireOnColumns, type TargetUse } from "./bind/privileges.ts";
 import { barrier, type PolicyCommand, visibleRows } from "./bind/row-security.ts";
 import { NameScope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery, withSets } from "./bind/select.ts";
+import { expressionsOf } from "./bind/set-operations.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
 import { mayNameSystemColumn } from "./bind/system-columns.ts";
 import { bindWith, referencesName } from "./bind/with.ts";
@@ -456,14 +457,7 @@ export class ChangeBinding {
     const { binding, scope } = this;
     const query = bindQuery(binding, scope, select, { keepUnknown: true });
     this.#checkWidth(query.columns.length, columns, isListed, undefined);
-    const cells = query.columns.map((from) => {
-      const literal =
-        query.node.type === "project"
-          ? query.node.outputs.find((output) => output.variable.id === from.id)?.expression
-          : undefined;
-      return literal?.dataType.name === "unknown" ? literal : variableOf(from, literal?.location);
-    });
-    const values = insertedValues(binding, scope, this.#targets, columns, cells);
+    const values = insertedValues(binding, scope, this.#targets, columns, expressionsOf(query));
     const outputs = columns.map((column, i): Computed => {
       const variable = variableFor(binding, column);
       return { variable, expression: values[i] ?? constantOf(DEFAULT_VALUE, variable.type) };

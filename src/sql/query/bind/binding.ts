@@ -61,6 +61,8 @@ export interface BoundQuery {
   readonly node: QueryNode;
   /** The result columns. Rows of `node` may have more variables. */
   readonly columns: readonly Variable[];
+  /** The columns that are untyped parameters, by variable id. INSERT or UNION determines their types. */
+  readonly parameters?: ReadonlyMap<number, Expression>;
 }
 
 export class Binding {

@@ -173,8 +173,12 @@ class GroupedScope implements Grouping {
     this.#numbers = numbers;
     this.#sets = sets.map((set) => [...set]);
     // a grouping column is null in sets that omit it, so it needs a variable of its own
-    this.#keys = expressions.map((expression) => ({ variable: this.#variableFor(expression), expression }));
-    this.#byIdentity = new Map(this.#keys.map(({ variable, expression }) => [expression, variable]));
+    const keys = expressions.map((expression) => ({ variable: this.#variableFor(expression), expression }));
+    this.#byIdentity = new Map(keys.map(({ variable, expression }) => [expression, variable]));
+    // An item of the select list keeps an unknown type in INSERT and UNION, but a parameter needs one.
+    this.#keys = keys.map((key) =>
+      key.expression.type === "parameter" ? { ...key, expression: resolveUnknown(binding, key.expression) } : key,
+    );
     this.#byKey = new Map([...numbers].map(([key, i]) => [key, (this.#keys[i] as Computed).variable])); // in bounds
     this.#setNumber = scope.groupings.length === 0 ? undefined : binding.variable("set", binding.type("int4"));
   }

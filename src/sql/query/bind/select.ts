@@ -147,9 +147,15 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
   const keys = order.map((key) => ({ ...key, expression: sortColumn(key.expression) }));
   const distinctOn = on?.map(sortColumn);
   for (const { key } of locks) computed.push(passThrough(key));
+  node = withWindows(binding, node, windows, computed);
+
+  const untyped = computed.filter(({ expression }) => expression.type === "parameter" && isUnknown(expression));
 
   if (isDistinct && distinctOn === undefined) {
-    const list: QueryNode = { type: "project", input: withSets(node, sets), outputs: computed };
+    const compared = computed.map((it) =>
+      untyped.includes(it) ? { ...it, expression: resolveUnknown(binding, it.expression) } : it,
+    );
+    const list: QueryNode = { type: "project", input: withSets(node, sets), outputs: compared };
     node = { type: "distinct", input: list, on: undefined };
     if (keys.length > 0) node = { type: "sort", input: node, keys };
   } else node = sortedList(node, sets, computed, keys, distinctOn);
@@ -158,7 +164,7 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
   if (options.consumer === "exists" && isPlainExists(scope, statement, node)) return { node: filtered, columns: [] };
   const columns = outputs.map(({ variable }) => variable);
   if (computed.length > outputs.length) node = { type: "project", input: node, outputs: columns.map(passThrough) };
-  return { node, columns };
+  return { node, columns, parameters: new Map(untyped.map(({ variable, expression }) => [variable.id, expression])) };
 }
 
 /** The binary format of `row('a')` names the type of each field, and PostgreSQL sends `unknown` for a literal. */

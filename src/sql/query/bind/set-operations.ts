@@ -97,8 +97,10 @@ export function matchColumns(
 }
 
 /** Returns the columns, using the underlying expression for untyped literals so that they can be coerced. */
-export function expressionsOf({ node, columns }: BoundQuery): readonly Expression[] {
+export function expressionsOf({ node, columns, parameters }: BoundQuery): readonly Expression[] {
   return columns.map((variable) => {
+    const parameter = parameters?.get(variable.id);
+    if (parameter !== undefined) return parameter;
     const output =
       node.type === "project" ? node.outputs.find((other) => other.variable.id === variable.id) : undefined;
     if (output !== undefined && isUnknown(output.expression) && output.expression.type !== "variable")
