@@ -158,3 +158,11 @@ describe("COLLATE in a column definition list", () => {
     expect(await session.rows(`select x from ${from} order by x`)).toEqual([["a"], ["B"]]);
   });
 });
+
+describe("a whole-row reference on the nullable side of a join", () => {
+  it("is not determined by grouping its columns", async () => {
+    const { session } = await connected();
+    const sql = "select to_json(e) from t left join jsonb_each('{}') e on true group by e.key, e.value";
+    expect((await session.run(sql)).join()).toMatch(/^42803 column "e.\*" must appear/);
+  });
+});

@@ -4,6 +4,7 @@
  *         transformGroupClause().
  */
 import type { Node, SelectStmt } from "@pgsql/types";
+import type { Table } from "../../catalog/relation.ts";
 import { notSupported, type SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import { SqlArray } from "../../values/sql-value.ts";
@@ -14,6 +15,7 @@ import {
   isVolatile,
   keyOf,
   mapChildren,
+  some,
   variableOf,
   variablesInAll,
 } from "../bound/expression.ts";
@@ -204,42 +206,66 @@ class GroupedScope implements Grouping {
   #map(e: Expression, isInner: boolean): Expression {
     // A constant is a grouping column only as the item of the select list, and not wherever its value is written.
     const group = this.#byIdentity.get(e) ?? (e.type === "constant" ? undefined : this.#byKey.get(keyOf(e)));
-    if (group !== undefined) return variableOf(group, e.location);
+    // In a subquery, PostgreSQL matches only columns. So `(SELECT a + 1)` is not null with `a, ROLLUP (a + 1)`.
+    if (group !== undefined && !(isInner && e.type !== "variable" && this.#readsOnlyGrouped(e)))
+      return variableOf(group, e.location);
     if (e.type === "variable") {
       const grouping = this.#scope.groupings.find(({ variable }) => variable.id === e.variable.id);
       if (grouping !== undefined) return this.#grouping(grouping.args, grouping.location);
-      return this.#scope.owns(e.variable.id) ? this.#dependent(e.variable, e.location, isInner) : e;
+      const isOwn = this.#scope.owns(e.variable.id) || this.#testedTable(e.variable) !== undefined;
+      return isOwn ? this.#dependent(e.variable, e.location, isInner) : e;
     }
     if (e.type === "subquery") {
       const test = e.test && this.#map(e.test, isInner);
       return { ...e, test, query: mapTree(e.query, (inner) => this.#map(inner, true)) };
     }
-    return mapChildren(e, (child) => this.#map(child, isInner));
+    const map = (child: Expression): Expression => this.#map(child, isInner);
+    const test = e.type === "case" && e.isNullIf === true ? e.branches[0]?.when : undefined;
+    return mapChildren(e, (child) => (child === test ? mapChildren(child, map) : map(child)));
+  }
+
+  /** The table whose whole-row reference tests this variable for a missing match. */
+  #testedTable({ id }: Variable): ScopeTable | undefined {
+    return this.#scope.tables.find(({ presence }) => presence?.id === id);
+  }
+
+  #readsOnlyGrouped(e: Expression): boolean {
+    const isUngrouped = (at: Expression): boolean =>
+      at.type === "variable" &&
+      this.#scope.owns(at.variable.id) &&
+      !this.#byKey.has(keyOf(at)) &&
+      this.#determinedTable(at.variable) === undefined;
+    // A whole-row reference counts as a column.
+    return !some(e, (at) => at.type === "subquery" || (at.type === "row" && at.names !== undefined) || isUngrouped(at));
   }
 
   /** If GROUP BY has the primary key, the table's other columns are functionally dependent and may be read. */
-  #dependent(variable: Variable, location: number | undefined, isInner: boolean): Expression {
-    const { catalog } = this.#binding;
-    const table = catalog.relationOf(variable.tableOid);
-    const primary =
-      table?.kind === "table" ? table.indexes.find(({ isPrimary, isUnique }) => isPrimary && isUnique) : undefined;
-    const entry = storedTables(this.#scope.tables).find(({ columns }) =>
-      columns.some(({ expression }) => expression.type === "variable" && expression.variable.id === variable.id),
+  #determinedTable(variable: Variable): Table | undefined {
+    const entry = storedTables(this.#scope.tables).find(
+      ({ columns, presence }) =>
+        presence?.id === variable.id ||
+        columns.some(({ expression }) => expression.type === "variable" && expression.variable.id === variable.id),
     );
+    const table = entry?.relation;
+    const primary = table?.indexes.find(({ isPrimary, isUnique }) => isPrimary && isUnique);
     const siblings = entry?.columns.map(({ expression }) =>
       expression.type === "variable" ? expression.variable : undefined,
     );
     const numbers = primary?.key.map(({ column }) => {
-      const sibling = siblings?.find((other) => other?.tableOid === variable.tableOid && other.columnNumber === column);
+      const sibling = siblings?.find((other) => other?.columnNumber === column);
       return sibling === undefined ? undefined : this.#numbers.get(keyOf(variableOf(sibling)));
     });
     const isGrouped =
       numbers !== undefined &&
       numbers.length > 0 &&
       numbers.every((number) => number !== undefined && this.#sets.every((set) => set.includes(number)));
-    if (!isGrouped) throw this.#ungrouped(variable, location, isInner);
-    const constraint =
-      table?.kind === "table" ? table.constraints.find(({ type }) => type === "primary-key") : undefined;
+    return isGrouped ? table : undefined;
+  }
+
+  #dependent(variable: Variable, location: number | undefined, isInner: boolean): Expression {
+    const table = this.#determinedTable(variable);
+    if (table === undefined) throw this.#ungrouped(variable, location, isInner);
+    const constraint = table.constraints.find(({ type }) => type === "primary-key");
     // A view depends on it.
     if (constraint !== undefined) this.#binding.context.onObject?.(constraint.oid, this.#binding.text);
     const key = { variable: this.#binding.copy(variable), expression: variableOf(variable) };
@@ -249,7 +275,9 @@ class GroupedScope implements Grouping {
     return variableOf(key.variable, location);
   }
 
-  #ungrouped({ tableName, name }: Variable, location: number | undefined, isInner: boolean): SqlError {
+  #ungrouped(variable: Variable, location: number | undefined, isInner: boolean): SqlError {
+    const tested = this.#testedTable(variable);
+    const { tableName, name } = tested === undefined ? variable : { tableName: tested.name, name: "*" };
     const column = tableName === undefined ? name : `${tableName}.${name}`;
     const message = isInner
       ? `subquery uses ungrouped column "${column}" from outer query`

@@ -115,7 +115,7 @@ function nullIf(binding: Binding, left: Expression, right: Expression, location:
   const variable = isVolatile(value) ? binding.variable("nullif", dataType, typmod) : undefined;
   const otherwise = variable === undefined ? value : variableOf(variable);
   const branches = [{ when: callOf(binding, equal, [otherwise, other], location), result: constantOf(null, dataType) }];
-  const body: Expression = { type: "case", branches, otherwise, dataType, typmod, location };
+  const body: Expression = { type: "case", isNullIf: true, branches, otherwise, dataType, typmod, location };
   return variable === undefined ? body : { type: "let", variable, value, body, dataType, typmod, location };
 }
 

@@ -86,6 +86,8 @@ export type Expression = Typed &
       }
     | {
         readonly type: "case";
+        /** The statement has NULLIF here, and does not contain the condition. */
+        readonly isNullIf?: boolean;
         readonly branches: readonly { readonly when: Expression; readonly result: Expression }[];
         readonly otherwise: Expression;
       }
