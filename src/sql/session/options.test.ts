@@ -149,6 +149,12 @@ describe("a parameter whose occurrences need different types", () => {
     await session.run("execute p(5)");
     expect(await session.rows("select a, b || '!', c + 0.5, d + 1 from x")).toEqual([["5", "5!", "5.5", "6"]]);
   });
+
+  it("is not rounded for a later item of IN", async () => {
+    const { session } = await connected();
+    await session.run("prepare p as select $1 in (n, i) from (values (1.4, 1)) x (n, i)");
+    expect(await session.rows("execute p(1.2)")).toEqual([["f"]]);
+  });
 });
 
 describe("COLLATE in a column definition list", () => {

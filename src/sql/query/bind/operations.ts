@@ -278,16 +278,19 @@ function isIn(
   // Such items get a common type, so `r IN (1 / 10.0, 2)` compares a real with reals, and not in double precision.
   const isConstant = (item: Expression): boolean =>
     !some(item, (e) => e.type === "variable" || e.type === "subquery" || e.type === "row");
-  if (left.type !== "row" && items.length > 1 && items.every(isConstant)) {
+  const constants = items.filter(isConstant);
+  let converted: ReadonlyMap<Expression, Expression | undefined> | undefined;
+  if (left.type !== "row" && constants.length > 1) {
     // without a common type, the individual comparisons report the error
     const type = commonType(
-      [left, ...items].map(({ dataType }) => dataType),
+      [left, ...constants].map(({ dataType }) => dataType),
       binding.catalog.types,
     );
     const array =
       type === undefined || type.element !== undefined ? undefined : binding.catalog.types.byOid(type.arrayOid);
-    const args = type === undefined || array === undefined ? [] : items.map((item) => coerce(binding, item, type));
-    if (array !== undefined && args.every((arg) => arg !== undefined)) {
+    const args = type === undefined || array === undefined ? [] : constants.map((item) => coerce(binding, item, type));
+    if (constants.length < items.length) converted = new Map(constants.map((item, i) => [item, args[i]]));
+    else if (array !== undefined && args.every((arg) => arg !== undefined)) {
       // as a constant, a list of thousands of items is a single node in every tree traversal
       const list: Expression = args.every((arg) => arg.type === "constant")
         ? constantOf(new SqlArray(args.map(({ value }) => value)), array)
@@ -302,9 +305,15 @@ function isIn(
   const tests = items.map((item) =>
     isConstructor(left) && isConstructor(item)
       ? compareRows(binding, name, rowParts(left), rowParts(item), location)
-      : operation(binding, name, left, typed(item), location),
+      : operation(binding, name, withKnownType(binding, left, item), converted?.get(item) ?? typed(item), location),
   );
   return junction(binding, isNegated ? "and" : "or", tests, location);
+}
+
+/** An earlier comparison may have determined the type of a parameter. In `$1 IN (price, id)` it must not be rounded. */
+function withKnownType(binding: Binding, e: Expression, other: Expression): Expression {
+  const known = e.type === "parameter" && isUnknown(e) ? binding.parameters[e.index] : undefined;
+  return known?.category === other.dataType.category ? { ...e, dataType: known } : e;
 }
 
 function sameLength(
