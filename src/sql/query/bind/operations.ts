@@ -12,7 +12,7 @@ import { folded } from "../../values/folding.ts";
 import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { constantOf, isVolatile, some, variableOf } from "../bound/expression.ts";
+import { constantOf, differsPerCall, isVolatile, some, variableOf } from "../bound/expression.ts";
 import { spend, stepsSpent } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, resolveUnknown } from "./coercion.ts";
@@ -341,8 +341,8 @@ export function compareRows(
 ): Expression {
   const [lefts, rights] = sameLength(binding, left, right, location);
   const name = qualifiedName.slice(qualifiedName.lastIndexOf(".") + 1);
-  const pair = (operator: string, i: number): Expression => {
-    const operands = [lefts[i], rights[i]] as [Expression, Expression]; // in bounds
+  const fieldsAt = (i: number): Operands => [lefts[i], rights[i]] as Operands; // in bounds
+  const pair = (operator: string, operands: Operands): Expression => {
     // A printed definition names one operator for the whole row, although its built-in fields have their own.
     const isBuiltin = lefts.length > 1 && operands.every(({ dataType }) => dataType.schema === "pg_catalog");
     return operation(
@@ -352,10 +352,10 @@ export function compareRows(
       location,
     );
   };
-  if (lefts.length === 1) return pair(name, 0);
+  if (lefts.length === 1) return pair(name, fieldsAt(0));
   const all = (type: "and" | "or", args: readonly Expression[]): Expression => junction(binding, type, args, location);
   if (name === "=" || name === "<>") {
-    const pairs = lefts.map((_, i) => pair(name, i));
+    const pairs = lefts.map((_, i) => pair(name, fieldsAt(i)));
     return all(name === "=" ? "and" : "or", pairs);
   }
   if (!["<", "<=", ">", ">="].includes(name)) {
@@ -364,7 +364,22 @@ export function compareRows(
     });
   }
   const strict = name.slice(0, 1);
-  const from = (i: number): Expression =>
-    i === lefts.length - 1 ? pair(name, i) : all("or", [pair(strict, i), all("and", [pair("=", i), from(i + 1)])]);
+  const from = (i: number): Expression => {
+    const [a, b] = fieldsAt(i);
+    if (i === lefts.length - 1) return pair(name, [a, b]);
+    return evaluatedOnce(binding, a, (x) =>
+      evaluatedOnce(binding, b, (y) => all("or", [pair(strict, [x, y]), all("and", [pair("=", [x, y]), from(i + 1)])])),
+    );
+  };
   return from(0);
+}
+
+type Operands = readonly [Expression, Expression];
+
+/** `use` may repeat its argument. A stable one stays in place, where it can bound an index scan. */
+function evaluatedOnce(binding: Binding, value: Expression, use: (value: Expression) => Expression): Expression {
+  if (!differsPerCall(value)) return use(value);
+  const variable = binding.variable("field", value.dataType, value.typmod);
+  const body = use(variableOf(variable));
+  return { type: "let", variable, value, body, dataType: body.dataType, typmod: body.typmod };
 }

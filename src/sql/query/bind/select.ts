@@ -111,20 +111,16 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
   if (having !== undefined) node = { type: "filter", input: node, condition: grouped(having) };
   const groupedKey = (e: Expression): Expression => grouped(listedConstant(e, outputs));
   const mapKey = (key: SortKey): SortKey => ({ ...key, expression: groupedKey(key.expression) });
-  for (const { partition, order: windowOrder, frame, calls } of scope.windows) {
-    node = {
-      type: "window",
-      input: node,
-      partition: partition.map(groupedKey),
-      order: windowOrder.map(mapKey),
-      frame,
-      calls: calls.map((call) => ({
-        ...call,
-        args: call.args.map(grouped),
-        filter: call.filter && grouped(call.filter),
-      })),
-    };
-  }
+  const windows = scope.windows.map(({ partition, order: windowOrder, frame, calls }) => ({
+    partition: partition.map(groupedKey),
+    order: windowOrder.map(mapKey),
+    frame,
+    calls: calls.map((call) => ({
+      ...call,
+      args: call.args.map(grouped),
+      filter: call.filter && grouped(call.filter),
+    })),
+  }));
   const sets = scope.sets.filter((set) => !early.includes(set)).map((set) => ({ ...set, args: set.args.map(grouped) }));
 
   // the select list, plus the extra columns for ORDER BY and DISTINCT ON

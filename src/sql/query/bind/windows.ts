@@ -6,9 +6,10 @@
 import type { Node, WindowDef } from "@pgsql/types";
 import { rangeSupport } from "../../functions/range-limits.ts";
 import { as } from "../../syntax/node-tag.ts";
-import type { Expression, FrameBound, SortKey, WindowFrame } from "../bound/bound-tree.ts";
-import { keyOf, variablesIn } from "../bound/expression.ts";
+import type { Computed, Expression, FrameBound, QueryNode, SortKey, WindowFrame } from "../bound/bound-tree.ts";
+import { differsPerCall, keyOf, passThrough, variableOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
+import { variablesOf } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, coerceTo, isUnknown, resolveUnknown } from "./coercion.ts";
 import { asBaseType } from "./domain-checks.ts";
@@ -82,6 +83,41 @@ export function windowOf(
   scope.windows.push(window);
   scope.knownWindows.set(key, window);
   return window;
+}
+
+/**
+ * Adds the window nodes. A volatile key has one value for each row, which the first equal item of the select list shows.
+ * That item is replaced in `outputs`.
+ */
+export function withWindows(
+  binding: Binding,
+  input: QueryNode,
+  windows: readonly ScopeWindow[],
+  outputs: Computed[],
+): QueryNode {
+  const shared = new Map<string, Computed>();
+  const once = (expression: Expression): Expression => {
+    if (!differsPerCall(expression)) return expression;
+    const key = keyOf(expression);
+    const variable = shared.get(key)?.variable ?? binding.variable("key", expression.dataType, expression.typmod);
+    shared.set(key, { variable, expression });
+    return variableOf(variable);
+  };
+  const keyed = windows.map((window) => ({
+    ...window,
+    partition: window.partition.map(once),
+    order: window.order.map((key) => ({ ...key, expression: once(key.expression) })),
+  }));
+  for (const [key, { variable }] of shared) {
+    const at = outputs.findIndex(({ expression }) => keyOf(expression) === key);
+    const output = outputs[at];
+    if (output !== undefined) outputs[at] = { ...output, expression: variableOf(variable) };
+  }
+  const rows: QueryNode =
+    shared.size === 0
+      ? input
+      : { type: "project", input, outputs: [...variablesOf(input).map(passThrough), ...shared.values()] };
+  return keyed.reduce<QueryNode>((below, window) => ({ type: "window", input: below, ...window }), rows);
 }
 
 function keyOfWindow(partition: readonly Expression[], order: readonly SortKey[], frame: WindowFrame): string {

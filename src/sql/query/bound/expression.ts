@@ -225,6 +225,16 @@ export function isVolatile(e: Expression): boolean {
 
 export const hasVolatile = (node: QueryNode): boolean => someExpression(node, isVolatile);
 
+/** Like `isVolatile`, without the session calls that are stable within a statement. */
+export function differsPerCall(e: Expression): boolean {
+  return some(e, (at) => {
+    if (at.type === "subquery") return someExpression(at.query, differsPerCall);
+    return at.type === "call"
+      ? at.call.volatility === "volatile"
+      : at.type === "session-call" && at.call.hasSideEffects === true;
+  });
+}
+
 /** Whether users can observe for how many rows it is evaluated. */
 export function hasSideEffects(e: Expression): boolean {
   return some(e, (at) => {
