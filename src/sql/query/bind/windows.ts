@@ -86,8 +86,8 @@ export function windowOf(
 }
 
 /**
- * Adds the window nodes. A volatile key has one value for each row, which the first equal item of the select list shows.
- * That item is replaced in `outputs`.
+ * Adds the window nodes. A volatile key has one value for each row, which the first equal item of the select list
+ * shows. That item is replaced in `outputs`.
  */
 export function withWindows(
   binding: Binding,
