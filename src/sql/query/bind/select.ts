@@ -34,7 +34,8 @@ import { NameScope } from "./scope.ts";
 import { atPosition, bindKey, byAlias, listedConstant } from "./select-positions.ts";
 import { bindSetOperation } from "./set-operations.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
-import { bindSubscripts, fieldsOf } from "./subscripts.ts";
+import { bindSubscripted, bindSubscripts, fieldsOf } from "./subscripts.ts";
+import { withWindows } from "./windows.ts";
 import { bindWith, checkNotRecursive } from "./with.ts";
 
 export function bindQuery(
@@ -110,20 +111,16 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
   if (having !== undefined) node = { type: "filter", input: node, condition: grouped(having) };
   const groupedKey = (e: Expression): Expression => grouped(listedConstant(e, outputs));
   const mapKey = (key: SortKey): SortKey => ({ ...key, expression: groupedKey(key.expression) });
-  for (const { partition, order: windowOrder, frame, calls } of scope.windows) {
-    node = {
-      type: "window",
-      input: node,
-      partition: partition.map(groupedKey),
-      order: windowOrder.map(mapKey),
-      frame,
-      calls: calls.map((call) => ({
-        ...call,
-        args: call.args.map(grouped),
-        filter: call.filter && grouped(call.filter),
-      })),
-    };
-  }
+  const windows = scope.windows.map(({ partition, order: windowOrder, frame, calls }) => ({
+    partition: partition.map(groupedKey),
+    order: windowOrder.map(mapKey),
+    frame,
+    calls: calls.map((call) => ({
+      ...call,
+      args: call.args.map(grouped),
+      filter: call.filter && grouped(call.filter),
+    })),
+  }));
   const sets = scope.sets.filter((set) => !early.includes(set)).map((set) => ({ ...set, args: set.args.map(grouped) }));
 
   // the select list, plus the extra columns for ORDER BY and DISTINCT ON
@@ -146,9 +143,15 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
   const keys = order.map((key) => ({ ...key, expression: sortColumn(key.expression) }));
   const distinctOn = on?.map(sortColumn);
   for (const { key } of locks) computed.push(passThrough(key));
+  node = withWindows(binding, node, windows, computed);
+
+  const untyped = computed.filter(({ expression }) => expression.type === "parameter" && isUnknown(expression));
 
   if (isDistinct && distinctOn === undefined) {
-    const list: QueryNode = { type: "project", input: withSets(node, sets), outputs: computed };
+    const compared = computed.map((it) =>
+      untyped.includes(it) ? { ...it, expression: resolveUnknown(binding, it.expression) } : it,
+    );
+    const list: QueryNode = { type: "project", input: withSets(node, sets), outputs: compared };
     node = { type: "distinct", input: list, on: undefined };
     if (keys.length > 0) node = { type: "sort", input: node, keys };
   } else node = sortedList(node, sets, computed, keys, distinctOn);
@@ -157,7 +160,7 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
   if (options.consumer === "exists" && isPlainExists(scope, statement, node)) return { node: filtered, columns: [] };
   const columns = outputs.map(({ variable }) => variable);
   if (computed.length > outputs.length) node = { type: "project", input: node, outputs: columns.map(passThrough) };
-  return { node, columns };
+  return { node, columns, parameters: new Map(untyped.map(({ variable, expression }) => [variable.id, expression])) };
 }
 
 /** The binary format of `row('a')` names the type of each field, and PostgreSQL sends `unknown` for a literal. */
@@ -241,7 +244,7 @@ export function bindTargets(
     const indirection = as(val, "A_Indirection");
     if (indirection?.indirection?.some((part) => "A_Star" in part) === true) {
       const { arg, indirection: parts = [] } = indirection;
-      const base = binding.binders.expression(binding, scope, arg as Node);
+      const base = bindSubscripted(binding, scope, arg as Node);
       const fields = fieldsOf(binding, bindSubscripts(binding, scope, base, parts.slice(0, -1)));
       binding.context.onStar?.(
         indirection,
