@@ -20,7 +20,7 @@ import { parseJson } from "../values/json-parser.ts";
 import { jsonbText, jsonString } from "../values/jsonb-text.ts";
 import { isComposite } from "../values/record-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import { requireType } from "../values/sql-type.ts";
+import { builtinNameOf, requireType } from "../values/sql-type.ts";
 import { Jsonb, SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { textType } from "../values/text-types.ts";
 import type { ExtensionContents } from "./define-extension.ts";
@@ -76,7 +76,7 @@ const ofRecord =
 const populateRecord =
   ({ resultType }: CallTypes): Evaluate =>
   (environment: SqlEnvironment, base: SqlRecord | null, store: Hstore | null) => {
-    if (resultType.name === "record") throw notSupported("populating an anonymous record from hstore");
+    if (builtinNameOf(resultType) === "record") throw notSupported("populating an anonymous record from hstore");
     if (!isComposite(resultType)) throw new SqlError("42804", "first argument must be a rowtype");
     if (store === null) return base;
     const { fields } = resultType;

@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, chapters 10.2 and 10.3 of its documentation; src/backend/parser/parse_func.c,
  *         func_match_argtypes() and func_select_candidate().
  */
-import { baseTypeOf, type SqlType, type SqlTypes, type TypeCategory } from "../values/sql-type.ts";
+import { baseTypeOf, builtinNameOf, type SqlType, type SqlTypes, type TypeCategory } from "../values/sql-type.ts";
 import { canCoerce, isPolymorphic, isUnknown, matchGenerics } from "./common-type.ts";
 
 /** A definition expanded to the call's argument count, by repeating its variadic argument. */
@@ -41,7 +41,7 @@ function acceptsArguments(declared: readonly string[], actual: readonly SqlType[
     if (name === "any" || isPolymorphic(name) || isUnknown(actualType)) return true;
     if (name === "record") return actualType.representation === "record";
     const declaredType = types.byName(name);
-    if (actualType.name === "record" && declaredType?.representation === "record") return true; // ROW(…)
+    if (builtinNameOf(actualType) === "record" && declaredType?.representation === "record") return true; // ROW(…)
     return declaredType !== undefined && canCoerce(actualType, declaredType);
   });
   return areConvertible && (!declared.some(isPolymorphic) || matchGenerics(declared, actual, types) !== undefined);

@@ -5,10 +5,10 @@
  */
 import { SqlError } from "../sql-error.ts";
 import { isRangeType, type RangeType } from "../values/range-types.ts";
-import { baseTypeOf, type SqlType, type SqlTypes } from "../values/sql-type.ts";
+import { baseTypeOf, builtinNameOf, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import { findCast } from "./casts.ts";
 
-export const isUnknown = (type: SqlType): boolean => type.name === "unknown";
+export const isUnknown = (type: SqlType): boolean => builtinNameOf(type) === "unknown";
 
 export const canCoerce = (from: SqlType, to: SqlType): boolean => findCast(from, to, "implicit") !== undefined;
 

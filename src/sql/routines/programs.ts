@@ -9,7 +9,7 @@ import type { RoutineCall, TriggerCall } from "../query/routine-call.ts";
 import { SqlError } from "../sql-error.ts";
 import { inQuery } from "../syntax/plpgsql/sql-text.ts";
 import type { Body } from "../syntax/plpgsql/tree.ts";
-import { requireType, type SqlType } from "../values/sql-type.ts";
+import { builtinNameOf, requireType, type SqlType } from "../values/sql-type.ts";
 import type { Frame, Program } from "./frame.ts";
 import { type PlpgsqlOptions, PlpgsqlProgram } from "./plpgsql.ts";
 import { SqlProgram } from "./sql-routines.ts";
@@ -31,7 +31,7 @@ export function programOf(frame: Frame, call: RoutineCall, compileCall: CompileC
   const compile = (): Program =>
     routine.language === "sql" ? new SqlProgram(call) : plpgsqlProgram(frame, call, undefined, compileCall);
   // Each call has its own column definition list.
-  const isShared = resultType.name !== "record" || routine.parameters.some(isOutput);
+  const isShared = builtinNameOf(resultType) !== "record" || routine.parameters.some(isOutput);
   const key = parameterTypes.map(({ oid, collationUse }) => `${oid} ${collationUse?.collation.id ?? ""}`).join();
   return cached(frame, call, "", () => (isShared ? cached(frame, routine, key, compile) : compile()));
 }

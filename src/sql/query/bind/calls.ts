@@ -21,7 +21,7 @@ import {
 } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
-import { bindCondition, coerce, recordOf, resolveUnknown } from "./coercion.ts";
+import { bindCondition, coerce, isUnknown, recordOf, resolveUnknown } from "./coercion.ts";
 import { collatedAggregate, mergedCollation, withCollation } from "./collations.ts";
 import { hypotheticalAggregate, isHypothetical } from "./hypothetical-sets.ts";
 import { callOf, convertArguments } from "./operations.ts";
@@ -201,7 +201,7 @@ type CalledRoutine =
 
 /** Whether the call converts an untyped value to the type `name`. That precedes `int4multirange(int4range)`. */
 const isInputOf = ({ resultType }: ResolvedCall, name: string, args: readonly Expression[]): boolean =>
-  resultType.name === name && args.length === 1 && args[0]?.dataType.name === "unknown";
+  resultType.name === name && args.length === 1 && args.every(isUnknown);
 
 /** date(x) is x::date if there is no function of this name. */
 function findRoutine(

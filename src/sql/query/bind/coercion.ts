@@ -13,7 +13,7 @@ import { SqlError } from "../../sql-error.ts";
 import { involvesDomain } from "../../values/domain-type.ts";
 import { folded } from "../../values/folding.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";
-import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
+import { baseTypeOf, builtinNameOf, type SqlType } from "../../values/sql-type.ts";
 import type { ValueEnvironment } from "../../values/value-environment.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { startOf, variableOf } from "../bound/expression.ts";
@@ -23,7 +23,7 @@ import { mergedCollation, withCollation } from "./collations.ts";
 import { withDomainChecks, withPartChecks } from "./domain-checks.ts";
 import type { Clause, NameScope } from "./scope.ts";
 
-export const isUnknown = (e: Expression): boolean => e.dataType.name === "unknown";
+export const isUnknown = (e: Expression): boolean => builtinNameOf(e.dataType) === "unknown";
 
 type CoerceOptions = { readonly typmod?: number; readonly context?: CastContext };
 
@@ -60,10 +60,13 @@ function convert(
     if (typed !== undefined) return applyTypmod(typed, typmod, isExplicit);
   }
   if (e.dataType.oid === to.oid) return applyTypmod(e, typmod, isExplicit);
-  if (to.name === "any" || to.name === "unknown") return e;
-  if (e.type === "row" && e.dataType.name === "record" && isComposite(to)) return asComposite(binding, e, to, context);
+  if (to.name === "any" || builtinNameOf(to) === "unknown") return e;
+  if (e.type === "row" && builtinNameOf(e.dataType) === "record" && isComposite(to))
+    return asComposite(binding, e, to, context);
   const fields =
-    e.dataType.name === "record" && isComposite(to) ? (e.dataType as Partial<CompositeType>).fields : undefined;
+    builtinNameOf(e.dataType) === "record" && isComposite(to)
+      ? (e.dataType as Partial<CompositeType>).fields
+      : undefined;
   if (fields !== undefined && isComposite(to)) return recordAsComposite(binding, e, fields, to, context);
   const cast = findCast(e.dataType, to, context);
   if (cast === undefined) return undefined;
@@ -122,7 +125,7 @@ const fixedDate = /^\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d(\.\d+)?)?)?$/;
 const fixedInstant = /^\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d(:\d\d)?)$/;
 
 function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number): Expression | undefined {
-  if (to.name === "unknown") return e;
+  if (builtinNameOf(to) === "unknown") return e;
   if (e.type === "parameter") {
     binding.parameters[e.index] ??= to;
     const known = binding.parameters[e.index] as SqlType; // just set
@@ -133,7 +136,7 @@ function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number
   }
   if (e.type !== "constant") return undefined;
   if (e.value === null) return { ...e, dataType: to, typmod: -1 };
-  if (to.kind === "pseudo" && to.name !== "record" && to.name !== "cstring") return undefined;
+  if (to.kind === "pseudo" && builtinNameOf(to) !== "record" && to.name !== "cstring") return undefined;
   const text = e.value as string; // of the type unknown
   const { category, name } = to.element ?? to;
   // Dates, ranges, and composite types, which may contain them. A `regclass`, as in the default of a serial column,
@@ -227,7 +230,8 @@ export function commonType(binding: Binding, expressions: readonly Expression[],
       );
     if (!type.isPreferred && canCoerce(type, next) && !canCoerce(next, type)) type = next;
   }
-  return type.name === "record" ? binding.type("record") : type; // without fields: the others may have different ones
+  // A record has no fields here, because the others may have different ones.
+  return builtinNameOf(type) === "record" ? binding.type("record") : type;
 }
 
 export function unify(binding: Binding, expressions: readonly Expression[], construct: string): readonly Expression[] {
@@ -236,7 +240,7 @@ export function unify(binding: Binding, expressions: readonly Expression[], cons
   return expressions.map((e) => {
     const coerced = coerce(binding, e, type);
     if (coerced !== undefined)
-      return type.name === "record" ? { ...coerced, dataType: type } : withCollation(coerced, collation);
+      return builtinNameOf(type) === "record" ? { ...coerced, dataType: type } : withCollation(coerced, collation);
     throw notConvertible(binding, e, type, construct);
   });
 }

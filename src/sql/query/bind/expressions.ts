@@ -15,7 +15,7 @@ import type {
 } from "@pgsql/types";
 import { notSupported } from "../../sql-error.ts";
 import { as, nameOf, namesOf, tagOf } from "../../syntax/node-tag.ts";
-import { baseTypeOf } from "../../values/sql-type.ts";
+import { baseTypeOf, builtinNameOf } from "../../values/sql-type.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, nullTest, some, startOf, variableOf } from "../bound/expression.ts";
 import { hasLocks } from "../bound/query-node.ts";
@@ -248,7 +248,7 @@ function tablesOfStar(binding: Binding, scope: NameScope, { fields = [], locatio
   if (table !== undefined) return [table];
   const record = binding.variables?.find(binding, names, false);
   if (record === undefined) throw missingTable(binding, scope, name, location);
-  if (record.dataType.name === "record" && fieldsOfType(record.dataType) === undefined)
+  if (builtinNameOf(record.dataType) === "record" && fieldsOfType(record.dataType) === undefined)
     throw binding.error("55000", `record "${name}" is not assigned yet`);
   return [{ name, columns: fieldsOf(binding, record), hasPlainColumns: true, value: record }];
 }

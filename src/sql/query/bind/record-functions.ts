@@ -12,7 +12,7 @@ import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import { collatedType } from "../../values/collation.ts";
 import type { CompositeField } from "../../values/record-type.ts";
-import type { SqlType } from "../../values/sql-type.ts";
+import { builtinNameOf, type SqlType } from "../../values/sql-type.ts";
 import { type Jsonb, type SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, SetFunction, Variable } from "../bound/bound-tree.ts";
 import { constantOf, passThrough, variableOf } from "../bound/expression.ts";
@@ -40,7 +40,10 @@ export function definedSet(
   const columns = [{ name, type }];
   const [, typeName = "", how, isSet] = /^(jsonb?)_(to|populate)_record(set)?$/.exec(name) ?? [];
   const [first, second] = args;
-  const isOpen = how === "to" ? args.length === 1 : how !== undefined && first?.dataType.name === "record";
+  const isOpen =
+    how === "to"
+      ? args.length === 1
+      : how !== undefined && first !== undefined && builtinNameOf(first.dataType) === "record";
   const text = how === "to" ? first : second;
   const json = isOpen && text !== undefined ? coerce(binding, text, binding.type(typeName)) : undefined;
   if (json !== undefined && first !== undefined) {
@@ -101,7 +104,7 @@ function matching(value: SqlValue, fields: readonly CompositeField[]): SqlValue 
 }
 
 function checkDefinable(binding: Binding, result: SqlType, hasOutputs: boolean, definitions: readonly Node[]): void {
-  if (result.name === "record" && !hasOutputs) return;
+  if (builtinNameOf(result) === "record" && !hasOutputs) return;
   const redundant = hasOutputs ? "with OUT parameters" : "returning a named composite type";
   const problem =
     result.representation === "record"
@@ -133,12 +136,12 @@ export function routineInFrom(
   const { routine, resultType } = resolved.call;
   if (routine.routineKind === "aggregate")
     throw binding.error("42803", "aggregate functions are not allowed in functions in FROM", location);
-  const isOpen = resultType.name === "record" && fieldsOfType(resultType) === undefined;
+  const isOpen = builtinNameOf(resultType) === "record" && fieldsOfType(resultType) === undefined;
   if (definitions === undefined) {
     if (!isOpen) return routineSet(binding, resolved, location);
     throw binding.error("42601", 'a column definition list is required for functions returning "record"', location);
   }
-  checkDefinable(binding, resultType, resultType.name === "record" && !isOpen, definitions);
+  checkDefinable(binding, resultType, builtinNameOf(resultType) === "record" && !isOpen, definitions);
   const call = { ...resolved.call, resultType: recordOf(binding, definedFields(binding, definitions)) };
   return routineSet(binding, { ...resolved, call }, location);
 }

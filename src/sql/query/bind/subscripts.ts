@@ -7,7 +7,7 @@ import { notSupported } from "../../sql-error.ts";
 import { as, nameOf } from "../../syntax/node-tag.ts";
 import { DIMENSIONS_MAX } from "../../values/array-text.ts";
 import type { CompositeType } from "../../values/record-type.ts";
-import type { SqlType } from "../../values/sql-type.ts";
+import { builtinNameOf, type SqlType } from "../../values/sql-type.ts";
 import type { Expression, Subscript } from "../bound/bound-tree.ts";
 import { constantOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
@@ -173,10 +173,10 @@ export function fieldOf(binding: Binding, e: Expression, name: string): Expressi
   const { fields } = e.dataType as Partial<CompositeType>;
   if (fields === undefined) {
     const message =
-      e.dataType.name === "record"
+      builtinNameOf(e.dataType) === "record"
         ? `could not identify column "${name}" in record data type`
         : `column notation .${name} applied to type ${e.dataType.sqlName}, which is not a composite type`;
-    throw binding.error(e.dataType.name === "record" ? "42703" : "42809", message, e.location);
+    throw binding.error(builtinNameOf(e.dataType) === "record" ? "42703" : "42809", message, e.location);
   }
   const index = fields.findIndex((field) => field.name === name);
   const field = fields[index];
