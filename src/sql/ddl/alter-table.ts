@@ -166,7 +166,7 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
     case "AT_DropColumn":
       return await dropNamedColumn(ddl, table, command);
     case "AT_AlterColumnType":
-      return changeType(ddl, table, name, as(def, "ColumnDef"), work);
+      return await changeType(ddl, table, name, as(def, "ColumnDef"), work);
     case "AT_ColumnDefault":
       return changeDefault(ddl, table, name, def);
     case "AT_SetNotNull": {
@@ -316,13 +316,13 @@ async function dropNamedColumn(ddl: DdlContext, table: Table, command: AlterTabl
   return changed;
 }
 
-function changeType(
+async function changeType(
   ddl: DdlContext,
   table: Table,
   name: string,
   definition: ColumnDef | undefined,
   work: TableWork,
-): Table {
+): Promise<Table> {
   const { collname, location } = definition?.collClause ?? {};
   const collation = collationOf(ddl, collname, ddl.type(definition?.typeName).type, location);
   const column = { ...columnOf(ddl, table, name), collation, storageMode: undefined };
@@ -372,7 +372,7 @@ function changeType(
   if (!keepsRows) work.values.set(column.number, expression);
   const { missing: _, ...plain } = column;
   const changed = withOldDefault(ddl, table, column.type, { ...(keepsRows ? column : plain), type: type.oid, typmod });
-  retypeIdentitySequence(ddl, changed);
+  await retypeIdentitySequence(ddl, changed);
   const isSameValue = keepsRows || (isPlain && integers.includes(type.oid) && integers.includes(column.type));
   work.newTypes.set(column.number, isSameValue);
   return withColumn(table, changed);
@@ -493,7 +493,8 @@ async function changeIdentity(ddl: DdlContext, table: Table, command: AlterTable
   if (subtype === "AT_AddIdentity") {
     if (!column.isNotNull) throw ddl.error("55000", `${title} must be declared NOT NULL before identity can be added`);
     if (column.identity !== undefined) throw ddl.error("55000", `${title} is already an identity column`);
-    if (column.default !== undefined) throw ddl.error("55000", `${title} already has a default value`);
+    if ((column.default ?? column.generated) !== undefined)
+      throw ddl.error("55000", `${title} already has a default value`);
     const node = as(command.def, "Constraint");
     const sequenceName = uniqueName(table.name, name, "seq", (candidate) => isNameTaken(ddl, table, candidate));
     const sequence = await columnSequence(ddl, table, column, node?.options ?? [], sequenceName);

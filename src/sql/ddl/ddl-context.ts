@@ -87,6 +87,8 @@ export interface DdlOptions {
   readonly settings: DdlSettings;
   readonly roles: RoleChanges;
   readonly rows: RowChanges;
+  /** The `last_value` of a sequence. */
+  readonly lastValueOf: (sequence: Sequence) => Promise<bigint>;
   /** For evaluating defaults. */
   readonly execution: Execution;
   readonly notice: (notice: SqlNotice) => void;
@@ -100,6 +102,7 @@ export class DdlContext {
   readonly authority: Authority;
   readonly roles: RoleChanges;
   readonly rows: RowChanges;
+  readonly lastValueOf: DdlOptions["lastValueOf"];
   readonly execution: Execution;
   /** Called with the tables of TRUNCATE. False: the statement does nothing yet, because triggers have to fire first. */
   mayTruncate: ((tables: readonly Table[]) => boolean) | undefined;
@@ -107,7 +110,8 @@ export class DdlContext {
   readonly #plan: PlanContext;
   #notice: DdlOptions["notice"];
 
-  constructor({ change, plan, text, user, authority, roles, rows, execution, notice, settings }: DdlOptions) {
+  constructor(options: DdlOptions) {
+    const { change, plan, text, user, authority, roles, rows, lastValueOf, execution, notice, settings } = options;
     this.settings = settings;
     this.change = change;
     this.#plan = plan;
@@ -116,6 +120,7 @@ export class DdlContext {
     this.authority = authority;
     this.roles = roles;
     this.rows = rows;
+    this.lastValueOf = lastValueOf;
     this.execution = execution;
     this.#notice = notice;
   }
@@ -139,7 +144,7 @@ export class DdlContext {
 
   /** For the statements inside CREATE SCHEMA: the schema comes first on the path, and `user` owns what they create. */
   inSchema(name: string, user: string): DdlContext {
-    const { change, text, authority, roles, rows, execution, settings } = this;
+    const { change, text, authority, roles, rows, lastValueOf, execution, settings } = this;
     const plan = { ...this.#plan, searchPath: [name, ...this.#plan.searchPath] };
     return new DdlContext({
       change,
@@ -149,6 +154,7 @@ export class DdlContext {
       authority,
       roles,
       rows,
+      lastValueOf,
       execution,
       settings,
       notice: this.#notice,

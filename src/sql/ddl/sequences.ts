@@ -93,7 +93,7 @@ export async function createSequence(ddl: DdlContext, statement: CreateSeqStmt):
     ddl.skip(isOptional, ddl.error("42P07", `relation "${plain}" already exists`));
     return "CREATE SEQUENCE";
   }
-  const ownedBy = ownerOf(ddl, options, ddl.user);
+  const ownedBy = ownerOf(ddl, options, { owner: ddl.user, schema: schema.oid });
   ddl.change.put({
     oid: ddl.change.newOid(),
     kind: "sequence",
@@ -118,7 +118,7 @@ export async function alterSequence(ddl: DdlContext, statement: AlterSeqStmt): P
   }
   if (found.kind !== "sequence") throw ddl.error("42809", `"${found.name}" is not a sequence`, name?.location);
   const changed = await alteredSequence(ddl, found, options);
-  const ownedBy = ownerOf(ddl, options, found.owner);
+  const ownedBy = ownerOf(ddl, options, found);
   const columns = ddl.change.catalog.tableOf(found.ownedBy?.table ?? 0)?.columns ?? [];
   const isIdentity = columns.some((it) => it.identity !== undefined && it.sequence === found.oid);
   if (ownedBy !== undefined && isIdentity) throw ddl.error("0A000", "cannot change ownership of identity sequence");
@@ -139,19 +139,30 @@ export async function alteredSequence(
   const restart = optionNamed(options, "restart");
   const others = options.filter((option) => as(option, "DefElem")?.defname !== "restart");
   const changed = { ...sequence, ...sequenceParameters(ddl, others, sequence) };
-  if (restart === undefined) return changed;
+  const checkBounds = (value: bigint): void => {
+    if (value < BigInt(changed.min))
+      throw ddl.error("22023", `RESTART value (${value}) cannot be less than MINVALUE (${changed.min})`);
+    if (value > BigInt(changed.max))
+      throw ddl.error("22023", `RESTART value (${value}) cannot be greater than MAXVALUE (${changed.max})`);
+  };
+  if (restart === undefined) {
+    if (changed.min !== sequence.min || changed.max !== sequence.max) checkBounds(await ddl.lastValueOf(sequence));
+    // START only applies to a later RESTART, even if the sequence has no stored value yet.
+    return changed.start === sequence.start ? changed : { restartAt: sequence.start, ...changed };
+  }
   const at = restart.arg === undefined ? undefined : String(numberOf(restart.arg));
-  if (at !== undefined && BigInt(at) < BigInt(changed.min))
-    throw ddl.error("22023", `RESTART value (${at}) cannot be less than MINVALUE (${changed.min})`);
-  if (at !== undefined && BigInt(at) > BigInt(changed.max))
-    throw ddl.error("22023", `RESTART value (${at}) cannot be greater than MAXVALUE (${changed.max})`);
+  if (at !== undefined) checkBounds(BigInt(at));
   ddl.change.discardStorage(sequence.storage);
   const { restartAt: _, ...plain } = changed;
   return { ...plain, storage: await ddl.change.newStorage(), ...(at === undefined ? {} : { restartAt: at }) };
 }
 
 /** Resolves OWNED BY. Returns undefined if the statement has no such clause. */
-function ownerOf(ddl: DdlContext, options: readonly Node[], owner: string): Sequence["ownedBy"] | "none" {
+function ownerOf(
+  ddl: DdlContext,
+  options: readonly Node[],
+  { owner, schema }: Pick<Sequence, "owner" | "schema">,
+): Sequence["ownedBy"] | "none" {
   const option = optionNamed(options, "owned_by");
   const names = namesOf(as(option?.arg, "List")?.items);
   if (names.length === 0) return undefined;
@@ -163,6 +174,7 @@ function ownerOf(ddl: DdlContext, options: readonly Node[], owner: string): Sequ
   const table = ddl.table({ relname: relname ?? "", ...(schemaname === undefined ? {} : { schemaname }) });
   if (table.owner !== owner && !ddl.authority.ownsAll)
     throw ddl.error("55000", "sequence must have same owner as table it is linked to");
+  if (table.schema !== schema) throw ddl.error("55000", "sequence must be in same schema as table it is linked to");
   const found = table.columns.find(({ name }) => name === column);
   if (found === undefined)
     throw ddl.error("42703", `column "${column ?? ""}" of relation "${table.name}" does not exist`);
@@ -199,10 +211,13 @@ export async function columnSequence(
 }
 
 /** The sequence of an identity column gets the new type of the column. That of a serial column keeps its own. */
-export function retypeIdentitySequence(ddl: DdlContext, { identity, sequence: oid, type }: Column): void {
+export async function retypeIdentitySequence(
+  ddl: DdlContext,
+  { identity, sequence: oid, type }: Column,
+): Promise<void> {
   const sequence = ddl.change.catalog.relationOf(oid ?? 0);
   if (identity === undefined || sequence?.kind !== "sequence") return;
-  ddl.change.put({ ...sequence, ...sequenceParameters(ddl, [typeOption(ddl, type)], sequence) });
+  ddl.change.put(await alteredSequence(ddl, sequence, [typeOption(ddl, type)]));
 }
 
 /** `AS smallint` */

@@ -147,6 +147,18 @@ test("a deferred foreign key survives changes of its tables", async () => {
   expect(await b.run("select * from c")).toEqual(["1"]);
 });
 
+test("blocks that were reserved before ALTER SEQUENCE repeat no value (sequence/unique-values)", async () => {
+  const { a, b } = await setUp("create sequence s");
+  expect(await a.run("select nextval('s')")).toEqual(["1"]);
+  expect(await b.run("select nextval('s')")).toEqual(["33"]);
+  await a.run("alter sequence s increment 2");
+  const values = ["1", "33"];
+  for (const session of [b, a, b, a])
+    values.push(...(await session.run("select nextval('s') from generate_series(1, 40)")).join().split("\n"));
+  expect(values[2]).toBe("35");
+  expect(new Set(values).size).toBe(162);
+});
+
 test("a sequence that another node has restarted gives no value of before (sequence/unique-values)", async () => {
   const { a, b } = await setUp("create sequence s");
   expect(await b.run("select nextval('s')")).toEqual(["1"]);

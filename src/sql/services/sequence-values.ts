@@ -30,8 +30,22 @@ interface StoredValue {
 }
 
 interface ReservedBlock {
+  /** The parameters that it was reserved with. ALTER SEQUENCE may have changed them since. */
+  readonly sequence: Pick<Sequence, "increment" | "min" | "max">;
   next: bigint;
   remaining: bigint;
+}
+
+/** sequence/unique-values: with a larger increment, the remaining values would reach into later blocks. */
+const isUsable = ({ sequence: old, remaining }: ReservedBlock, { increment, min, max }: Sequence): boolean =>
+  remaining > 0n && old.increment === increment && old.min === min && old.max === max;
+
+/** If `block` is the last one that any node has reserved, its unused values do not count. */
+function withoutUnused(stored: StoredValue, block: ReservedBlock | undefined): StoredValue {
+  if (block === undefined || !stored.isCalled) return stored;
+  const increment = BigInt(block.sequence.increment);
+  const used = block.next - increment;
+  return used + block.remaining * increment === BigInt(stored.last) ? { last: String(used), isCalled: true } : stored;
 }
 
 const keyOf = ({ storage }: Sequence): Uint8Array => Uint8Array.of(...storagePrefix(storage), 1);
@@ -132,7 +146,7 @@ export class SequenceValues {
   /** Synchronous while reserved values remain. Fails with 2200H at the end of a sequence that does not cycle. */
   next(sequence: Sequence): bigint | Promise<bigint> {
     const block = this.#blocks.get(sequence.storage);
-    if (block === undefined || block.remaining === 0n) return this.#nextAfterReserving(sequence);
+    if (block === undefined || !isUsable(block, sequence)) return this.#nextAfterReserving(sequence);
     const value = block.next;
     block.next += BigInt(sequence.increment);
     block.remaining--;
@@ -153,13 +167,15 @@ export class SequenceValues {
   async #reserve(sequence: Sequence): Promise<void> {
     const increment = BigInt(sequence.increment);
     const [min, max] = [BigInt(sequence.min), BigInt(sequence.max)];
+    const previous = this.#blocks.get(sequence.storage);
+    this.#blocks.delete(sequence.storage); // a statement with an older catalog must not use what is given back
     let block: ReservedBlock | undefined;
     await this.#change(sequence, (stored) => {
-      const first = valueAfter(stored, sequence);
+      const first = valueAfter(withoutUnused(stored, previous), sequence);
       const available = (increment > 0n ? max - first : first - min) / (increment > 0n ? increment : -increment) + 1n;
       const blockSize = BigInt(sequence.cache) > BLOCK_SIZE ? BigInt(sequence.cache) : BLOCK_SIZE;
       const count = available < blockSize ? available : blockSize;
-      block = { next: first, remaining: count };
+      block = { sequence, next: first, remaining: count };
       return { last: String(first + increment * (count - 1n)), isCalled: true };
     });
     // sequence/unique-values: use the block only after the commit, which could have failed.
@@ -188,12 +204,8 @@ export class SequenceValues {
     const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
     const [bytes] = await transaction.statement().get([keyOf(sequence)]);
     transaction.rollBack();
-    const { last, isCalled } = read(bytes, sequence);
-    // If this node reserved the last block, it knows how many of its values are used.
-    const block = this.#blocks.get(sequence.storage);
-    const increment = BigInt(sequence.increment);
-    const isOurs = isCalled && block !== undefined && block.next + (block.remaining - 1n) * increment === BigInt(last);
-    return { last: isOurs ? block.next - increment : BigInt(last), isCalled };
+    const { last, isCalled } = withoutUnused(read(bytes, sequence), this.#blocks.get(sequence.storage));
+    return { last: BigInt(last), isCalled };
   }
 
   async #change(sequence: Sequence, change: (stored: StoredValue) => StoredValue): Promise<void> {
