@@ -180,6 +180,9 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
       if (primary?.key.some((part) => part.column === column.number) === true) {
         throw ddl.error("42P16", `column "${name}" is in a primary key`);
       }
+      const identifying = table.indexes.find(({ oid }) => oid === table.replicaIdentity);
+      if (identifying?.key.some((part) => part.column === column.number) === true)
+        throw ddl.error("42P16", `column "${name}" is in index used as replica identity`);
       if (column.identity !== undefined) {
         throw ddl.error("42601", `column "${name}" of relation "${table.name}" is an identity column`);
       }

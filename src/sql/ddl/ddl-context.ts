@@ -66,6 +66,8 @@ export interface RowChecks {
   readonly constraints: readonly Constraint[];
   /** Read parents at the children's snapshot, without locks. Later writers of either side enforce the foreign keys. */
   readonly usesOneSnapshot?: boolean;
+  /** Check a foreign key only for the rows that match a row of this table, which was a partition of its parent. */
+  readonly detached?: Table;
   /** If set, the error for a row that does not belong in this partition. */
   readonly outOfBounds?: SqlError;
 }

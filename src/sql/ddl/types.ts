@@ -83,10 +83,16 @@ export function alterEnum(ddl: DdlContext, statement: AlterEnumStmt): string {
 export function createComposite(ddl: DdlContext, { typevar, coldeflist }: CompositeTypeStmt): string {
   const names =
     typevar?.schemaname === undefined ? [typevar?.relname ?? ""] : [typevar.schemaname, typevar.relname ?? ""];
+  const seen = new Set<string>();
   const fields = nodesOf(coldeflist, "ColumnDef").map((definition) => {
+    const { colname: name = "" } = definition;
+    if (seen.has(name)) throw ddl.error("42701", `column "${name}" specified more than once`);
+    seen.add(name);
     const { type, typmod } = ddl.type(definition.typeName);
+    if ((type.element ?? type).kind === "pseudo")
+      throw ddl.error("42P16", `column "${name}" has pseudo-type ${type.sqlName}`);
     const collation = collationOf(ddl, definition.collClause?.collname, type);
-    return { name: definition.colname ?? "", type: type.oid, typmod, collation };
+    return { name, type: type.oid, typmod, collation };
   });
   ddl.change.put({ ...newType(ddl, names), kind: "composite", fields });
   return "CREATE TYPE";

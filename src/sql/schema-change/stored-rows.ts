@@ -155,19 +155,21 @@ export class StoredRows implements RowChanges {
     const parents = checks.usesOneSnapshot === true ? reads : undefined;
     const references = checks.constraints.filter(isReference);
     // For a few children, lookups are cheaper than reading all parents.
+    const { detached } = checks;
     const joins =
-      parents !== undefined && references.length > 0 && (await this.hasMoreRows(table, this.#sizes.largeKeys));
+      detached !== undefined ||
+      (parents !== undefined && references.length > 0 && (await this.hasMoreRows(table, this.#sizes.largeKeys)));
     const constraints = joins ? checks.constraints.filter((it) => !isReference(it)) : checks.constraints;
     if (constraints.length + checks.notNull.length > 0 || checks.outOfBounds !== undefined)
       await this.#checkEachRow(table, { ...checks, constraints }, reads, parents);
-    for (const reference of joins ? references : []) await this.#checkByJoin(table, reference, reads);
+    for (const reference of joins ? references : []) await this.#checkByJoin(table, reference, reads, detached);
   }
 
-  async #checkByJoin(table: Table, reference: Reference, reads: StatementReads): Promise<void> {
+  async #checkByJoin(table: Table, reference: Reference, reads: StatementReads, detached?: Table): Promise<void> {
     const { execution } = this.#options;
     const context = this.#options.context();
     const { writes, session } = execution;
-    const orphans = orphanRows(table, reference, context, { ...execution, reads });
+    const orphans = orphanRows(table, reference, context, { ...execution, reads }, detached);
     try {
       for (let rows = await orphans.next(); rows !== undefined; rows = await orphans.next()) {
         const checks = rows.map((values) => ({ type: "child" as const, table, reference, values }));

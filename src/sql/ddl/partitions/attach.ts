@@ -12,7 +12,7 @@ import { as, firstTarget } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import { addConstraint } from "../constraints.ts";
 import type { DdlContext } from "../ddl-context.ts";
-import { standalone } from "../like-table.ts";
+import { standalone, withoutTable } from "../like-table.ts";
 import { changeRows, noWork } from "../table-changes.ts";
 import { inheritParts } from "./inherited-parts.ts";
 import { asPartition, checkBounds, checkDefaultPartition } from "./partition-bound.ts";
@@ -82,6 +82,12 @@ function checkColumns(parent: Table, child: Table): void {
       throw new SqlError("42804", `column "${name}" in child table must be marked NOT NULL`);
     if (generated !== undefined && own.generated === undefined)
       throw new SqlError("42804", `column "${name}" in child table must be a generated column`);
+    if (
+      generated !== undefined &&
+      own.generated !== undefined &&
+      withoutTable(parent.columns, generated).sql !== withoutTable(child.columns, own.generated).sql
+    )
+      throw new SqlError("42804", `column "${name}" in child table has a conflicting generation expression`);
   }
 }
 
@@ -120,20 +126,24 @@ async function detach(ddl: DdlContext, parent: Table, { partitionOf: _, ...child
   // foreign-key/parent-exists
   const referenced = [parent, ...ancestorsOf(change.catalog, parent)].map(({ oid }) => oid);
   for (const table of change.catalog.tables()) {
-    const constraints = referencesOf(table).filter((it) => referenced.includes(it.parent) && it.isValidated);
+    const constraints = referencesOf(table).filter((it) => referenced.includes(it.parent));
     if (constraints.length === 0 || leavesOf(change.catalog, table)[0] !== table) continue;
     await change.blockWriters(table.rows);
-    await ddl.rows.checkRows(table, { notNull: [], constraints, usesOneSnapshot: true }).catch((error: unknown) => {
-      if (!(error instanceof SqlError) || !hasState(error, "23503")) throw error;
-      const { constraint = "", detail } = error.fields;
-      throw new SqlError(
-        "23503",
-        `removing partition "${child.name}" violates foreign key constraint "${constraint}"`,
-        {
-          ...error.fields,
-          detail: detail?.replace(/is not present in table .*/, `is still referenced from table "${table.name}".`),
-        },
-      );
-    });
+    // A key that is NOT VALID may have rows that had no parent before.
+    const only = constraints.every(({ isValidated }) => isValidated) ? {} : { detached: child };
+    await ddl.rows
+      .checkRows(table, { notNull: [], constraints, usesOneSnapshot: true, ...only })
+      .catch((error: unknown) => {
+        if (!(error instanceof SqlError) || !hasState(error, "23503")) throw error;
+        const { constraint = "", detail } = error.fields;
+        throw new SqlError(
+          "23503",
+          `removing partition "${child.name}" violates foreign key constraint "${constraint}"`,
+          {
+            ...error.fields,
+            detail: detail?.replace(/is not present in table .*/, `is still referenced from table "${table.name}".`),
+          },
+        );
+      });
   }
 }
