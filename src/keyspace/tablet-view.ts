@@ -20,6 +20,7 @@
 import { assert } from "../base/assert.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { cachedLatin1 } from "../base/latin1-cache.ts";
+import { Slab } from "../base/slab.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import type { EngineReader } from "../storage/engine/engine.ts";
 import { containsKey, EVERY_KEY, isEmptyRange, isOneKey, type KeyRange } from "./key-range.ts";
@@ -40,6 +41,7 @@ import { type VersionEntry, versionAt } from "./version-chain.ts";
 /** tablet-view/cached-newest: the maximum number of cached newest versions, and the maximum size of each. */
 const LOOKUPS_MAX = 1_024;
 const LOOKUP_BYTES_MAX = 512;
+const LOOKUP_BLOCK_BYTES = 8 * LOOKUP_BYTES_MAX;
 /** tablet-view/cached-intents: their maximum total size. */
 const CACHED_INTENT_BYTES_MAX = 32 * 1024;
 
@@ -108,6 +110,8 @@ export class TabletView implements ContentView {
   };
   /** tablet-view/cached-newest: cached newest versions by key name; undefined: the engine has none. */
   readonly #lookups = new Map<string, Uint8Array | undefined>();
+  /** Holds their bytes. A value from the engine shares its block with the rows of scans, and would retain it. */
+  #lookupSlab: Slab | undefined;
   readonly #gaps: StoredGaps;
 
   constructor({ range, horizon, layers, engine, keys, latin1 }: TabletViewOptions) {
@@ -155,9 +159,14 @@ export class TabletView implements ContentView {
     if (this.#newestStored === TIMESTAMP_ZERO || this.#gaps.hasKey(name)) return undefined;
     const cached = this.#lookups.get(name);
     if (cached !== undefined || this.#lookups.has(name)) return cached;
-    const stored = this.#engine.get(this.#keys.newestLookup(key));
+    let stored = this.#engine.get(this.#keys.newestLookup(key));
     if (stored === undefined) this.#gaps.missed(key, LOOKUP_COST);
     else if (stored.length > LOOKUP_BYTES_MAX) return stored;
+    else {
+      const copy = (this.#lookupSlab ??= new Slab(LOOKUP_BLOCK_BYTES)).allocate(stored.length);
+      copy.set(stored);
+      stored = copy;
+    }
     if (this.#lookups.size >= LOOKUPS_MAX) this.#lookups.clear();
     this.#lookups.set(name, stored);
     return stored;
