@@ -34,6 +34,7 @@ export interface Limits {
   readonly logRetentionBytes: number;
   /** Size of the in-memory changes that starts a checkpoint. It bounds log replay after a crash. */
   readonly dirtyBytesMax: number;
+  /** Node sessions in the replicated state. All replicas must agree on it, so a node accepts only the default. */
   readonly sessionsMax: number;
   /** Tablets awake on a node after a failure or a start. Further ones are queued, unless a request needs them. */
   readonly awakeGroupsMax: number;

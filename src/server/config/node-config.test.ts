@@ -38,6 +38,8 @@ describe("parseNodeConfig()", () => {
     [{ listen: "127.0.0.1" }, "listen must be host:port"],
     [{ consensus: "zab" }, 'consensus must be "raft" or "paxos"'],
     [{ limits: { sessionsMax: -1 } }, "limits.sessionsMax must be"],
+    [{ limits: { sessionsMax: 100 } }, "limits.sessionsMax must be 4096 on every node, not 100"],
+    [{ limits: { uncommittedEntriesMax: 0 } }, "limits.uncommittedEntriesMax must be at least 1; 0 does not disable"],
     [[], "the options must be an object, not an array"],
     ["text", "the options must be an object"],
   ])("%j: %s", (content, message) => {
@@ -181,6 +183,11 @@ describe("completeSettings()", () => {
   ])("rejects %j", (layer, message) => {
     expect(() => completeSettings([layer])).toThrow(message);
   });
+});
+
+test("0 is valid for an automatic limit, a reserve and a retention", () => {
+  const limits = { ...defaultLimits, queryThreadsMax: 0, diskReserveBytes: 0, logRetentionBytes: 0 };
+  expect(parseNodeConfig({ limits }, "a file")).toEqual({ limits });
 });
 
 describe("configFromEnvironment()", () => {
