@@ -201,6 +201,12 @@ test("a destination that cannot be renamed to is rejected before the backup is r
   }
 });
 
+test("a cluster is not restored with an acceptor", async () => {
+  const members = ["--consensus", "paxos", "--initial-cluster", "1=a:7401,2=b:7401,3=c:7401+acceptor"];
+  const { code, stderr } = await runInProcess(["restore", "cluster", at("backups"), "--dir", at("x"), ...members]);
+  expect([code, stderr]).toEqual([2, expect.stringContaining("Cannot restore an acceptor")]);
+});
+
 test("a member that is removed again is named in the error", async () => {
   const { code, stderr } = await althing("member", "remove", "2");
   expect([code, stderr]).toEqual([

@@ -128,6 +128,11 @@ function targetOf(directory: string, options: RestoreOptions): Target {
     throw new CliFailure("usage", "Cannot restore: --nodes and --port cannot be used with --initial-cluster");
   }
   const members = initialMembersOf(parseInitialCluster(options.initialCluster, "--initial-cluster"));
+  if (members.some(({ acceptor }) => acceptor === true)) {
+    throw new CliFailure("usage", "Cannot restore an acceptor: every restored member stores the data", {
+      next: `restore the other members, then use ${hint("member add NAME --peer HOST:PORT --acceptor")}`,
+    });
+  }
   const placed = members.map((member) => ({ ...member, dir: `node-${member.id}` }));
   return { cluster, consensus, members: placed, local: undefined };
 }
