@@ -1,5 +1,6 @@
 /** Reads stdin to its end, up to the size that a request may have. */
 import { utf8 } from "../base/bytes.ts";
+import { asText } from "./etcd/text.ts";
 import { CliFailure } from "./failure.ts";
 
 const STDIN_BYTES_MAX: number = 64 * 1024 * 1024;
@@ -23,6 +24,13 @@ export async function readStdin(signal: AbortSignal): Promise<Uint8Array> {
   }
   signal.throwIfAborted();
   return Buffer.concat(chunks, length);
+}
+
+/** For a notation in which a replaced byte would name another key or value. */
+export async function readStdinText(signal: AbortSignal): Promise<string> {
+  const text = asText(await readStdin(signal));
+  if (text === undefined) throw new CliFailure("usage", "Cannot read stdin: it is not UTF-8 text; nothing was changed");
+  return text;
 }
 
 /** The value for a put or another command: the argument, or the content of stdin. */

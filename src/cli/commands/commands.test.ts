@@ -104,6 +104,9 @@ describe("parseTxn()", () => {
     "\n\nput a",
     "\n\nput a b c",
     "\n\nincrement a",
+    "\ndel /a --prefix",
+    "\nget --prefix /a",
+    "\nput a --lease=1",
     "\n\n\n\n\n\nget a\n\nget a\n\nget b\n\nget c",
   ])("rejects %j", (text) => {
     expect(() => parseTxn(text)).toThrow(/^Cannot read the transaction/);

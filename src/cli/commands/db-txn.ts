@@ -16,12 +16,13 @@ import type { ValueForm } from "../choices.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import { CliFailure, toFailure } from "../failure.ts";
+import { hint } from "../invocation.ts";
 import { parseJsonString } from "../json.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { type ResultJson, resultsResponse } from "../keyspace/responses.ts";
 import { type ValueInput, valueBytes, valueInput } from "../keyspace/value-text.ts";
 import { plural } from "../show.ts";
-import { readStdin } from "../stdin.ts";
+import { readStdinText } from "../stdin.ts";
 import type { Cell } from "../table.ts";
 import { rowColumns } from "./db.ts";
 
@@ -42,11 +43,12 @@ export async function dbTxn(context: CommandContext, options: DbTxnOptions): Pro
   const { output, signal } = context;
   if (process.stdin.isTTY)
     output.note("Type one statement per line, for example put KEY VALUE. Ctrl-D runs them as one transaction");
-  const lines = linesOf(new TextDecoder().decode(await readStdin(signal)));
+  const lines = linesOf(await readStdinText(signal));
   const statements = lines.map((line) => parseStatement(line, options.as));
   const client = await apiClient(context, options);
   const isolation = options.isolation === undefined ? {} : { isolation: options.isolation };
-  const request = { ...isolation, statements, timeoutMs: client.transactionMs };
+  const unlimited = statements.map((one) => (one.type === "scan" ? { ...one, limit: Number.MAX_SAFE_INTEGER } : one));
+  const request = { ...isolation, statements: unlimited, timeoutMs: client.transactionMs };
   const reads = statements.every(({ type }) => type === "get" || type === "scan" || type === "check");
   let results: readonly ResultJson[];
   try {
@@ -58,6 +60,9 @@ export async function dbTxn(context: CommandContext, options: DbTxnOptions): Pro
   const found = statements.flatMap(({ key }, i) => rowsOf(key, results[i], options.as));
   if (found.length > 0) output.table(rowColumns, found);
   output.note(`${plural(statements.length, "statement")} committed`);
+  for (const line of lines.filter((_, i) => results[i]?.more === true)) {
+    output.note(`Warning: "${line}" may have more rows than fit into one response; ${hint("db scan")} reads them all`);
+  }
 }
 
 function rowsOf(
@@ -84,7 +89,7 @@ const FORMS =
   "get KEY, scan PREFIX, put KEY VALUE, insert KEY VALUE, delete KEY, check KEY VALUE, exists KEY or absent KEY";
 
 export function parseStatement(line: string, form: ValueForm): ParsedStatement {
-  const [, verb = "", rest = ""] = /^(\S+)\s*(.*)$/.exec(line) ?? [];
+  const [, verb = "", rest = ""] = /^(\S+)\s*(.*)$/s.exec(line) ?? [];
   const [arg, remainder] = splitKey(rest);
   const value = (): { readonly value: ValueInput } => {
     if (remainder === "") throw syntaxError(line, "has no value");

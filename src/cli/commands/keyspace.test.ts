@@ -65,6 +65,16 @@ describe("db", () => {
     expect(await json("db", "get", "greeting")).toEqual([{ key: { text: "greeting" }, value: { text: '"hello"' } }]);
   });
 
+  test("stores and compares the digits of JSON numbers", async () => {
+    const value = '{"id":9007199254740993,"x":1e400}';
+    await run("db", "put", "digits", value, "--as", "json");
+    expect((await run("db", "get", "digits")).stdout).toBe(`${value}\n`);
+    const putIf = (expected: string): Promise<CliResult> =>
+      run("db", "put", "digits", "1", "--as", "json", "--if", expected);
+    expect(await putIf(value.replace("993", "992"))).toMatchObject({ code: 5 });
+    expect(await putIf(value.replace(",", ", "))).toMatchObject({ code: 0 });
+  });
+
   test("reports a missing key, and a condition that does not hold", async () => {
     expect(await run("db", "get", "nope")).toMatchObject({ code: 4, stderr: "error: Cannot find the key nope\n" });
     await run("db", "put", "lock", "1");
@@ -106,6 +116,8 @@ describe("db", () => {
       "s1499\ns1498\n",
     );
     expect((await run("db", "scan", "s1498", "--limit", "1")).stdout).toContain("s1498");
+    const inTxn = await runCli(["db", "txn", "--endpoints", server.address], { input: "scan s" });
+    expect(inTxn.stdout).toMatch(/s1499 +1499\n$/);
     expect(await json("db", "delete", "s", "--prefix")).toEqual([{ deleted: 1_500 }]);
     expect(await json("db", "scan", "s", "--prefix")).toEqual([]);
     expect((await run("db", "delete", "nothing")).stdout).toBe("deleted nothing\n");
@@ -115,7 +127,7 @@ describe("db", () => {
   });
 
   test("runs a transaction from stdin: all of it, or nothing and the condition that failed", async () => {
-    const txn = (input: string, ...more: readonly string[]): Promise<CliResult> =>
+    const txn = (input: string | Uint8Array, ...more: readonly string[]): Promise<CliResult> =>
       runCli(["db", "txn", "--endpoints", server.address, ...more], { input });
     await run("db", "put", "stock", "10");
     const input =
@@ -129,6 +141,10 @@ describe("db", () => {
     expect(again).toMatchObject({ code: 5, stdout: "" });
     expect(again.stderr).toContain("Cannot continue: the key has another value (check stock 10); nothing was changed");
     expect(await txn("put a")).toMatchObject({ code: 2, stderr: expect.stringContaining('"put a" has no value') });
+    expect(await txn(Buffer.from("put a caf\xe9", "latin1"))).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("it is not UTF-8 text"),
+    });
   });
 });
 
@@ -137,6 +153,7 @@ describe("parseStatement()", () => {
     ["get a", { type: "get", key: { text: "a" } }],
     ['put "a b"   c d ', { type: "put", key: { text: "a b" }, value: { json: "c d" } }],
     ['put [ "a b", ["]"] ] " c "', { type: "put", key: { tuple: ["a b", ["]"]] }, value: { json: " c " } }],
+    ["put a b\u2028c", { type: "put", key: { text: "a" }, value: { json: "b\u2028c" } }],
     ["scan", { type: "scan" }],
     ["scan p", { type: "scan", prefix: { text: "p" } }],
     ["exists a", { type: "check", key: { text: "a" }, exists: true }],

@@ -25,7 +25,7 @@ import { keyValueColumns, keyValueJson, keyValueRow } from "../etcd/key-values.t
 import { keyRange } from "../etcd/range.ts";
 import { CliFailure } from "../failure.ts";
 import { parseJsonString } from "../json.ts";
-import { readStdin } from "../stdin.ts";
+import { readStdinText } from "../stdin.ts";
 
 type CompareInput = NonNullable<TxnRequestInput["compare"]>[number];
 
@@ -34,7 +34,7 @@ export async function txn(context: CommandContext, options: ClientOptions): Prom
   const { output, signal } = context;
   if (process.stdin.isTTY)
     output.note("Type compares, a blank line, operations on success, a blank line, operations on failure, Ctrl-D");
-  const request = parseTxn(new TextDecoder().decode(await readStdin(signal)));
+  const request = parseTxn(await readStdinText(signal));
   const client = await context.client(options);
   const result = await client.unary(kv.txn, request, { signal });
   output.record({
@@ -176,6 +176,10 @@ function parseOperation(line: string): RequestOpInput {
 /** Splits at spaces. A double-quoted word may contain spaces and JSON escapes. */
 function splitWords(line: string): readonly string[] {
   const words = line.match(/"(?:[^"\\]|\\.)*"|\S+/g) ?? [];
+  // etcdctl accepts flags here. As a key or a value, a flag would silently select other keys.
+  if (words.some((word) => word.startsWith("--"))) {
+    throw syntaxError(`"${line}" has a flag`, "give a range as KEY END, and quote a key or value that begins with --");
+  }
   return words.map((word) => (word.startsWith('"') ? unquote(word) : word));
 }
 

@@ -8,10 +8,10 @@ import type { BytesJson } from "../../protocols/api/keys-json.ts";
 import type { ValueForm } from "../choices.ts";
 import { asText } from "../etcd/text.ts";
 import { CliFailure } from "../failure.ts";
-import { parseJsonString } from "../json.ts";
+import { parseExactJson, parseJsonString } from "../json.ts";
 
 /** A value as the API expects it. */
-export type ValueInput = { readonly json: unknown } | { readonly base64: string };
+export type ValueInput = { readonly json: string } | BytesJson;
 
 export function valueInput(arg: Uint8Array, form: ValueForm): ValueInput {
   if (form === "bytes") return { base64: Buffer.from(arg).toString("base64") };
@@ -23,7 +23,7 @@ export function valueInput(arg: Uint8Array, form: ValueForm): ValueInput {
   }
   if (form === "text") return { json: text };
   try {
-    return { json: JSON.parse(text) };
+    return { text: JSON.stringify(parseExactJson(text)) }; // as `json`, the node would round its numbers
   } catch (error) {
     throw new CliFailure("usage", `Cannot use the value as JSON: ${messageOf(error)}`, {
       next: "--as text stores it as a string",

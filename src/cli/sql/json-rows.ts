@@ -1,6 +1,6 @@
 /** The rows of `althing sql --json`. No column is omitted, and no number is rounded. */
 import type { SqlResponse } from "../../client/sql/sql-service.ts";
-import { rawJSON } from "../../formats/text/json-lines.ts";
+import { parseExactJson } from "../json.ts";
 
 export function jsonRows({ columns, rows }: Pick<SqlResponse, "columns" | "rows">): readonly object[] {
   const names = distinctNames(columns.map(({ name }) => name));
@@ -24,10 +24,5 @@ function jsonOf(value: string | null, oid = 0): unknown {
   if (value === null) return null;
   if ([21, 23, 26, 700, 701].includes(oid)) return Number.isFinite(Number(value)) ? Number(value) : value;
   if (oid === 16) return value === "t";
-  return oid === 114 || oid === 3802 ? JSON.parse(value, keepDigits) : value;
-}
-
-/** The types of the library do not have the third parameter of a reviver yet. */
-function keepDigits(_: string, value: unknown, { source }: { readonly source?: string } = {}): unknown {
-  return typeof value === "number" && source !== undefined ? rawJSON(source) : value;
+  return oid === 114 || oid === 3802 ? parseExactJson(value) : value;
 }
