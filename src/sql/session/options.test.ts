@@ -149,6 +149,12 @@ describe("a parameter whose occurrences need different types", () => {
     await session.run("execute p(5)");
     expect(await session.rows("select a, b || '!', c + 0.5, d + 1 from x")).toEqual([["5", "5!", "5.5", "6"]]);
   });
+
+  it("is not rounded for a later item of IN", async () => {
+    const { session } = await connected();
+    await session.run("prepare p as select $1 in (n, i) from (values (1.4, 1)) x (n, i)");
+    expect(await session.rows("execute p(1.2)")).toEqual([["f"]]);
+  });
 });
 
 describe("COLLATE in a column definition list", () => {
@@ -156,5 +162,13 @@ describe("COLLATE in a column definition list", () => {
     const { session } = await connected();
     const from = `json_to_recordset('[{"x": "B"}, {"x": "a"}]') as z (x text collate "en-x-icu")`;
     expect(await session.rows(`select x from ${from} order by x`)).toEqual([["a"], ["B"]]);
+  });
+});
+
+describe("a whole-row reference on the nullable side of a join", () => {
+  it("is not determined by grouping its columns", async () => {
+    const { session } = await connected();
+    const sql = "select to_json(e) from t left join jsonb_each('{}') e on true group by e.key, e.value";
+    expect((await session.run(sql)).join()).toMatch(/^42803 column "e.\*" must appear/);
   });
 });
