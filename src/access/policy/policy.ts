@@ -93,8 +93,11 @@ const schema = v.strictObject({
 type Statement = v.InferOutput<typeof schema>["Statement"][number];
 
 export interface BucketPolicy {
-  /** Undefined: no statement matches. */
-  evaluate(request: PolicyRequest): "allow" | "deny" | undefined;
+  /**
+   * Undefined: no statement matches. `aliases` are the same request with other names of its data. A `Deny` applies if
+   * it matches one of them, and an `Allow` does not if it excludes one.
+   */
+  evaluate(request: PolicyRequest, aliases?: readonly PolicyRequest[]): "allow" | "deny" | undefined;
   /** Whether an `Allow` is for all principals, without a condition on the user's name or a small network. */
   readonly isPublic: boolean;
   /** The keys of its conditions. */
@@ -121,17 +124,20 @@ export function parsePolicy(text: string, bucket: string | undefined): BucketPol
   }
   const compiled = statements.map((statement) => ({
     effect: statement.Effect,
-    matches: compileStatement(statement, bucket),
+    ...compileStatement(statement, bucket),
     isPublic: isPublicStatement(statement),
   }));
   const [denies, allows] = [
     compiled.filter(({ effect }) => effect === "Deny"),
     compiled.filter(({ effect }) => effect === "Allow"),
   ];
-  const evaluate = (request: PolicyRequest): "allow" | "deny" | undefined => {
-    if (denies.some(({ matches }) => matches(request))) return "deny"; // policy/deny-overrides
+  const evaluate = (request: PolicyRequest, aliases: readonly PolicyRequest[] = []): "allow" | "deny" | undefined => {
+    // policy/deny-overrides
+    if (denies.some(({ matches }) => matches(request) || aliases.some(matches))) return "deny";
     const { ignoresPublic = false } = request;
-    return allows.some(({ matches, isPublic }) => !(ignoresPublic && isPublic) && matches(request))
+    return allows.some(
+      ({ matches, excludes, isPublic }) => !(ignoresPublic && isPublic) && matches(request) && !aliases.some(excludes),
+    )
       ? "allow"
       : undefined;
   };
@@ -172,8 +178,14 @@ function parseJson(text: string): unknown {
   return json;
 }
 
-/** policy/enforceable-only. Returns whether the statement applies to a request. */
-function compileStatement(statement: Statement, bucket: string | undefined): (request: PolicyRequest) => boolean {
+interface CompiledStatement {
+  readonly matches: (request: PolicyRequest) => boolean;
+  /** Whether `NotResource` or a negated condition keeps the statement from applying. */
+  readonly excludes: (request: PolicyRequest) => boolean;
+}
+
+/** policy/enforceable-only */
+function compileStatement(statement: Statement, bucket: string | undefined): CompiledStatement {
   const { Effect, NotPrincipal, Action, NotAction, Resource, NotResource } = statement;
   if (bucket === undefined && (statement.Principal ?? NotPrincipal) !== undefined)
     throw malformed("A session policy has no Principal");
@@ -190,14 +202,19 @@ function compileStatement(statement: Statement, bucket: string | undefined): (re
   const pathsFor = withVariables(paths);
   const conditions = conditionsOf(statement).map((condition) => compileCondition(...condition));
   const hasPrefix = (Effect === "Allow") === (Resource !== undefined) ? matchesAll : mayMatchAny;
-  return ({ user, action, resource, isPrefix, conditionContext }) => {
-    const has = isPrefix === true ? hasPrefix : isLike;
-    return (
-      actions.has(action) === (Action !== undefined) &&
-      users.some((name) => name === "*" || name === user) === (Principal !== undefined) &&
-      pathsFor(user).some((pattern) => has(pattern, resource)) === (Resource !== undefined) &&
-      conditions.every((holds) => holds(conditionContext))
-    );
+  const negations = conditionsOf(statement).flatMap(([operator], i) =>
+    operator.includes("Not") ? (conditions[i] ?? []) : [],
+  );
+  const namesResource = ({ user, resource, isPrefix }: PolicyRequest): boolean =>
+    pathsFor(user).some((pattern) => (isPrefix === true ? hasPrefix : isLike)(pattern, resource));
+  return {
+    matches: (request) =>
+      actions.has(request.action) === (Action !== undefined) &&
+      users.some((name) => name === "*" || name === request.user) === (Principal !== undefined) &&
+      namesResource(request) === (Resource !== undefined) &&
+      conditions.every((holds) => holds(request.conditionContext)),
+    excludes: (request) =>
+      (Resource === undefined && namesResource(request)) || negations.some((holds) => !holds(request.conditionContext)),
   };
 }
 

@@ -334,6 +334,26 @@ test("s3-access/null-version: versionId=null evades no Deny in a bucket without 
   }
 });
 
+test("s3-access/deny-in-snapshots: what an Allow excludes is not allowed in a snapshot", async () => {
+  const [bucket, arn] = ["excluding", "arn:aws:s3:::excluding"];
+  await rig.store.createBucket(bucket, { owner: "" });
+  for (const key of ["open/a", "private/a"]) await send({ method: "PUT", path: `/${bucket}/${key}`, body: key });
+  await rig.store.snapshots.create(bucket, "", "daily");
+  const statusesWith = async (statement: object, paths: readonly string[]): Promise<readonly number[]> => {
+    const body = JSON.stringify({ Statement: { Effect: "Allow", Principal: "*", ...statement } });
+    expect(await outcomeOf({ method: "PUT", path: `/${bucket}?policy`, body })).toBe(204);
+    return await Promise.all(paths.map(async (path) => (await rawCall(rig.endpoint, { path })).status));
+  };
+  const folders = ["open/", "private/", ".snapshot/daily/open/", ".snapshot/daily/private/"];
+  const files = folders.map((folder) => `/${bucket}/${folder}a`);
+  const lists = folders.map((folder) => `/${bucket}?prefix=${folder}`);
+  const get = { Action: "s3:GetObject" };
+  const list = { Action: "s3:ListBucket", Resource: arn, Condition: { StringNotLike: { "s3:prefix": "private/*" } } };
+  expect.soft(await statusesWith({ ...get, NotResource: `${arn}/private/*` }, files)).toEqual([200, 403, 200, 403]);
+  expect.soft(await statusesWith(list, lists)).toEqual([200, 403, 200, 403]);
+  expect(await statusesWith({ ...get, Resource: `${arn}/.snapshot/*` }, files)).toEqual([403, 403, 200, 200]);
+});
+
 test.each([
   ["<ExposeHeader>a&#10;b</ExposeHeader>", "InvalidRequest"],
   ["<ExposeHeader>&#26085;</ExposeHeader>", "InvalidRequest"],

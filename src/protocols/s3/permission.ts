@@ -9,7 +9,7 @@
  * s3-access/session-policy. Temporary credentials with a session policy may do only what it allows too, even an
  *     administrator's.
  * s3-access/deny-in-snapshots. A `Deny` for a file, a listed prefix or the source of a copy also applies in snapshots,
- *     which have other paths.
+ *     which have other paths. So does what an `Allow` excludes with `NotResource` or a negated condition.
  * s3-access/used-values-only. A condition sees only values that the action uses. Adding `?prefix=` to a download
  *     satisfies no condition.
  * s3-access/null-version. In a bucket that never had versions, `?versionId=null` is the object itself, and does not
@@ -20,7 +20,7 @@
 
 import { setImmediate } from "node:timers/promises";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
-import { type BucketPolicy, parsePolicy } from "../../access/policy/policy.ts";
+import { type BucketPolicy, type PolicyRequest, parsePolicy } from "../../access/policy/policy.ts";
 import type { ConditionContext, ConditionKey } from "../../access/policy/policy-conditions.ts";
 import { withinMatchLimit } from "../../access/policy/wildcards.ts";
 import { DAY_MS } from "../../fs/objects/lifecycle-rules.ts";
@@ -175,27 +175,22 @@ function evaluate(
   const { action, bucket, key, isPrefix = false } = access;
   const user = context.caller.type === "user" ? context.caller.principal.user : undefined;
   const given = conditionContextOf(context, access, tags);
-  const at = (path: string, conditionContext: ConditionContext): Verdict => {
+  const at = (path: string, conditionContext: ConditionContext): PolicyRequest => {
     const resource = s3Actions[action].on === "object" ? `${bucket}/${path}` : bucket;
-    return policy.evaluate({ user, action, resource, isPrefix, conditionContext, ignoresPublic });
+    return { user, action, resource, isPrefix, conditionContext, ignoresPublic };
   };
-  const isDeniedOutside = (name: ConditionKey): boolean =>
-    isAnyOutsideDenied(given(name) ?? "", (path) => at(key, (asked) => (asked === name ? path : given(asked))));
-  const isDenied = (): boolean =>
-    isAnyOutsideDenied(key, (path) => at(path, given)) ||
-    isDeniedOutside("s3:prefix") ||
-    isDeniedOutside("s3:x-amz-copy-source");
-  return withinMatchLimit(() => (isDenied() ? "deny" : at(key, given)), "deny"); // s3-access/bounded-work
+  // s3-access/deny-in-snapshots
+  const outsideOf = (path = ""): readonly string[] => pathsOutsideSnapshots(path, SNAPSHOT_FOLDERS_MAX + 1);
+  const inCondition = (name: ConditionKey): readonly PolicyRequest[] =>
+    outsideOf(given(name)).map((path) => at(key, (asked) => (asked === name ? path : given(asked))));
+  const inKey = outsideOf(key).map((path) => at(path, given));
+  const aliases = [inKey, inCondition("s3:prefix"), inCondition("s3:x-amz-copy-source")];
+  if (aliases.some(({ length }) => length > SNAPSHOT_FOLDERS_MAX)) return "deny";
+  return withinMatchLimit(() => policy.evaluate(at(key, given), aliases.flat()), "deny"); // s3-access/bounded-work
 }
 
 /** Each of these folders in a path needs another evaluation. */
 const SNAPSHOT_FOLDERS_MAX = 4;
-
-/** s3-access/deny-in-snapshots */
-function isAnyOutsideDenied(path: string, verdictOn: (outside: string) => Verdict): boolean {
-  const paths = pathsOutsideSnapshots(path, SNAPSHOT_FOLDERS_MAX + 1);
-  return paths.length > SNAPSHOT_FOLDERS_MAX || paths.some((outside) => verdictOn(outside) === "deny");
-}
 
 /** s3-access/used-values-only */
 function conditionContextOf(context: RequestContext, { listing, versionId }: Access, tags: Tags): ConditionContext {
