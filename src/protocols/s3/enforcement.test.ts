@@ -354,6 +354,34 @@ test("s3-access/deny-in-snapshots: what an Allow excludes is not allowed in a sn
   expect(await statusesWith({ ...get, Resource: `${arn}/.snapshot/*` }, files)).toEqual([403, 403, 200, 200]);
 });
 
+test("a Deny of unsigned payloads applies to URLs and forms that declare no digest", async () => {
+  const permissions = [{ actions: ["write"], resource: { type: "bucket", name: "signed", prefix: "" } }] as const;
+  const key = await rig.addUser({ name: "hedy", isAdmin: false, permissions });
+  await rig.store.createBucket("signed", { owner: "" });
+  const Expires = String(Math.floor(Date.now() / 1_000) + 600);
+  const sign = (text: string): string => createHmac("sha1", key.secret).update(text).digest("base64");
+  const query = new URLSearchParams({
+    AWSAccessKeyId: key.id,
+    Expires,
+    Signature: sign(`PUT\n\n\n${Expires}\n/signed/a`),
+  });
+  const fields = { key: "a", "x-amz-content-sha256": hash("sha256", "new") };
+  const conditions = [{ bucket: "signed" }, fields];
+  const policy = btoa(JSON.stringify({ expiration: "2999-01-01T00:00:00Z", conditions }));
+  const form = formBody({ ...fields, AWSAccessKeyId: key.id, policy, signature: sign(policy) });
+  const calls: readonly RawCall[] = [
+    { method: "PUT", path: "/signed/a", body: "new", key },
+    { method: "PUT", path: `/signed/a?${String(query)}`, body: "new" },
+    { method: "POST", path: "/signed", headers: FORM_HEADERS, body: form },
+  ];
+  const statuses = () => Promise.all(calls.map(async (call) => (await rawCall(rig.endpoint, call)).status));
+  expect(await statuses()).toEqual([200, 200, 204]);
+  const Condition = { StringEquals: { "s3:x-amz-content-sha256": "UNSIGNED-PAYLOAD" } };
+  const Statement = { Effect: "Deny", Principal: "*", Action: "s3:*", Resource: "arn:aws:s3:::signed/*", Condition };
+  await send({ method: "PUT", path: "/signed?policy", body: JSON.stringify({ Statement }) });
+  expect(await statuses()).toEqual([200, 403, 403]);
+});
+
 test.each([
   ["<ExposeHeader>a&#10;b</ExposeHeader>", "InvalidRequest"],
   ["<ExposeHeader>&#26085;</ExposeHeader>", "InvalidRequest"],

@@ -6,6 +6,7 @@
 import { withKey } from "../../fs/encryption/encrypted-writes.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
+import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { field, plainDocument } from "../aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumHeaders } from "./checksums.ts";
@@ -63,6 +64,7 @@ const browserHeaders = ["host", "origin", "referer", "user-agent", "sec-fetch-si
 export async function headersOfForm(fields: Fields, sent: S3Request["headers"]): Promise<S3Request["headers"]> {
   const headers = new Map<string, string | undefined>([...fields].map(([name, value]) => [name, headerBytes(value)]));
   for (const name of browserHeaders) headers.set(name, sent[name]);
+  headers.set("x-amz-content-sha256", UNSIGNED_PAYLOAD); // for policies: the file is not verified against such a field
   const [acl, tagging] = [fields.get("acl"), fields.get("tagging")];
   if (acl !== undefined) headers.set("x-amz-acl", acl);
   if (tagging !== undefined)

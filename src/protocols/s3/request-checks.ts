@@ -10,6 +10,7 @@
  */
 import { s3Actions } from "../../access/policy/actions.ts";
 import { S3Error } from "../aws/s3-error.ts";
+import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { grantHeaders } from "./acl.ts";
 import { METADATA_PREFIX, responseOverrides } from "./attributes.ts";
 import { checksumAlgorithms } from "./checksums.ts";
@@ -173,7 +174,10 @@ export function withHoistedHeaders(sent: S3Request["headers"], query: S3Request[
   const isComputed = [...query.keys()].some((name) => /^x-amz-sdk-checksum-algorithm$/i.test(name));
   const isUsed = ([name, value]: readonly [string, string]): boolean =>
     !signatureParameter.test(name) && !(isComputed && emptyChecksums.has(value) && /^x-amz-checksum-/i.test(name));
-  return withAllHoistedHeaders(sent, [...query].filter(isUsed));
+  const headers = withAllHoistedHeaders(sent, [...query].filter(isUsed));
+  // Policies test this header, which most presigners omit.
+  const isPresigned = query.has("X-Amz-Signature") || query.has("Signature");
+  return isPresigned ? { "x-amz-content-sha256": UNSIGNED_PAYLOAD, ...headers } : headers;
 }
 
 /**
