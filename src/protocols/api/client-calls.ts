@@ -18,6 +18,7 @@ import type { TransactionService } from "../../txn/transaction-service.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
 import type { HttpAccess } from "../http/http-access.ts";
 import { longPolls, respondBytes } from "../http/respond.ts";
+import { verified } from "./api.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { KeyspaceAccess } from "./authorized-service.ts";
 import type { TableAccess } from "./table-access.ts";
@@ -69,7 +70,7 @@ export class ClientCalls {
   async #respond(principal: Principal, bytes: () => Uint8Array, response: ServerResponse): Promise<void> {
     const caller = new KeyspaceAccess(this.#options.http.access, principal);
     try {
-      const call = callOf(bytes());
+      const call = callOf(verified(bytes(), response.req.headers));
       const isWatch = call.action.type === "watch";
       caller.checkCall(call);
       if (isWatch) longPolls.add(response);

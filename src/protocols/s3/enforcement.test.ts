@@ -199,6 +199,12 @@ describe("a checksum", () => {
       expect(await outcomeOf(call)).toBe(200);
     }
   });
+
+  test("http-api/body-digest: of the body in a signature is verified before a binary call is decoded", async () => {
+    const call = { method: "POST", path: "/_althing/v1/calls", body: "aaa" };
+    expect((await send({ ...call, tamper: (request) => (request.body = "aab") })).text).toContain("SHA-256");
+    expect((await send(call)).text).toContain("Cannot read the call");
+  });
 });
 
 test("conditions that are true let a delete or an abort pass", async () => {
