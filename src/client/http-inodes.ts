@@ -11,7 +11,6 @@
  * http-inodes/read-failover. If a node fails during a read, the read resumes on another node at the same offset. It
  *     fails with CHECK_FAILED if the file has changed.
  */
-import { createHash } from "node:crypto";
 import { AlthingError, type ErrorCode } from "../base/errors.ts";
 import type { FileCallOptions } from "../fs/files/file-service.ts";
 import {
@@ -78,7 +77,6 @@ export class HttpInodes implements InodeService {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   /** A signature covers the headers, so a digest binds it to the body. */
-  readonly #signs: boolean;
   #isClosed = false;
   #hadResponse = false;
 
@@ -87,7 +85,6 @@ export class HttpInodes implements InodeService {
     this.#failover = new Failover(urls, clock);
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
-    this.#signs = credentials?.token === undefined && credentials?.accessKey !== undefined;
   }
 
   /** Closes idle connections. Running and later requests try each node once more. */
@@ -226,13 +223,7 @@ export class HttpInodes implements InodeService {
     signal: AbortSignal | undefined,
     bodyPrefix?: Uint8Array,
   ): HttpRequest {
-    const md5 = this.#signs
-      ? createHash("md5")
-          .update(bodyPrefix ?? "")
-          .update(body)
-      : undefined;
-    const digest = md5 === undefined ? {} : { "content-md5": md5.digest("base64") };
-    const headers = { "content-type": contentType, ...digest };
+    const headers = { "content-type": contentType };
     return { method: "POST", path, headers, body, bodyPrefix, connectTimeoutMs: CONNECT_TIMEOUT_MS, signal };
   }
 }

@@ -1,18 +1,26 @@
 /** What `HttpLink` reports about a call when a server is slow or hangs. Over real sockets. */
+import { hash } from "node:crypto";
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { NodeClock } from "../host/node-clock.ts";
+import type { Credentials } from "./credentials.ts";
 import { HttpLink } from "./http-link.ts";
 
 let server: Server | undefined;
 
-async function linkTo(probeTimeoutMs: number, listener: RequestListener): Promise<HttpLink> {
+async function linkTo(probeTimeoutMs: number, listener: RequestListener, credentials?: Credentials): Promise<HttpLink> {
   const made = createServer(listener).listen(0, "127.0.0.1");
   server = made;
   await new Promise((resolve) => made.once("listening", resolve));
   const { port } = made.address() as AddressInfo; // it listens on an address, not on a path
-  return new HttpLink({ urls: [`http://127.0.0.1:${port}`], clock: new NodeClock(), probeAfterMs: 20, probeTimeoutMs });
+  return new HttpLink({
+    urls: [`http://127.0.0.1:${port}`],
+    clock: new NodeClock(),
+    probeAfterMs: 20,
+    probeTimeoutMs,
+    credentials,
+  });
 }
 
 afterEach(() => {
@@ -32,6 +40,17 @@ test("waits for a slow call as long as the node responds to probes", async () =>
   });
   expect(new TextDecoder().decode(await link.send(0, new Uint8Array(3)))).toBe("done");
   expect(probes).toBeGreaterThan(1);
+});
+
+test("the signature of a call covers the digest of its body", async () => {
+  const echo: RequestListener = (request, response) => {
+    request.resume();
+    response.end(`${String(request.headers["content-md5"])} ${String(request.headers.authorization)}`);
+  };
+  const link = await linkTo(10_000, echo, { accessKey: { id: "id", secret: "secret" } });
+  const text = new TextDecoder().decode(await link.send(0, new Uint8Array(3)));
+  expect(text).toContain(hash("md5", new Uint8Array(3), "base64"));
+  expect(text).toContain("SignedHeaders=content-md5;");
 });
 
 test("gives up a call when the node hangs: it accepts connections and never responds", async () => {

@@ -10,6 +10,7 @@
  * http/idle-timeout. The idle timeout counts only time spent waiting for the server, not time spent by the consumer of
  *     a response body.
  */
+import { createHash } from "node:crypto";
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage, RequestOptions } from "node:http";
 import { AlthingError } from "../../base/errors.ts";
 import { http, KEEP_ALIVE_AGENT } from "../../host/node-http.ts";
@@ -78,6 +79,17 @@ const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /** Sockets that have not completed their TCP or TLS handshake. No request data has left through them. */
 const connecting = new WeakSet<object>();
 
+/** Binds a signature to the body of a POST. Uploads declare their own digest. */
+function digestOf({ method, body, bodyPrefix, headers }: HttpRequest): Readonly<Record<string, string>> {
+  if (method !== "POST" || !(body instanceof Uint8Array) || headers?.["content-md5"] !== undefined) return {};
+  return {
+    "content-md5": createHash("md5")
+      .update(bodyPrefix ?? "")
+      .update(body)
+      .digest("base64"),
+  };
+}
+
 export class HttpTransport {
   readonly #options: TransportOptions;
   readonly #signer: RequestSigner | undefined;
@@ -106,7 +118,9 @@ export class HttpTransport {
         port: origin.port,
         socketPath: origin.socketPath,
         agent: origin.agent,
-        headers: this.#signer?.signed({ method, path, headers: { ...headers, host: origin.host } }) ?? headers,
+        headers:
+          this.#signer?.signed({ method, path, headers: { ...headers, ...digestOf(request), host: origin.host } }) ??
+          headers,
         signal,
       });
       new Exchange(endpoint, request, outgoing, this.#options).start(resolve, reject);
