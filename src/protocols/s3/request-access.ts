@@ -34,6 +34,8 @@ export function accessesOf(
   if ((name === "DeleteObject" || name === "PutObjectRetention") && bypassesGovernance(request, settings)) {
     accesses.push({ action: "s3:BypassGovernanceRetention", bucket, key, versionId });
   }
+  if (name === "CreateBucket")
+    return [...accesses, ...settingsActions(headers).map((also) => ({ action: also, bucket, key }))];
   if (!creations.includes(name)) return accesses;
   const add = (also: S3Action, isOfUpload: boolean): number => accesses.push({ action: also, bucket, key, isOfUpload });
   if (sharesWithOthers(headers)) add("s3:PutObjectAcl", true);
@@ -41,6 +43,16 @@ export function accessesOf(
   if (headers[MODE_HEADER] !== undefined) add("s3:PutObjectRetention", false);
   if (headers[HOLD_HEADER] === "ON") add("s3:PutObjectLegalHold", false);
   return accesses;
+}
+
+/** The actions for the settings of a new bucket. Only a session policy distinguishes them from its creation. */
+function settingsActions(headers: S3Request["headers"]): readonly S3Action[] {
+  const actions: S3Action[] = [];
+  if (sharesWithOthers(headers)) actions.push("s3:PutBucketAcl");
+  if (headers["x-amz-object-ownership"] !== undefined) actions.push("s3:PutBucketOwnershipControls");
+  if (flagOf(headers, "x-amz-bucket-object-lock-enabled"))
+    actions.push("s3:PutBucketObjectLockConfiguration", "s3:PutBucketVersioning");
+  return actions;
 }
 
 function listingOf(query: S3Request["query"]): Listing {

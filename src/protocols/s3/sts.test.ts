@@ -91,6 +91,21 @@ test("s3-access/session-policy, sts/no-chaining: a policy restricts even an admi
     expect((await sts(key, { Action })).code).toBe("AccessDenied");
 });
 
+test.each([
+  ["x-amz-acl", "public-read-write", ["s3:PutBucketAcl"]],
+  ["x-amz-object-ownership", "ObjectWriter", ["s3:PutBucketOwnershipControls"]],
+  ["x-amz-bucket-object-lock-enabled", "true", ["s3:PutBucketObjectLockConfiguration", "s3:PutBucketVersioning"]],
+])("s3-access/session-policy: %s of a new bucket needs its own actions", async (name, value, actions) => {
+  const create = async (Action: readonly string[], headers: Readonly<Record<string, string>>): Promise<number> => {
+    const Policy = JSON.stringify({ Statement: { Effect: "Allow", Action, Resource: "*" } });
+    const path = `/${name}-${Object.keys(headers).length}`;
+    return (await call(await assume(rig.admin, { Policy }), { method: "PUT", path, headers })).status;
+  };
+  expect(await create(["s3:CreateBucket"], {})).toBe(200);
+  expect(await create(["s3:CreateBucket", ...actions.slice(1)], { [name]: value })).toBe(403);
+  expect(await create(["s3:CreateBucket", ...actions], { [name]: value })).toBe(200);
+});
+
 test("sts/own-roles-only: neither a role nor a policy adds a permission", async () => {
   await rig.users.roles.create({ name: "viewer", permissions: [on("größe/", "read")] });
   await rig.users.roles.create({ name: "editor", permissions: [on("", "read", "write")] });
