@@ -50,6 +50,14 @@ describe("FormBody", () => {
     expect(await restOf(body)).toBe(file);
   });
 
+  test("accepts names without quotes, as .NET sends them", async () => {
+    const text = form
+      .replace('"Key"', "Key")
+      .replace(/name="file".*/, "name=file; filename=a.jpg; filename*=utf-8''a.jpg");
+    const expected = await new FormBody(sourceOf(form, 100), type).fields();
+    expect(await new FormBody(sourceOf(text, 100), type).fields()).toEqual(expected);
+  });
+
   test("s3-form/bounded-memory: does not read fields without an end", async () => {
     const source = sourceOf(form.replace("photos/", "p".repeat(10_000_000)), 10_000);
     await expect(new FormBody(source, type).fields()).rejects.toMatchObject({ code: "MalformedPOSTRequest" });

@@ -13,6 +13,14 @@ const FIELDS_BYTES_MAX = 64 * 1024;
 const malformed = (reason: string): S3Error =>
   new S3Error("MalformedPOSTRequest", `The body of your POST request is not well-formed: ${reason}`);
 
+/** A parameter of Content-Disposition, with or without quotes. Empty: it is absent. */
+function parameterOf(headers: string, name: string): string {
+  const [, disposition = ""] = /^content-disposition:(.*(?:\r\n[ \t].*)*)/im.exec(headers) ?? [];
+  const parameters = disposition.matchAll(/[\s;]([\w*]+)=(?:"([^"]*)"|([^\s;"]*))/g);
+  const found = parameters.find(([, given]) => given?.toLowerCase() === name);
+  return found?.[2] ?? found?.[3] ?? "";
+}
+
 export class FormBody implements ByteSource {
   readonly #source: ByteSource;
   readonly #delimiter: Buffer;
@@ -42,10 +50,9 @@ export class FormBody implements ByteSource {
     for (;;) {
       if ((await readUntil(utf8("\r\n"))).startsWith("--")) throw malformed("it has no field named file");
       const headers = await readUntil(utf8("\r\n\r\n"));
-      const [, name = ""] = /^content-disposition:.*?[\s;]name="([^"]*)"/im.exec(headers) ?? [];
+      const name = parameterOf(headers, "name");
       if (name.toLowerCase() === "file") {
-        const [, filename = ""] = /;\s*filename="([^"]*)"/i.exec(headers) ?? [];
-        fields.set("filename", filename.replace(/^.*[\\/]/, ""));
+        fields.set("filename", parameterOf(headers, "filename").replace(/^.*[\\/]/, ""));
         return fields;
       }
       fields.set(name.toLowerCase(), await readUntil(this.#delimiter));
