@@ -23,7 +23,8 @@ export class NodeSqlFiles implements SqlFiles {
     action: "write" | "delete",
     path: string,
   ): Promise<void> {
-    const sender = () => ({ address: connection.address ?? "", isSecure: connection.tls !== undefined, headers: {} });
+    const address = principal?.address ?? connection.address ?? ""; // the connection may be that of a proxy
+    const sender = () => ({ address, isSecure: connection.tls !== undefined, headers: {} });
     const needed = [action === "write" ? "s3:PutObject" : "s3:DeleteObject", path] as const;
     for (const user of [principal, role === undefined ? undefined : this.#access.principalOf(role)]) {
       const deny = user && (await fileDenial(this.#access, this.#store, user, sender, [needed]));

@@ -3,6 +3,7 @@ import { ANONYMOUS } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { firstSettings } from "../../fs/objects/bucket-table.ts";
 import { ObjectWorld } from "../../fs/testing/object-world.ts";
+import { NodeSqlFiles } from "../api/sql-files.ts";
 import { rawCall, S3Rig } from "../testing/s3-rig.ts";
 import { SAMPLE_PATH, sampleBucket } from "../testing/s3-samples.ts";
 import { corsHeaders } from "./cors.ts";
@@ -30,6 +31,24 @@ test("s3-access/deny-in-snapshots: a file that a policy denies is denied in ever
   const paths = ["a/secret/b", ".snapshot/x/a/secret/b", "a/.snapshot/x/secret/b", "a/secret/.snapshot/x/b"];
   for (const path of [...paths, ".snapshot/.snapshot/a/secret/b"]) expect(await mayRead(path), path).toBe(false);
   for (const path of ["a/b", ".snapshot/x/a/b", "a/.snapshot/secret/b"]) expect(await mayRead(path), path).toBe(true);
+});
+
+test("a file that SQL writes is checked with the client's address, not with that of a proxy", async () => {
+  const { access, addUser } = memoryAccess();
+  const resource = { type: "bucket", name: "photos", prefix: "" } as const;
+  const { principal } = await addUser("ada", { actions: ["write"], resource });
+  const Condition = { NotIpAddress: { "aws:SourceIp": "10.0.0.0/8" } };
+  const Statement = { Effect: "Deny", Principal: "*", Action: "s3:*", Resource: "arn:aws:s3:::photos/*", Condition };
+  const { store } = new ObjectWorld();
+  await store.createBucket("photos", { owner: "", settings: { documents: { policy: JSON.stringify({ Statement }) } } });
+  const write = (address: string, connection: { readonly address?: string }): Promise<void> =>
+    new NodeSqlFiles(store, access).authorize(
+      { principal: { ...principal, address }, role: undefined, connection },
+      "write",
+      "photos/a",
+    );
+  await expect(write("192.0.2.1", { address: "10.0.0.1" })).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+  await write("10.0.0.2", {}); // the session of a job has no connection
 });
 
 test("s3-access/used-values-only: a condition sees the values that the action uses, however the request spells them", async () => {
