@@ -129,6 +129,24 @@ test.each([
   expect(await client.run("select 1")).toContain("D 1");
 });
 
+test.each([
+  [0x3270f, {}, 0x30002],
+  [0x30000, { "_pq_.unknown": "" }, 0x30000],
+])("NegotiateProtocolVersion for %i and %j has the major version too", async (version, options, expected) => {
+  await using port = new TestPort();
+  const client = await port.connect();
+  client.send(startup({ user: "althing", ...options }, version));
+  expect((await client.nextBytes())?.readUInt32BE(5)).toBe(expected);
+  await client.ready();
+});
+
+test("an empty database name in the startup message means the user's name", async () => {
+  await using port = new TestPort();
+  const client = await port.connect();
+  client.send(startup({ user: "althing", database: "" }));
+  expect((await client.ready()).at(-1)).toBe("Z I");
+});
+
 test("EXPLAIN, DECLARE, CREATE TABLE AS and SELECT INTO take parameters", async () => {
   await using port = new TestPort();
   await using client = await connect(port);

@@ -171,7 +171,8 @@ export class PgConnection {
     const unknown = [...parameters.keys()].filter((name) => name.startsWith("_pq_."));
     if (minor > LATEST_MINOR || unknown.length > 0)
       this.#stream.writer.negotiateVersion(Math.min(minor, LATEST_MINOR), unknown);
-    const database = parameters.get("database") ?? user;
+    const named = parameters.get("database") ?? "";
+    const database = named === "" ? user : named;
     const { isAdministrator, ...client } = await this.#authenticate(user, database, parameters.get(TOKEN_PARAMETER));
     authenticated(); // the rest is server-side work, and may be slow on a busy machine
     const { sessionsMax = Number.POSITIVE_INFINITY } = this.#options;

@@ -172,9 +172,11 @@ export class MessageWriter {
     this.#begin("K").#u32(processId).#u32(key).#end();
   }
 
-  /** The newest supported minor version, and the unrecognized options. */
+  /** The newest supported version, with its major number as in the startup message, and the unrecognized options. */
   negotiateVersion(minor: number, options: readonly string[]): void {
-    this.#begin("v").#u32(minor).#u32(options.length);
+    this.#begin("v")
+      .#u32((3 << 16) | minor)
+      .#u32(options.length);
     for (const option of options) this.#text(option);
     this.#end();
   }
