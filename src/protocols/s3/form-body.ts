@@ -17,7 +17,7 @@ const malformed = (reason: string): S3Error =>
 function parameterOf(headers: string, name: string): string {
   const [, disposition = ""] = /^content-disposition:(.*(?:\r\n[ \t].*)*)/im.exec(headers) ?? [];
   const parameters = disposition.matchAll(/[\s;]([\w*]+)=(?:"([^"]*)"|([^\s;"]*))/g);
-  const found = parameters.find(([, given]) => given?.toLowerCase() === name);
+  const found = [...parameters].find(([, given]) => given?.toLowerCase() === name);
   return found?.[2] ?? found?.[3] ?? "";
 }
 
