@@ -76,7 +76,6 @@ export class HttpInodes implements InodeService {
   readonly #failover: Failover;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  /** A signature covers the headers, so a digest binds it to the body. */
   #isClosed = false;
   #hadResponse = false;
 
