@@ -199,6 +199,12 @@ describe("a checksum", () => {
       expect(await outcomeOf(call)).toBe(200);
     }
   });
+
+  test("http-api/body-digest: of the body in a signature is verified before a binary call is decoded", async () => {
+    const call = { method: "POST", path: "/_althing/v1/calls", body: "aaa" };
+    expect((await send({ ...call, tamper: (request) => (request.body = "aab") })).text).toContain("SHA-256");
+    expect((await send(call)).text).toContain("Cannot read the call");
+  });
 });
 
 test("conditions that are true let a delete or an abort pass", async () => {
@@ -332,6 +338,54 @@ test("s3-access/null-version: versionId=null evades no Deny in a bucket without 
       expect([call, denied === "a" ? status === 403 : status < 300]).toEqual([call, true]);
     }
   }
+});
+
+test("s3-access/deny-in-snapshots: what an Allow excludes is not allowed in a snapshot", async () => {
+  const [bucket, arn] = ["excluding", "arn:aws:s3:::excluding"];
+  await rig.store.createBucket(bucket, { owner: "" });
+  for (const key of ["open/a", "private/a"]) await send({ method: "PUT", path: `/${bucket}/${key}`, body: key });
+  await rig.store.snapshots.create(bucket, "", "daily");
+  const statusesWith = async (statement: object, paths: readonly string[]): Promise<readonly number[]> => {
+    const body = JSON.stringify({ Statement: { Effect: "Allow", Principal: "*", ...statement } });
+    expect(await outcomeOf({ method: "PUT", path: `/${bucket}?policy`, body })).toBe(204);
+    return await Promise.all(paths.map(async (path) => (await rawCall(rig.endpoint, { path })).status));
+  };
+  const folders = ["open/", "private/", ".snapshot/daily/open/", ".snapshot/daily/private/"];
+  const files = folders.map((folder) => `/${bucket}/${folder}a`);
+  const lists = folders.map((folder) => `/${bucket}?prefix=${folder}`);
+  const get = { Action: "s3:GetObject" };
+  const list = { Action: "s3:ListBucket", Resource: arn, Condition: { StringNotLike: { "s3:prefix": "private/*" } } };
+  expect.soft(await statusesWith({ ...get, NotResource: `${arn}/private/*` }, files)).toEqual([200, 403, 200, 403]);
+  expect.soft(await statusesWith(list, lists)).toEqual([200, 403, 200, 403]);
+  expect(await statusesWith({ ...get, Resource: `${arn}/.snapshot/*` }, files)).toEqual([403, 403, 200, 200]);
+});
+
+test("a Deny of unsigned payloads applies to URLs and forms that declare no digest", async () => {
+  const permissions = [{ actions: ["write"], resource: { type: "bucket", name: "signed", prefix: "" } }] as const;
+  const key = await rig.addUser({ name: "hedy", isAdmin: false, permissions });
+  await rig.store.createBucket("signed", { owner: "" });
+  const Expires = String(Math.floor(Date.now() / 1_000) + 600);
+  const sign = (text: string): string => createHmac("sha1", key.secret).update(text).digest("base64");
+  const query = new URLSearchParams({
+    AWSAccessKeyId: key.id,
+    Expires,
+    Signature: sign(`PUT\n\n\n${Expires}\n/signed/a`),
+  });
+  const fields = { key: "a", "x-amz-content-sha256": hash("sha256", "new") };
+  const conditions = [{ bucket: "signed" }, fields];
+  const policy = btoa(JSON.stringify({ expiration: "2999-01-01T00:00:00Z", conditions }));
+  const form = formBody({ ...fields, AWSAccessKeyId: key.id, policy, signature: sign(policy) });
+  const calls: readonly RawCall[] = [
+    { method: "PUT", path: "/signed/a", body: "new", key },
+    { method: "PUT", path: `/signed/a?${String(query)}`, body: "new" },
+    { method: "POST", path: "/signed", headers: FORM_HEADERS, body: form },
+  ];
+  const statuses = () => Promise.all(calls.map(async (call) => (await rawCall(rig.endpoint, call)).status));
+  expect(await statuses()).toEqual([200, 200, 204]);
+  const Condition = { StringEquals: { "s3:x-amz-content-sha256": "UNSIGNED-PAYLOAD" } };
+  const Statement = { Effect: "Deny", Principal: "*", Action: "s3:*", Resource: "arn:aws:s3:::signed/*", Condition };
+  await send({ method: "PUT", path: "/signed?policy", body: JSON.stringify({ Statement }) });
+  expect(await statuses()).toEqual([200, 403, 403]);
 });
 
 test.each([

@@ -15,7 +15,7 @@ import type {
 } from "@pgsql/types";
 import { notSupported } from "../../sql-error.ts";
 import { as, nameOf, namesOf, tagOf } from "../../syntax/node-tag.ts";
-import { baseTypeOf } from "../../values/sql-type.ts";
+import { baseTypeOf, builtinNameOf } from "../../values/sql-type.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, nullTest, some, startOf, variableOf } from "../bound/expression.ts";
 import { hasLocks } from "../bound/query-node.ts";
@@ -30,7 +30,7 @@ import { bindOperation, compareRows, operation } from "./operations.ts";
 import { qualifiedOperator } from "./resolution.ts";
 import { columnOrVariable, fieldsOfType } from "./routine-variables.ts";
 import type { NameScope, ScopeTable } from "./scope.ts";
-import { bindSubscripts, fieldsOf } from "./subscripts.ts";
+import { bindSubscripted, bindSubscripts, fieldsOf } from "./subscripts.ts";
 import { typeOf } from "./type-names.ts";
 
 export function bindExpression(binding: Binding, scope: NameScope, node: Node): Expression {
@@ -103,7 +103,7 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   if ("A_ArrayExpr" in node) return bindArray(binding, scope, node.A_ArrayExpr, undefined);
   if ("A_Indirection" in node) {
     const { arg, indirection = [] } = node.A_Indirection;
-    return bindSubscripts(binding, scope, bind(arg as Node), indirection);
+    return bindSubscripts(binding, scope, bindSubscripted(binding, scope, arg as Node), indirection);
   }
   if ("RowExpr" in node) {
     const args = expandRow(binding, scope, node.RowExpr.args ?? []);
@@ -248,7 +248,7 @@ function tablesOfStar(binding: Binding, scope: NameScope, { fields = [], locatio
   if (table !== undefined) return [table];
   const record = binding.variables?.find(binding, names, false);
   if (record === undefined) throw missingTable(binding, scope, name, location);
-  if (record.dataType.name === "record" && fieldsOfType(record.dataType) === undefined)
+  if (builtinNameOf(record.dataType) === "record" && fieldsOfType(record.dataType) === undefined)
     throw binding.error("55000", `record "${name}" is not assigned yet`);
   return [{ name, columns: fieldsOf(binding, record), hasPlainColumns: true, value: record }];
 }

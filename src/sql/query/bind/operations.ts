@@ -12,7 +12,7 @@ import { folded } from "../../values/folding.ts";
 import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { constantOf, isVolatile, some, variableOf } from "../bound/expression.ts";
+import { constantOf, differsPerCall, isVolatile, some, variableOf } from "../bound/expression.ts";
 import { spend, stepsSpent } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, resolveUnknown } from "./coercion.ts";
@@ -115,7 +115,7 @@ function nullIf(binding: Binding, left: Expression, right: Expression, location:
   const variable = isVolatile(value) ? binding.variable("nullif", dataType, typmod) : undefined;
   const otherwise = variable === undefined ? value : variableOf(variable);
   const branches = [{ when: callOf(binding, equal, [otherwise, other], location), result: constantOf(null, dataType) }];
-  const body: Expression = { type: "case", branches, otherwise, dataType, typmod, location };
+  const body: Expression = { type: "case", isNullIf: true, branches, otherwise, dataType, typmod, location };
   return variable === undefined ? body : { type: "let", variable, value, body, dataType, typmod, location };
 }
 
@@ -278,16 +278,19 @@ function isIn(
   // Such items get a common type, so `r IN (1 / 10.0, 2)` compares a real with reals, and not in double precision.
   const isConstant = (item: Expression): boolean =>
     !some(item, (e) => e.type === "variable" || e.type === "subquery" || e.type === "row");
-  if (left.type !== "row" && items.length > 1 && items.every(isConstant)) {
+  const constants = items.filter(isConstant);
+  let converted: ReadonlyMap<Expression, Expression | undefined> | undefined;
+  if (left.type !== "row" && constants.length > 1) {
     // without a common type, the individual comparisons report the error
     const type = commonType(
-      [left, ...items].map(({ dataType }) => dataType),
+      [left, ...constants].map(({ dataType }) => dataType),
       binding.catalog.types,
     );
     const array =
       type === undefined || type.element !== undefined ? undefined : binding.catalog.types.byOid(type.arrayOid);
-    const args = type === undefined || array === undefined ? [] : items.map((item) => coerce(binding, item, type));
-    if (array !== undefined && args.every((arg) => arg !== undefined)) {
+    const args = type === undefined || array === undefined ? [] : constants.map((item) => coerce(binding, item, type));
+    if (constants.length < items.length) converted = new Map(constants.map((item, i) => [item, args[i]]));
+    else if (array !== undefined && args.every((arg) => arg !== undefined)) {
       // as a constant, a list of thousands of items is a single node in every tree traversal
       const list: Expression = args.every((arg) => arg.type === "constant")
         ? constantOf(new SqlArray(args.map(({ value }) => value)), array)
@@ -302,9 +305,15 @@ function isIn(
   const tests = items.map((item) =>
     isConstructor(left) && isConstructor(item)
       ? compareRows(binding, name, rowParts(left), rowParts(item), location)
-      : operation(binding, name, left, typed(item), location),
+      : operation(binding, name, withKnownType(binding, left, item), converted?.get(item) ?? typed(item), location),
   );
   return junction(binding, isNegated ? "and" : "or", tests, location);
+}
+
+/** An earlier comparison may have determined the type of a parameter. In `$1 IN (price, id)` it must not be rounded. */
+function withKnownType(binding: Binding, e: Expression, other: Expression): Expression {
+  const known = e.type === "parameter" && isUnknown(e) ? binding.parameters[e.index] : undefined;
+  return known?.category === other.dataType.category ? { ...e, dataType: known } : e;
 }
 
 function sameLength(
@@ -332,8 +341,8 @@ export function compareRows(
 ): Expression {
   const [lefts, rights] = sameLength(binding, left, right, location);
   const name = qualifiedName.slice(qualifiedName.lastIndexOf(".") + 1);
-  const pair = (operator: string, i: number): Expression => {
-    const operands = [lefts[i], rights[i]] as [Expression, Expression]; // in bounds
+  const fieldsAt = (i: number): Operands => [lefts[i], rights[i]] as Operands; // in bounds
+  const pair = (operator: string, operands: Operands): Expression => {
     // A printed definition names one operator for the whole row, although its built-in fields have their own.
     const isBuiltin = lefts.length > 1 && operands.every(({ dataType }) => dataType.schema === "pg_catalog");
     return operation(
@@ -343,10 +352,10 @@ export function compareRows(
       location,
     );
   };
-  if (lefts.length === 1) return pair(name, 0);
+  if (lefts.length === 1) return pair(name, fieldsAt(0));
   const all = (type: "and" | "or", args: readonly Expression[]): Expression => junction(binding, type, args, location);
   if (name === "=" || name === "<>") {
-    const pairs = lefts.map((_, i) => pair(name, i));
+    const pairs = lefts.map((_, i) => pair(name, fieldsAt(i)));
     return all(name === "=" ? "and" : "or", pairs);
   }
   if (!["<", "<=", ">", ">="].includes(name)) {
@@ -355,7 +364,22 @@ export function compareRows(
     });
   }
   const strict = name.slice(0, 1);
-  const from = (i: number): Expression =>
-    i === lefts.length - 1 ? pair(name, i) : all("or", [pair(strict, i), all("and", [pair("=", i), from(i + 1)])]);
+  const from = (i: number): Expression => {
+    const [a, b] = fieldsAt(i);
+    if (i === lefts.length - 1) return pair(name, [a, b]);
+    return evaluatedOnce(binding, a, (x) =>
+      evaluatedOnce(binding, b, (y) => all("or", [pair(strict, [x, y]), all("and", [pair("=", [x, y]), from(i + 1)])])),
+    );
+  };
   return from(0);
+}
+
+type Operands = readonly [Expression, Expression];
+
+/** `use` may repeat its argument. A stable one stays in place, where it can bound an index scan. */
+function evaluatedOnce(binding: Binding, value: Expression, use: (value: Expression) => Expression): Expression {
+  if (!differsPerCall(value)) return use(value);
+  const variable = binding.variable("field", value.dataType, value.typmod);
+  const body = use(variableOf(variable));
+  return { type: "let", variable, value, body, dataType: body.dataType, typmod: body.typmod };
 }

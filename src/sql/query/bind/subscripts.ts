@@ -7,7 +7,7 @@ import { notSupported } from "../../sql-error.ts";
 import { as, nameOf } from "../../syntax/node-tag.ts";
 import { DIMENSIONS_MAX } from "../../values/array-text.ts";
 import type { CompositeType } from "../../values/record-type.ts";
-import type { SqlType } from "../../values/sql-type.ts";
+import { builtinNameOf, type SqlType } from "../../values/sql-type.ts";
 import type { Expression, Subscript } from "../bound/bound-tree.ts";
 import { constantOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
@@ -16,6 +16,19 @@ import { coerce } from "./coercion.ts";
 import { asBaseType } from "./domain-checks.ts";
 import { operation } from "./operations.ts";
 import type { NameScope } from "./scope.ts";
+
+/** Binds the `t` of `(t).a` and `(t).*`. These see the column aliases of a table, although its row type does not. */
+export function bindSubscripted(binding: Binding, scope: NameScope, node: Node): Expression {
+  const e = binding.binders.expression(binding, scope, node);
+  const row = e.type === "case" && isOptionalRow(e) ? e.otherwise : e;
+  const name = as(node, "ColumnRef")?.fields?.findLast((field) => "String" in field);
+  if (row.type !== "row" || name === undefined) return e;
+  for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
+    const table = at.tables.find((it) => it.name === nameOf(name) && it.columns[0]?.expression === row.args[0]);
+    if (table !== undefined) return { ...row, names: table.columns.map((column) => column.name) };
+  }
+  return e; // the argument of an inlined function
+}
 
 export function bindSubscripts(
   binding: Binding,
@@ -160,10 +173,10 @@ export function fieldOf(binding: Binding, e: Expression, name: string): Expressi
   const { fields } = e.dataType as Partial<CompositeType>;
   if (fields === undefined) {
     const message =
-      e.dataType.name === "record"
+      builtinNameOf(e.dataType) === "record"
         ? `could not identify column "${name}" in record data type`
         : `column notation .${name} applied to type ${e.dataType.sqlName}, which is not a composite type`;
-    throw binding.error(e.dataType.name === "record" ? "42703" : "42809", message, e.location);
+    throw binding.error(builtinNameOf(e.dataType) === "record" ? "42703" : "42809", message, e.location);
   }
   const index = fields.findIndex((field) => field.name === name);
   const field = fields[index];
