@@ -49,7 +49,7 @@ const terms: { readonly [T in NodeTag]?: (p: Printer, fields: NodeOf<T>, node: N
   CoalesceExpr: (p, { args }) => call(p, "COALESCE", args),
   MinMaxExpr: (p, { op, args }) => call(p, op === "IS_LEAST" ? "LEAST" : "GREATEST", args),
   GroupingFunc: (p, { args }) => call(p, "GROUPING", args),
-  RowExpr: (p, { args }) => call(p, "ROW", args),
+  RowExpr: (p, { args }) => atom(() => writeRow(p, "ROW", args)),
   A_ArrayExpr: (p, { elements }) => array(p, elements ?? []),
   BoolExpr: (p, { boolop, args = [] }) => {
     const operands = args.map((arg) => p.term(arg, false));
@@ -156,6 +156,25 @@ function column(p: Printer, { fields = [] }: ColumnRef, node: Node): Term {
   const first = row?.type === "row" && row.args[0] !== undefined ? p.columns.get(variableIdOf(row.args[0])) : undefined;
   if (first?.table !== undefined) return word(p, `${quoteIdentifier(first.table)}.*`);
   return word(p, fields.map((field) => ("A_Star" in field ? "*" : quoteIdentifier(nameOf(field)))).join("."));
+}
+
+/** Writes an item of a list in which the parser would expand `t.*`. A whole row gets a cast, and the result is true. */
+export function writeUnexpanded(p: Printer, node: Node, showsCast = true): boolean {
+  p.expression(node, showsCast);
+  // A cast to the row's own type is not printed.
+  let operand = node;
+  while ("TypeCast" in operand && operand.TypeCast.arg !== undefined) operand = operand.TypeCast.arg;
+  const fields = as(operand, "ColumnRef")?.fields;
+  if (fields === undefined || !p.text.endsWith(".*")) return false;
+  const e = p.trace.expressions.get(operand);
+  if (e === undefined || (operand === node && fields.some((field) => "A_Star" in field))) return false;
+  p.write(`::${typeName(p.plan, e.dataType)}`);
+  return true;
+}
+
+function writeRow(p: Printer, keyword: string, fields: readonly Node[] = []): void {
+  p.write(keyword);
+  p.parenthesized(() => p.list(fields, (field) => writeUnexpanded(p, field)));
 }
 
 /** −1 if the expression is no plain column. */
@@ -319,7 +338,7 @@ function subquery(p: Printer, { subLinkType, testexpr, operName, subselect }: Su
   if (subLinkType === "EXPR_SUBLINK") return { shape: "test", write: query };
   const write = (): void => {
     const row = as(testexpr, "RowExpr");
-    if (row !== undefined) p.parenthesized(() => p.expressions(row.args));
+    if (row !== undefined) writeRow(p, "", row.args);
     else if (testexpr !== undefined) p.expression(testexpr);
     const operator = p.operatorName(node, operName === undefined ? "=" : nameOf(operName.at(-1)));
     if (subLinkType === "EXISTS_SUBLINK") p.write("EXISTS ");

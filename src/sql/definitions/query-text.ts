@@ -16,7 +16,7 @@ import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import { callTerm, writeKey, writeOrder, writeWindow } from "./call-terms.ts";
-import { hasColumns, termOf, variableIdOf } from "./expression-terms.ts";
+import { hasColumns, termOf, variableIdOf, writeUnexpanded } from "./expression-terms.ts";
 import { type DefinitionOptions, INDENT, Printer, type Printers } from "./printer.ts";
 import { collationName, fullName, relationName, typeName, virtualName } from "./sql-names.ts";
 
@@ -161,7 +161,7 @@ function writeValues(p: Printer, lists: readonly Node[], { names = [] }: Output)
   const rows = (): void => {
     p.write("VALUES ");
     p.list(nodesOf(lists, "List"), ({ items = [] }) =>
-      p.parenthesized(() => p.list(items, (item) => p.expression(item, false), ",")),
+      p.parenthesized(() => p.list(items, (item) => writeUnexpanded(p, item, false), ",")),
     );
   };
   if (names.every((name, i) => name === `column${i + 1}`)) {
@@ -179,16 +179,13 @@ function writeValues(p: Printer, lists: readonly Node[], { names = [] }: Output)
 }
 
 function writeTarget(p: Printer, node: Node, alias: string | undefined, isNamed: boolean): void {
-  p.expression(node);
+  const isWholeRow = writeUnexpanded(p, node);
   const last = (as(node, "ColumnRef")?.fields ?? as(node, "A_Indirection")?.indirection)?.at(-1);
   if (last !== undefined && "A_Star" in last) return;
   const name = alias ?? columnName(node);
   const e = p.trace.expressions.get(node);
   const isColumn = "ColumnRef" in node && e !== undefined;
   const implied = isColumn ? (p.columns.get(variableIdOf(e))?.text ?? quoteIdentifier(columnName(node))) : undefined;
-  // In a select list, `t.*` would be expanded.
-  const isWholeRow = isColumn && p.text.endsWith(".*");
-  if (isWholeRow) p.write(`::${typeName(p.plan, e.dataType)}`);
   if (isWholeRow || (implied === undefined ? isNamed || name !== "?column?" : implied !== quoteIdentifier(name)))
     p.write(` AS ${quoteIdentifier(name)}`);
 }
