@@ -111,6 +111,28 @@ test("cp -r and mv take a created folder to the root of a bucket, and cp -r reje
   expect(await ok("du", "box")).toMatch(/1 B +1 +box\n$/);
 });
 
+test("cp -r rejects a copy to a parent folder that would overwrite its own source", async () => {
+  await ok("append", "box/a/b/x", "outer");
+  await ok("append", "box/a/b/b/x", "inner");
+  expect((await run("cp", "-r", "box/a/b/", "box/a/")).stderr).toContain("box/a/b/b/ would be copied into the source");
+  expect(await ok("cat", "box/a/b/x")).toBe("outer");
+  expect((await run("stat", "box/a/x")).code).not.toBe(0);
+  await ok("snapshot", "box/a/b/", "monday");
+  await ok("cp", "-r", "box/a/b/.snapshot/monday/", "box/a/");
+  expect(await ok("cat", "box/a/x", "box/a/b/x")).toBe("outerinner");
+});
+
+test("mv between buckets merges created folders, and replaces no file", async () => {
+  for (const name of ["other", "other/out", "other/out/sub", "box/in", "box/in/sub"]) await ok("mkdir", name);
+  await ok("append", "box/in/sub/a", "x");
+  await ok("mv", "box/in/", "other/out/");
+  expect(await ok("cat", "other/out/sub/a")).toBe("x");
+  expect(await ok("du", "box")).toMatch(/0 B +0 +box\n$/);
+  await ok("append", "box/in/sub/a", "y");
+  expect((await run("mv", "box/in/", "other/out/")).code).toBe(5);
+  expect(await ok("cat", "other/out/sub/a", "box/in/sub/a")).toBe("xy");
+});
+
 test("put and get reject a device, which they would take for an empty file or replace", async () => {
   await symlink("/dev/zero", at("device"));
   await ok("append", "box/a", "x");

@@ -1,6 +1,6 @@
 /** `althing fs`: the commands for names and single files. `put` and `get` are in `fs-copy.ts`. */
 
-import { isCoreError } from "../../base/errors.ts";
+import { hasCode, isCoreError } from "../../base/errors.ts";
 import { forEachConcurrently } from "../../client/files/for-each-concurrently.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
 import type { FileEntry, Files } from "../../fs/files/files.ts";
@@ -147,7 +147,10 @@ export async function mv(
     if (bucketOf(from) === bucketOf(to)) await files.rename(from, to, { replace: force, signal });
     else {
       await forEachFile(files, { verb: "move", from, to, signal }, async (file, path) => {
-        await copyFile(files, file, path, { createNew: !force, signal });
+        await copyFile(files, file, path, { createNew: !force, signal }).catch((error: unknown) => {
+          // Folders are merged, so a marker that exists is no conflict
+          if (!(hasCode(error, "CHECK_FAILED") && file.size === 0 && path.endsWith("/"))) throw error;
+        });
         if ((await files.stat(file.path, { signal })).etag !== file.etag) {
           const message = `Cannot move ${file.path}: it was changed during the move; it was copied, but not removed`;
           throw new CliFailure("conflict", message, { next: "stop its writer, and repeat the command with --force" });
@@ -175,6 +178,13 @@ export async function cp(
       throw new CliFailure("usage", `Cannot copy ${source} to ${to}: a folder cannot be copied into itself`, {
         next: "choose a destination outside it, or take a snapshot",
       });
+    }
+    if (source.endsWith("/") && to !== source && source.startsWith(to)) {
+      const inner = source + source.slice(to.length);
+      for await (const _ of files.list(inner, { signal })) {
+        const message = `Cannot copy ${source} to ${to}: ${inner} would be copied into the source; nothing was changed`;
+        throw new CliFailure("usage", message, { next: "rename the source first, or copy from a snapshot of it" });
+      }
     }
     const copied = await forEachFile(files, { verb: "copy", from: source, to, signal }, (file, path) =>
       copyFile(files, file, path, { createNew: false, signal }),
