@@ -416,6 +416,12 @@ test("a simple query cannot fetch from a BINARY cursor", async () => {
   expect(await a.run("fetch c")).toEqual([expect.stringMatching(/^0A000 .*BINARY/)]);
 });
 
+test("EXPLAIN shows an expression that is evaluated once and used twice", async () => {
+  const { a } = await setUp("create table t (a float8, b int)");
+  const [plan] = await a.run("explain (costs off) select * from t where (a, b) > (random(), 1)");
+  expect(plan).toContain("(LET field = random() IN ((t.a > field) OR ((t.a = field) AND (t.b > 1))))");
+});
+
 test("a row variable follows DDL of its routine, or fails", async () => {
   const { a } = await setUp("create table t (a int, b int, c int)", "insert into t values (1, 2, 3)");
   const run = async (body: string) =>

@@ -62,7 +62,7 @@ function formatExpression(e: Expression, environment: SqlEnvironment): string {
     case "quantified":
       return `(${format(e.left)} ${e.call.name} ${e.isAll ? "ALL" : "ANY"} (${format(e.array)}))`;
     case "let":
-      return format(e.body);
+      return `(LET ${e.variable.name} = ${format(e.value)} IN ${format(e.body)})`;
     case "subquery":
       return e.kind === "exists" ? "EXISTS(SubPlan)" : "(SubPlan)";
   }
