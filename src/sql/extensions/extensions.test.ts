@@ -70,6 +70,13 @@ describe("extensions", () => {
     expect(await session.run(advised)).toEqual(["(2,x)"]);
   });
 
+  it("populate a row of a table named record from hstore", async () => {
+    const session = await new MemoryServer().connect();
+    await session.run("create extension hstore; create table record (a int)");
+    expect(await session.run("select populate_record(null::public.record, 'a=>1')")).toEqual(["(1)"]);
+    expect(await session.rows("select populate_record(row(0), 'f1=>1')")).toMatch(/^0A000 /);
+  });
+
   it("name the available ones for an unknown extension", async () => {
     const { session } = await new MemoryServer().connect();
     await expect(session.query("create extension postgis")[Symbol.asyncIterator]().next()).rejects.toMatchObject({

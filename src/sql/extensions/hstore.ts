@@ -76,7 +76,7 @@ const ofRecord =
 const populateRecord =
   ({ resultType }: CallTypes): Evaluate =>
   (environment: SqlEnvironment, base: SqlRecord | null, store: Hstore | null) => {
-    if (resultType.name === "record") throw notSupported("populating an anonymous record from hstore");
+    if (resultType.kind === "pseudo") throw notSupported("populating an anonymous record from hstore");
     if (!isComposite(resultType)) throw new SqlError("42804", "first argument must be a rowtype");
     if (store === null) return base;
     const { fields } = resultType;
