@@ -12,9 +12,9 @@ import { as, firstTarget } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import { addConstraint } from "../constraints.ts";
 import type { DdlContext } from "../ddl-context.ts";
-import { standalone, withoutTable } from "../like-table.ts";
+import { standalone } from "../like-table.ts";
 import { changeRows, noWork } from "../table-changes.ts";
-import { inheritParts } from "./inherited-parts.ts";
+import { inheritParts, isSameExpression } from "./inherited-parts.ts";
 import { asPartition, checkBounds, checkDefaultPartition } from "./partition-bound.ts";
 
 /** Returns false for any other command. */
@@ -49,7 +49,7 @@ async function attach(ddl: DdlContext, parent: Table, child: Table, { bound: spe
       detail: `"${parent.name}" is already a child of "${child.name}".`,
     });
   const partition = await asPartition(ddl, parent, child, { spec, verb: "attach" });
-  checkColumns(parent, child);
+  checkColumns(ddl, parent, child);
   for (const { type, name } of parent.constraints) {
     if (type === "check" && !child.constraints.some((it) => it.name === name))
       throw new SqlError("42804", `child table is missing constraint "${name}"`);
@@ -61,7 +61,7 @@ async function attach(ddl: DdlContext, parent: Table, child: Table, { bound: spe
   await checkDefaultPartition(ddl, partition);
 }
 
-function checkColumns(parent: Table, child: Table): void {
+function checkColumns(ddl: DdlContext, parent: Table, child: Table): void {
   const extra = child.columns.find(({ name }) => !parent.columns.some((it) => it.name === name));
   if (extra !== undefined)
     throw new SqlError(
@@ -85,7 +85,7 @@ function checkColumns(parent: Table, child: Table): void {
     if (
       generated !== undefined &&
       own.generated !== undefined &&
-      withoutTable(parent.columns, generated).sql !== withoutTable(child.columns, own.generated).sql
+      !isSameExpression(ddl, parent, generated, own.generated)
     )
       throw new SqlError("42804", `column "${name}" in child table has a conflicting generation expression`);
   }

@@ -15,8 +15,10 @@ import {
   type Index,
   namesOfColumns,
   type Oid,
+  type StoredExpression,
   type Table,
 } from "../../catalog/relation.ts";
+import { expressionText } from "../../definitions/expression-text.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { copyIndex, withoutComment, withoutTable } from "../like-table.ts";
@@ -70,7 +72,7 @@ export async function inheritParts(
   }
   for (const model of parent.constraints.filter((it) => isMissing(it) && !("index" in it))) {
     const copy = constraintFor(parent, model, table);
-    const own = existing(table, copy);
+    const own = existing(ddl, table, copy);
     const isTaken = (name: string): boolean => table.constraints.some((it) => it.name === name);
     const name = isTaken(copy.name) ? uniqueName(table.name, "", "fkey", isTaken) : copy.name;
     const inherited = { ...(own ?? { ...copy, oid: ddl.change.newOid(), name }), inheritedFrom: model.oid };
@@ -95,8 +97,15 @@ function constraintFor(parent: Table, model: Constraint, child: Table): Constrai
   return copy.type === "foreign-key" ? { ...copy, columns: mapColumns(parent, child, copy.columns) } : copy;
 }
 
+/** Whether two expressions over these columns differ at most in spelling, such as casts that pg_dump makes explicit. */
+export function isSameExpression(ddl: DdlContext, table: Table, a: StoredExpression, b: StoredExpression): boolean {
+  const [x, y] = [withoutTable(table.columns, a), withoutTable(table.columns, b)];
+  const textOf = (it: StoredExpression): string => expressionText({ plan: ddl.plan, isPretty: false }, it, { table });
+  return x.sql === y.sql || textOf(x) === textOf(y);
+}
+
 /** A check matches by its name, and a foreign key by its definition. */
-function existing(table: Table, copy: Constraint): Constraint | undefined {
+function existing(ddl: DdlContext, table: Table, copy: Constraint): Constraint | undefined {
   const shapeOf = (it: Constraint): string =>
     it.type === "foreign-key"
       ? JSON.stringify([
@@ -110,11 +119,13 @@ function existing(table: Table, copy: Constraint): Constraint | undefined {
           it.isDeferrable,
           it.isInitiallyDeferred,
         ])
-      : it.type === "check"
-        ? withoutTable(table.columns, it.expression).sql
-        : "";
+      : "";
+  const isSame = (it: Constraint): boolean =>
+    it.type === "check" && copy.type === "check"
+      ? isSameExpression(ddl, table, it.expression, copy.expression)
+      : it.type === copy.type && shapeOf(it) === shapeOf(copy);
   const isEqual = (it: Constraint): boolean =>
-    it.inheritedFrom === undefined && (it.isValidated || !copy.isValidated) && shapeOf(it) === shapeOf(copy);
+    it.inheritedFrom === undefined && (it.isValidated || !copy.isValidated) && isSame(it);
   if (copy.type !== "check") return table.constraints.find(isEqual);
   const own = table.constraints.find(({ name }) => name === copy.name);
   if (own === undefined || isEqual(own)) return own;
