@@ -23,6 +23,7 @@ import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import type { Execution, PlanContext } from "../query/query-plan.ts";
+import type { Sequences } from "../services/sequence-values.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
@@ -89,8 +90,7 @@ export interface DdlOptions {
   readonly settings: DdlSettings;
   readonly roles: RoleChanges;
   readonly rows: RowChanges;
-  /** The `last_value` of a sequence. */
-  readonly lastValueOf: (sequence: Sequence) => Promise<bigint>;
+  readonly sequences: Sequences;
   /** For evaluating defaults. */
   readonly execution: Execution;
   readonly notice: (notice: SqlNotice) => void;
@@ -104,7 +104,7 @@ export class DdlContext {
   readonly authority: Authority;
   readonly roles: RoleChanges;
   readonly rows: RowChanges;
-  readonly lastValueOf: DdlOptions["lastValueOf"];
+  readonly sequences: Sequences;
   readonly execution: Execution;
   /** Called with the tables of TRUNCATE. False: the statement does nothing yet, because triggers have to fire first. */
   mayTruncate: ((tables: readonly Table[]) => boolean) | undefined;
@@ -113,7 +113,7 @@ export class DdlContext {
   #notice: DdlOptions["notice"];
 
   constructor(options: DdlOptions) {
-    const { change, plan, text, user, authority, roles, rows, lastValueOf, execution, notice, settings } = options;
+    const { change, plan, text, user, authority, roles, rows, sequences, execution, notice, settings } = options;
     this.settings = settings;
     this.change = change;
     this.#plan = plan;
@@ -122,7 +122,7 @@ export class DdlContext {
     this.authority = authority;
     this.roles = roles;
     this.rows = rows;
-    this.lastValueOf = lastValueOf;
+    this.sequences = sequences;
     this.execution = execution;
     this.#notice = notice;
   }
@@ -146,7 +146,7 @@ export class DdlContext {
 
   /** For the statements inside CREATE SCHEMA: the schema comes first on the path, and `user` owns what they create. */
   inSchema(name: string, user: string): DdlContext {
-    const { change, text, authority, roles, rows, lastValueOf, execution, settings } = this;
+    const { change, text, authority, roles, rows, sequences, execution, settings } = this;
     const plan = { ...this.#plan, searchPath: [name, ...this.#plan.searchPath] };
     return new DdlContext({
       change,
@@ -156,7 +156,7 @@ export class DdlContext {
       authority,
       roles,
       rows,
-      lastValueOf,
+      sequences,
       execution,
       settings,
       notice: this.#notice,

@@ -146,7 +146,9 @@ export async function alteredSequence(
       throw ddl.error("22023", `RESTART value (${value}) cannot be greater than MAXVALUE (${changed.max})`);
   };
   if (restart === undefined) {
-    if (changed.min !== sequence.min || changed.max !== sequence.max) checkBounds(await ddl.lastValueOf(sequence));
+    if (changed.min !== sequence.min || changed.max !== sequence.max)
+      checkBounds((await ddl.sequences.state(sequence)).last);
+    if (BigInt(changed.increment) * BigInt(sequence.increment) < 0n) return await reversed(ddl, sequence, changed);
     // START only applies to a later RESTART, even if the sequence has no stored value yet.
     return changed.start === sequence.start ? changed : { restartAt: sequence.start, ...changed };
   }
@@ -155,6 +157,18 @@ export async function alteredSequence(
   ddl.change.discardStorage(sequence.storage);
   const { restartAt: _, ...plain } = changed;
   return { ...plain, storage: await ddl.change.newStorage(), ...(at === undefined ? {} : { restartAt: at }) };
+}
+
+/**
+ * sequence/unique-values: a rollback does not undo nextval. So values in the opposite direction come from a new
+ * storage, and the old one keeps its position.
+ */
+async function reversed(ddl: DdlContext, sequence: Sequence, changed: Sequence): Promise<Sequence> {
+  const { last, isCalled } = await ddl.sequences.state(sequence);
+  ddl.change.discardStorage(sequence.storage);
+  const moved = { ...changed, storage: await ddl.change.newStorage() };
+  await ddl.sequences.set(moved, last, isCalled);
+  return moved;
 }
 
 /** Resolves OWNED BY. Returns undefined if the statement has no such clause. */

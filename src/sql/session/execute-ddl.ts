@@ -187,7 +187,7 @@ async function attemptDdl<T>(
     authority,
     roles,
     rows,
-    lastValueOf: async (sequence) => (await sequences.state(sequence)).last,
+    sequences,
     execution,
     notice,
   });
