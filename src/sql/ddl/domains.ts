@@ -91,7 +91,7 @@ export async function createDomain(ddl: DdlContext, statement: CreateDomainStmt)
 }
 
 /** The stored columns of the domain and of those based on it. Parts of other values cannot be validated. */
-function columnsOf(ddl: DdlContext, domain: Domain): readonly (readonly [Table, Column])[] {
+function columnsOf(ddl: DdlContext, domain: Domain, isValidated: boolean): readonly (readonly [Table, Column])[] {
   const { catalog } = ddl.change;
   const isBased = ({ oid }: SqlType): boolean => domainChain(catalog, oid).some((it) => it.oid === domain.oid);
   const isInside = (type: SqlType): boolean => partTypesOf(type).some((part) => hasPart(part, isBased));
@@ -99,6 +99,7 @@ function columnsOf(ddl: DdlContext, domain: Domain): readonly (readonly [Table, 
     table.columns.flatMap((column) => {
       const type = requireType(catalog.types, column.type);
       if (!isInside(type)) return isBased(type) ? [[table, column] as const] : [];
+      if (!isValidated) return [[table, column] as const];
       const user = `column "${table.name}.${column.name}"`;
       throw new SqlError("0A000", `cannot alter type "${domain.name}" because ${user} uses it`);
     }),
@@ -107,9 +108,10 @@ function columnsOf(ddl: DdlContext, domain: Domain): readonly (readonly [Table, 
 
 /** domain/validated-under-lock. Without `check`, tests that no value is null. */
 async function validate(ddl: DdlContext, type: Domain, check?: DomainCheck): Promise<void> {
-  for (const [table, column] of columnsOf(ddl, type)) {
+  const isValidated = check?.isValidated !== false;
+  for (const [table, column] of columnsOf(ddl, type, isValidated)) {
     await ddl.change.blockWriters(table.rows);
-    if (check?.isValidated === false) continue;
+    if (!isValidated) continue;
     const expression =
       check &&
       rewritten(check.expression, "expression", (node) => {
