@@ -56,6 +56,17 @@ describe("connect()", () => {
     expect((await node.files.buckets()).map(({ name }) => name)).toContain("first");
   });
 
+  test("opens its first SQL session on the node that has responded", async () => {
+    await using proxy = createServer((request) => request.socket.destroy()).listen(0, "127.0.0.1");
+    await new Promise((resolve) => proxy.once("listening", resolve));
+    const { port } = proxy.address() as AddressInfo; // it listens on an address, not on a path
+    await using other = await connect([`127.0.0.1:${port}`, node.address]);
+    const firstBytes: (number | undefined)[] = [];
+    proxy.on("connection", (socket) => socket.once("data", (data: Buffer) => firstBytes.push(data[0])));
+    await other.sql`select 1`;
+    expect(firstBytes).not.toContain(0); // a PostgreSQL startup message begins with its length
+  });
+
   test("ends a watch on return() while it waits for a change", async () => {
     for (const { kv } of [client, node]) {
       const events = await kv.watch("never/");

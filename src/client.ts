@@ -22,7 +22,7 @@ import { RemoteKv } from "./client/etcd/remote-kv.ts";
 import { openHttpFiles } from "./client/http-files.ts";
 import { openRemoteTransactions } from "./client/remote-database.ts";
 import type { AccessKey } from "./client/request-signer.ts";
-import { remoteSqlSessions, type SqlLogin } from "./client/sql/remote-sql.ts";
+import { checkSqlLogin, remoteSqlSessions, type SqlLogin } from "./client/sql/remote-sql.ts";
 import { openSql } from "./client/sql/sql.ts";
 import { openDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
@@ -121,16 +121,17 @@ export async function connect(endpoints?: string | readonly string[], options: C
   const { credentials } = settings;
   const urls = urlsOf(settings.endpoints);
   credentialsByEndpoints.set(urls, credentials);
-  const sessions = remoteSqlSessions(urls, options.sql, credentials); // connects on first use
+  checkSqlLogin(options.sql);
   const transactions = await withDeadline(clock, "connect", options, async (signal) => {
     const opened = await openRemoteTransactions(urls, credentials);
     if (signal?.aborted === true) opened.close();
     return opened;
   });
-  // These two also connect on first use. A write to an endpoint that has not responded could have an unknown outcome.
+  // These three connect on first use. A write to an endpoint that has not responded could have an unknown outcome.
   const ordered = [...urls.slice(transactions.node), ...urls.slice(0, transactions.node)];
   const files = openHttpFiles(ordered, credentials);
   const kv = new RemoteKv(ordered, credentials);
+  const sessions = remoteSqlSessions(ordered, options.sql, credentials);
   const ports = { clock, random: new NodeRandom() };
   const close = async (): Promise<void> => {
     transactions.close();

@@ -23,13 +23,17 @@ const CONNECT_MS = 10_000;
 /** A node that ignores a cancel request for this long loses the connection. */
 const CANCEL_MS = 5_000;
 
-/** Opens no connection yet. Throws AlthingError REQUEST_INVALID for an invalid login. */
-export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {}, given: Credentials = {}): SqlSessions {
+/** Throws AlthingError REQUEST_INVALID. */
+export function checkSqlLogin(login: SqlLogin = {}): void {
   checkKnownOptions("connect: sql", login, ["user", "password", "database"]);
   for (const [name, value] of Object.entries(login)) {
     if (value === undefined || typeof value === "string") continue;
     throw new AlthingError("REQUEST_INVALID", `Cannot connect: sql.${name} must be a string`);
   }
+}
+
+/** Opens no connection yet. */
+export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {}, given: Credentials = {}): SqlSessions {
   // An explicit login takes precedence over a token.
   const credentials = (login.user ?? login.password) === undefined ? given : { ...given, token: undefined };
   const { user = credentials.user ?? "althing", database = "althing" } = login;
