@@ -47,6 +47,20 @@ it("a fork ignores a failure before the last checkpoint", async () => {
   expect(charged).toEqual(["a 1", "a 2", "a 3"]);
 });
 
+it("names the path of a step after a checkpoint, and claims no compensation of earlier steps", async () => {
+  const rig = new SagaRig();
+  const subscription = saga("subscription", async (ctx, month: number) => {
+    await ctx.step("charge", () => month, { compensate: () => undefined });
+    if (month === 2) throw new SagaAbort("declined");
+    return await ctx.checkpoint(month + 1);
+  });
+  const engine = await rig.engine([subscription]);
+  const run = await rig.until(engine.start(subscription, 1, { id: "a" }));
+  await expect(rig.until(run.result())).rejects.toThrow(/: declined; its compensation is complete$/);
+  await rig.clock.advance(1_000);
+  await expect(rig.until(engine.fork("a", { before: "charge" }))).rejects.toThrow(/such as #\d+\/charge$/);
+});
+
 describe("saga-fork/redo-undone: a fork before a given step", () => {
   const decline = (): never => {
     throw new SagaAbort("declined");

@@ -82,8 +82,12 @@ function forkPointOf(entries: readonly RecordedEntry[], before: string | undefin
     if ("path" in entry && !starts.has(entry.path)) starts.set(entry.path, index);
   }
   let point = before === undefined ? entries.length : starts.get(before);
-  if (point === undefined)
-    throw new AlthingError("NOT_FOUND", `Cannot fork before ${before}: the run has no such step`);
+  if (point === undefined) {
+    // A path includes its branches, and the last checkpoint.
+    const similar = [...starts.keys()].find((path) => path.endsWith(`/${before}`));
+    const hint = similar === undefined ? "" : `; give the whole path, such as ${similar}`;
+    throw new AlthingError("NOT_FOUND", `Cannot fork before ${before}: the run has no such step${hint}`);
+  }
   // saga-fork/redo-undone. Backward, because an earlier point may precede further compensations.
   for (const [index, entry] of [...entries.entries()].reverse()) {
     if (entry.type === "unwinding" || entry.type === "ended") point = Math.min(point, index);

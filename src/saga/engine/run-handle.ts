@@ -296,7 +296,7 @@ function abortedError(run: string, data: JsonValue, errors: RunAccess["errors"])
   const failure = JSON.parse(data ?? "null") as Failure | null; // written by the run machine
   const reason = failure?.message ?? "it was aborted";
   const details = { run, reason, ...(failure?.details === undefined ? {} : { details: failure.details }) };
-  const message = `Cannot complete the run ${run}: ${reason}; everything it did was compensated`;
+  const message = `Cannot complete the run ${run}: ${reason}; its compensation is complete`;
   return new AlthingError("SAGA_ABORTED", message, {
     details,
     cause: failure === null ? undefined : errorOf(failure, errors),
