@@ -23,7 +23,6 @@ import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import type { Execution, PlanContext } from "../query/query-plan.ts";
-import type { Sequences } from "../services/sequence-values.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
@@ -79,6 +78,12 @@ export interface DdlSettings {
   set(name: string, value: string, isLocal: boolean): unknown;
 }
 
+/** `last_value` and `is_called` of sequences. */
+interface SequencePositions {
+  state(sequence: Sequence): Promise<{ readonly last: bigint; readonly isCalled: boolean }>;
+  set(sequence: Sequence, value: bigint, isCalled: boolean): Promise<void>;
+}
+
 export interface DdlOptions {
   readonly change: CatalogChange;
   /** For type names and expressions. */
@@ -90,7 +95,7 @@ export interface DdlOptions {
   readonly settings: DdlSettings;
   readonly roles: RoleChanges;
   readonly rows: RowChanges;
-  readonly sequences: Sequences;
+  readonly sequences: SequencePositions;
   /** For evaluating defaults. */
   readonly execution: Execution;
   readonly notice: (notice: SqlNotice) => void;
@@ -104,7 +109,7 @@ export class DdlContext {
   readonly authority: Authority;
   readonly roles: RoleChanges;
   readonly rows: RowChanges;
-  readonly sequences: Sequences;
+  readonly sequences: SequencePositions;
   readonly execution: Execution;
   /** Called with the tables of TRUNCATE. False: the statement does nothing yet, because triggers have to fire first. */
   mayTruncate: ((tables: readonly Table[]) => boolean) | undefined;
