@@ -47,7 +47,8 @@ describe("sql-budget/time-slice, sql-budget/step-timeout: a statement pauses bet
       `SELECT g FROM t WHERE s = ANY (SELECT ${slow("g")} FROM ${series})`,
       `SELECT g FROM ${series} WHERE -g = ANY (array_fill(g, ARRAY[200000]))`,
       `SELECT ${Array.from({ length: 300 }, () => `(g${" # g".repeat(30)})`).join(" + ")} FROM generate_series(1, 100000) g`,
-      `VALUES ${Array.from({ length: 400 }, () => `(${slow("random()")})`).join(", ")}`,
+      // Nothing to fold: the binder would compute all 400 strings in one step, which is close to this server's limit.
+      `VALUES ${Array.from({ length: 400 }, () => "(md5(repeat('é', 500000 + random()::int)))").join(", ")}`,
       `INSERT INTO sink SELECT g, ${slow("g")} FROM t`,
       `INSERT INTO sink SELECT g FROM t RETURNING ${slow("g")}`,
       `INSERT INTO t SELECT g FROM t ON CONFLICT (g) DO UPDATE SET s = ${slow("t.g")}`,
