@@ -81,13 +81,17 @@ async function uniqueEntry(
   const leaf = writer.partitions?.writerOfStorage(storageOfKey(key));
   if (leaf !== undefined) return await uniqueEntry(key, leaf, execution);
   const [{ table }, { statement }] = [writer, execution];
-  const index = table.indexes.find(({ storage, isUnique }) => isUnique && storage === storageOfKey(key));
+  const index = table.indexes.find(({ storage }) => storage === storageOfKey(key));
   if (index === undefined) return undefined;
   const read = async (at: Uint8Array): Promise<Uint8Array | undefined> =>
     (await statement.writes.stream?.find(at)) ?? (await statement.getNewest([at]))[0];
   const isRow = index.storage === table.rows.storage;
   const value = await read(key);
   const rowKey = isRow || value === undefined ? key : rowOfEntry(table.rows, value);
+  // Other entries end with the key of their row, so that is the duplicate. Only an insert sends them before the row.
+  const describeRow = async (): Promise<UniqueEntry | undefined> =>
+    rowKey === key || statement.writes.mode !== "early" ? undefined : await uniqueEntry(rowKey, writer, execution);
+  if (!index.isUnique) return await describeRow();
   const stored = rowKey === key ? value : await read(rowKey);
   if (stored === undefined) return { table, index, values: [] }; // another transaction has deleted it meanwhile
   const get = async (keys: readonly Uint8Array[]): Promise<StoredValues> => {
@@ -100,5 +104,6 @@ async function uniqueEntry(
   const values = isRow
     ? columnValues(table, numbers, row)
     : (await writer.entryFor(index, row, rowKey, execution))?.values;
+  if (values?.includes(null) === true && !index.nullsAreEqual) return await describeRow();
   return { table, index, values: values ?? [] };
 }
