@@ -73,6 +73,21 @@ async function checkChunk(checks: readonly KeyCheck[], context: KeyContext): Pro
 
 /** For deferred keys: never waits, and returns the checks that have to be repeated later. */
 export async function tryChecks(all: readonly KeyCheck[], context: KeyContext): Promise<readonly KeyCheck[]> {
+  const inMemory = all.filter(({ more }) => more === undefined);
+  const open = inMemory.length === 0 ? [] : [...(await tryChunk(inMemory, context))];
+  for (const check of all) if (check.more !== undefined && !(await passesNow(check, context))) open.push(check);
+  return open;
+}
+
+/** Spilled checks are repeated together, if one of them has to be. */
+async function passesNow(spilled: KeyCheck, context: KeyContext): Promise<boolean> {
+  if (isExclusion(spilled.index)) return false;
+  for await (const chunk of chunksOf([spilled], context.plan.catalog.types))
+    if ((await tryChunk(chunk, context)).length > 0) return false;
+  return true;
+}
+
+async function tryChunk(all: readonly KeyCheck[], context: KeyContext): Promise<readonly KeyCheck[]> {
   const checks = all.filter(({ index }) => !isExclusion(index));
   const withValues = checks.filter(hasValues);
   const keys = withValues.map(({ values }) => values);

@@ -88,7 +88,8 @@ function randomStatement(random: Prng): string {
   );
 }
 
-const seeds = Array.from({ length: isLong ? 200 : 6 }, (_, i) => i + 1);
+// 8: a repeated row is first noticed in a non-unique index. 154: DDL follows spilled checks of a deferred key.
+const seeds = isLong ? Array.from({ length: 200 }, (_, i) => i + 1) : [1, 2, 3, 4, 5, 6, 8, 154];
 
 test.each(seeds)("write-stream/order-independent: random transactions, seed %i", async (seed) => {
   const random = new Prng(seed);
@@ -121,6 +122,17 @@ test.each(seeds)("write-stream/order-independent: random transactions, seed %i",
     expect(await large.stored()).toEqual(await small.stored());
   }
 });
+
+test.each(["index", "unique index"])(
+  "write-stream/unique: a repeated row that is found in an %s names the primary key",
+  async (kind) => {
+    const { session } = await open(withBatchesOf(1));
+    await session.run(`create table t (id int primary key, a int, b int); create ${kind} on t (a, b)`);
+    await session.run("insert into t values (50, 50)");
+    const [error] = await session.run("insert into t select 100 - i, i from generate_series(1, 99) i");
+    expect(error).toMatch(/^23505 duplicate key value violates unique constraint "t_pkey"/);
+  },
+);
 
 describe("copy-lines/same-rows", () => {
   const TABLE = `create table t (id int8 primary key, s varchar(5) not null, n numeric(6, 2), j jsonb, c char(300), x int,

@@ -57,10 +57,10 @@ export class ConstraintChecks {
       (check.type === "key" ? check.isNew !== true : isDeferrableCheck(check)) &&
       isDeferred(constraintOf(check), block);
     let deferred = checks.filter(shouldDefer);
-    const keys = deferred.filter((check) => check.type === "key").filter(({ more }) => more === undefined);
+    const keys = deferred.filter((check) => check.type === "key");
     if (keys.length > 0) {
       const open = await tryChecks(keys, this.#keyContext(block, await this.#setup.catalog(block)));
-      deferred = [...open, ...deferred.filter((check) => check.type !== "key" || check.more !== undefined)];
+      deferred = [...open, ...deferred.filter((check) => check.type !== "key")];
     }
     if (deferred.length > 0) {
       const all = [...block.state.deferredChecks, ...deferred];
