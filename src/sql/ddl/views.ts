@@ -12,7 +12,7 @@ import type { StarColumn } from "../query/query-plan.ts";
 import { whyNotUpdatable } from "../query/view-targets.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
-import { builtinNameOf } from "../values/sql-type.ts";
+import { isUnknownType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { withParameters } from "./storage-options.ts";
@@ -34,13 +34,13 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
   if (names.length > plan.columns.length)
     throw ddl.error("42601", "CREATE VIEW specifies more column names than columns");
   for (const [i, { name: own, type }] of plan.columns.entries()) {
-    if ((type.element ?? type).kind === "pseudo" && builtinNameOf(type) !== "unknown")
+    if ((type.element ?? type).kind === "pseudo" && !isUnknownType(type))
       throw ddl.error("42P16", `column "${names[i] ?? own}" has pseudo-type ${type.sqlName}`);
   }
   const columns = plan.columns.map((column, i) => ({
     number: i + 1,
     name: names[i] ?? column.name,
-    type: builtinNameOf(column.type) === "unknown" ? 25 : column.type.oid,
+    type: isUnknownType(column.type) ? 25 : column.type.oid,
     typmod: column.typmod,
     collation: column.type.collationUse?.collation.id,
   }));

@@ -12,7 +12,7 @@ import { typeOf } from "../query/bind/type-names.ts";
 import type { Expression } from "../query/bound/bound-tree.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, type NodeOf, type NodeTag, nameOf, namesOf, nodesOf, tagOf, visit } from "../syntax/node-tag.ts";
-import { builtinNameOf, type SqlType } from "../values/sql-type.ts";
+import { isUnknownType, type SqlType } from "../values/sql-type.ts";
 import { callTerm } from "./call-terms.ts";
 import type { Printer } from "./printer.ts";
 import { collationName, stringLiteral, typeName } from "./sql-names.ts";
@@ -92,7 +92,7 @@ function literal(p: Printer, node: Node, type: SqlType | undefined, typmod = -1)
   let e = (isUntyped(node) ? p.coerced(node) : undefined) ?? p.trace.expressions.get(node);
   if (e?.type === "apply-typmod") e = e.argument;
   const source = as(node, "A_Const");
-  const label = type === undefined || builtinNameOf(type) === "unknown" ? "" : `::${typeName(p.plan, type, typmod)}`;
+  const label = type === undefined || isUnknownType(type) ? "" : `::${typeName(p.plan, type, typmod)}`;
   if (source?.isnull === true) return word(p, `NULL${label}`);
   // A domain has no constants, and the binder does not visit the literals of some syntax.
   if (e?.type !== "constant" || e.value === null)

@@ -23,7 +23,7 @@ import { Numeric } from "../values/numeric.ts";
 import { floatOfNumeric, integerOfNumeric, numericOf, numericOfFloat } from "../values/numeric-arithmetic.ts";
 import { roundEven } from "../values/round-even.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import { baseTypeOf, builtinNameOf, type SqlType, type TypeCast } from "../values/sql-type.ts";
+import { baseTypeOf, builtinNameOf, isUnknownType, type SqlType, type TypeCast } from "../values/sql-type.ts";
 import { Interval, Jsonb, SqlArray, type SqlValue, TimeWithZone } from "../values/sql-value.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { kindOfNode } from "./jsonb-updates.ts";
@@ -136,7 +136,7 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
     typmod < 0 ? value : to.coerce(value, typmod, isExplicit);
   if (from.oid === to.oid) return cast("implicit", applyTypmod, true);
   if (from.base !== undefined || to.base !== undefined) return domainCast(from, to, context);
-  if (builtinNameOf(from) === "unknown") {
+  if (isUnknownType(from)) {
     return cast("implicit", (environment, value, typmod, isExplicit) => {
       const parsed = to.parse(value as string, to.name === "interval" ? typmod : -1, environment); // literals are text
       return typmod < 0 ? parsed : to.coerce(parsed, typmod, isExplicit);

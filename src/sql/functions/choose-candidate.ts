@@ -3,8 +3,15 @@
  * Source  PostgreSQL 15, chapters 10.2 and 10.3 of its documentation; src/backend/parser/parse_func.c,
  *         func_match_argtypes() and func_select_candidate().
  */
-import { baseTypeOf, builtinNameOf, type SqlType, type SqlTypes, type TypeCategory } from "../values/sql-type.ts";
-import { canCoerce, isPolymorphic, isUnknown, matchGenerics } from "./common-type.ts";
+import {
+  baseTypeOf,
+  builtinNameOf,
+  isUnknownType,
+  type SqlType,
+  type SqlTypes,
+  type TypeCategory,
+} from "../values/sql-type.ts";
+import { canCoerce, isPolymorphic, matchGenerics } from "./common-type.ts";
 
 /** A definition expanded to the call's argument count, by repeating its variadic argument. */
 export interface OverloadCandidate<T> {
@@ -38,7 +45,7 @@ function acceptsArguments(declared: readonly string[], actual: readonly SqlType[
   const areConvertible = declared.every((name, i) => {
     const actualType = actual[i];
     if (actualType === undefined) return false;
-    if (name === "any" || isPolymorphic(name) || isUnknown(actualType)) return true;
+    if (name === "any" || isPolymorphic(name) || isUnknownType(actualType)) return true;
     if (name === "record") return actualType.representation === "record";
     const declaredType = types.byName(name);
     if (builtinNameOf(actualType) === "record" && declaredType?.representation === "record") return true; // ROW(…)
@@ -54,7 +61,7 @@ function select<T>(
 ): OverloadCandidate<T> | undefined {
   const isExact = (name: string, i: number): boolean =>
     // One for each argument, here and below
-    !isUnknown(actual[i] as SqlType) && types.byName(name)?.oid === actual[i]?.oid;
+    !isUnknownType(actual[i] as SqlType) && types.byName(name)?.oid === actual[i]?.oid;
   let remaining = bestMatches(candidates, isExact);
   if (remaining.length === 1) return remaining[0];
   remaining = bestMatches(remaining, (name, i) => {
@@ -62,11 +69,13 @@ function select<T>(
     const declaredType = types.byName(name);
     return (
       isExact(name, i) ||
-      (!isUnknown(actualType) && declaredType?.isPreferred === true && declaredType.category === actualType.category)
+      (!isUnknownType(actualType) &&
+        declaredType?.isPreferred === true &&
+        declaredType.category === actualType.category)
     );
   });
   if (remaining.length === 1) return remaining[0];
-  if (!actual.some(isUnknown)) return undefined;
+  if (!actual.some(isUnknownType)) return undefined;
   const narrowed = byCategories(remaining, actual, types);
   if (narrowed === undefined) return sameAsKnown(remaining, actual, types);
   if (narrowed.length === 1) return narrowed[0];
@@ -95,7 +104,7 @@ function byCategories<T>(
   const categories: (TypeCategory | undefined)[] = [];
   const arePreferred: boolean[] = [];
   for (const [i, actualType] of actual.entries()) {
-    if (!isUnknown(actualType)) continue;
+    if (!isUnknownType(actualType)) continue;
     const declaredType = candidates.map((candidate) => types.byName(candidate.arguments[i] ?? ""));
     const all = new Set(declaredType.map((type) => type?.category));
     const category = all.has("S") ? "S" : all.size === 1 ? declaredType[0]?.category : undefined;
@@ -119,7 +128,7 @@ function sameAsKnown<T>(
   actual: readonly SqlType[],
   types: SqlTypes,
 ): OverloadCandidate<T> | undefined {
-  const known = actual.filter((type) => !isUnknown(type));
+  const known = actual.filter((type) => !isUnknownType(type));
   const [first] = known;
   if (first === undefined || known.some((type) => type.oid !== first.oid)) return undefined;
   const assumed = actual.map(() => first);

@@ -5,10 +5,8 @@
  */
 import { SqlError } from "../sql-error.ts";
 import { isRangeType, type RangeType } from "../values/range-types.ts";
-import { baseTypeOf, builtinNameOf, type SqlType, type SqlTypes } from "../values/sql-type.ts";
+import { baseTypeOf, isUnknownType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import { findCast } from "./casts.ts";
-
-export const isUnknown = (type: SqlType): boolean => builtinNameOf(type) === "unknown";
 
 export const canCoerce = (from: SqlType, to: SqlType): boolean => findCast(from, to, "implicit") !== undefined;
 
@@ -19,7 +17,7 @@ export const canCoerce = (from: SqlType, to: SqlType): boolean => findCast(from,
 export function commonType(candidates: readonly SqlType[], types: SqlTypes): SqlType | undefined {
   const [first] = candidates;
   if (first?.base !== undefined && candidates.every(({ oid }) => oid === first.oid)) return first;
-  const known = candidates.filter((type) => !isUnknown(type)).map(baseTypeOf);
+  const known = candidates.filter((type) => !isUnknownType(type)).map(baseTypeOf);
   let [chosen] = known;
   if (chosen === undefined) return types.byName("text");
   for (const next of known) {
@@ -65,7 +63,7 @@ export function matchGenerics(
   const ranges: { range?: RangeType; compatibleRange?: RangeType } = {};
   for (const [i, name] of declared.entries()) {
     const given = actual[i];
-    if (given === undefined || !isPolymorphic(name) || isUnknown(given)) continue;
+    if (given === undefined || !isPolymorphic(name) || isUnknownType(given)) continue;
     const argumentType = name.endsWith("range") ? baseTypeOf(given) : given;
     const inner = elementFor(name, argumentType);
     if (inner === undefined) return undefined;

@@ -7,11 +7,11 @@
  */
 
 import { SqlError } from "../sql-error.ts";
-import type { SqlType, SqlTypes } from "../values/sql-type.ts";
+import { isUnknownType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { findCast } from "./casts.ts";
 import { chooseCandidate, type OverloadCandidate } from "./choose-candidate.ts";
-import { actualType, type Generics, isUnknown, matchGenerics } from "./common-type.ts";
+import { actualType, type Generics, matchGenerics } from "./common-type.ts";
 import type { CallTypes, FunctionDefinition } from "./define-function.ts";
 import { functionsNamed, operatorsNamed } from "./function-catalog.ts";
 import { meteredAggregate, meteredCall, meteredRows } from "./metered-calls.ts";
@@ -61,8 +61,8 @@ export function resolveOperator(
     .map((definition) => ({ definition, arguments: definition.arguments }));
   // An untyped literal takes the type of the other operand, if such an operator exists.
   const assumed =
-    left !== undefined && isUnknown(left) !== isUnknown(right)
-      ? actual.map(() => (isUnknown(left) ? right : left))
+    left !== undefined && isUnknownType(left) !== isUnknownType(right)
+      ? actual.map(() => (isUnknownType(left) ? right : left))
       : actual;
   const direct = candidates.find((candidate) =>
     candidate.arguments.every((type, i) => types.byName(type)?.oid === (assumed[i]?.base ?? assumed[i])?.oid),
@@ -186,8 +186,8 @@ function finish(
   const text = types.byName("text");
   const argumentTypes = declared.map((name, i) => {
     const argumentType = actual[i] as SqlType; // the candidate has the same arity
-    if (name === "any") return isUnknown(argumentType) && text !== undefined ? text : argumentType;
-    if (name === "record") return (isUnknown(argumentType) ? types.byName(name) : undefined) ?? argumentType;
+    if (name === "any") return isUnknownType(argumentType) && text !== undefined ? text : argumentType;
+    if (name === "record") return (isUnknownType(argumentType) ? types.byName(name) : undefined) ?? argumentType;
     return actualType(name, generics, types);
   });
   const resultType = actualType(definition.result, generics, types);

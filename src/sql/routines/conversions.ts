@@ -20,7 +20,7 @@ import { Runtime } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
 import type { CompositeField } from "../values/record-type.ts";
 import type { SqlRow } from "../values/sql-row.ts";
-import { baseTypeOf, builtinNameOf, requireType, type SqlType } from "../values/sql-type.ts";
+import { baseTypeOf, isUnknownType, requireType, type SqlType } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { checkedIfNested } from "../values/value-size.ts";
 
@@ -32,7 +32,7 @@ export function converted(binding: Binding, e: Expression, { type, typmod }: Val
   if (type.representation === "record" && e.dataType.oid !== type.oid && e.dataType.oid !== baseTypeOf(type).oid)
     return undefined;
   const text = binding.type("text");
-  const isUntyped = builtinNameOf(e.dataType) === "unknown" && e.type !== "constant";
+  const isUntyped = isUnknownType(e.dataType) && e.type !== "constant";
   const source: Expression = isUntyped ? { type: "relabel", argument: e, dataType: text, typmod: -1 } : e;
   return (
     coerce(binding, source, type, { typmod, context: "assignment" }) ?? throughText(binding, source, { type, typmod })

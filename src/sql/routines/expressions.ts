@@ -24,7 +24,7 @@ import type { AsyncCompute } from "../query/run/compute.ts";
 import { SqlError } from "../sql-error.ts";
 import { parseSql, shiftOf } from "../syntax/plpgsql/sql-text.ts";
 import type { SqlText } from "../syntax/plpgsql/tree.ts";
-import { builtinNameOf, type SqlType } from "../values/sql-type.ts";
+import { isUnknownType, type SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { characterCount } from "../values/text-order.ts";
 import { convert, converted } from "./conversions.ts";
@@ -206,7 +206,7 @@ export class ExpressionSite {
     if (some(e, ({ type }) => type === "subquery")) return asQuery;
     const [to, from] = [this.#to, e.dataType];
     // As in PostgreSQL, a literal that is not valid for the target has no position.
-    const whole = to && converted(binding, builtinNameOf(from) === "unknown" ? resolveUnknown(binding, e) : e, to);
+    const whole = to && converted(binding, isUnknownType(from) ? resolveUnknown(binding, e) : e, to);
     const evaluate = overSlots(binding, whole ?? e);
     if (!binding.isReusable) guards.push(whileUnchanged(frame));
     if (to === undefined || whole !== undefined) return { scope, guards, evaluate, type: (whole ?? e).dataType };

@@ -10,7 +10,7 @@ import { as } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { Into, Query, SqlText } from "../syntax/plpgsql/tree.ts";
 import type { SqlRow } from "../values/sql-row.ts";
-import { builtinNameOf, type SqlType } from "../values/sql-type.ts";
+import { isUnknownType, type SqlType } from "../values/sql-type.ts";
 import { textType } from "../values/text-types.ts";
 import { compileRowStore } from "./assignments.ts";
 import { checkRowType, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
@@ -50,7 +50,7 @@ function dynamicCommand(typed: TypedBody, { command, using }: Query & { readonly
     const text = yield* awaited(textSite.text(frame));
     if (text === null) throw new SqlError("22004", "query string argument of EXECUTE is null");
     const values = yield* awaited(mapInOrder(args, (arg) => arg.typed(frame)));
-    const types = values.map(({ type }) => (builtinNameOf(type) === "unknown" ? textType : type));
+    const types = values.map(({ type }) => (isUnknownType(type) ? textType : type));
     const tables = typed.transitionTables.map((_, i) => frame.slots[typed.types.length + i] ?? null);
     const parameters = [...values.map(({ value }) => value), ...tables];
     if (last?.text === text && last.types.every((type, i) => type === types[i]))

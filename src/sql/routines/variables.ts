@@ -9,7 +9,7 @@ import type { Expression } from "../query/bound/bound-tree.ts";
 import { SqlError } from "../sql-error.ts";
 import { type Body, findVariable, type Variable, type Visible } from "../syntax/plpgsql/tree.ts";
 import type { CompositeField } from "../values/record-type.ts";
-import { builtinNameOf, requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
+import { isUnknownType, requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { declaredFields, recordWith } from "./conversions.ts";
 import type { Frame } from "./frame.ts";
@@ -40,7 +40,7 @@ export function fieldsOfRecord(types: SqlTypes, record: SqlRecord): readonly Com
     const type = parameterType(requireType(types, oid), declared?.[i]?.type.collationUse);
     return {
       name: record.names?.[i] ?? `f${i + 1}`,
-      type: (builtinNameOf(type) === "unknown" && types.byName("text")) || type,
+      type: (isUnknownType(type) && types.byName("text")) || type,
       typmod: declared?.[i]?.typmod ?? -1,
     };
   });

@@ -14,7 +14,7 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import { as, firstTarget, namesOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
-import { builtinNameOf } from "../values/sql-type.ts";
+import { isUnknownType } from "../values/sql-type.ts";
 import { innerQuery } from "./prepared-statements.ts";
 import { fillView, refreshedView } from "./refresh.ts";
 
@@ -155,6 +155,6 @@ function typeNameOf({ type, typmod }: ResultColumn): TypeName {
     )?.typeName;
     if (name !== undefined) return name;
   }
-  const names = [type.schema, builtinNameOf(type) === "unknown" ? "text" : type.name];
+  const names = [type.schema, isUnknownType(type) ? "text" : type.name];
   return { names: names.map((sval) => ({ String: { sval } })), typemod: -1 };
 }

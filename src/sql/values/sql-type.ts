@@ -163,6 +163,9 @@ export const baseTypeOf = (type: SqlType): SqlType => type.base ?? type;
 /** Empty for a user-defined type, which may have the name of a built-in one: the row type of a table `date`. */
 export const builtinNameOf = ({ schema, name }: SqlType): string => (schema === "pg_catalog" ? name : "");
 
+/** True for the type of an untyped literal or parameter. */
+export const isUnknownType = (type: SqlType): boolean => builtinNameOf(type) === "unknown";
+
 export function requireType(types: SqlTypes, oid: number): SqlType {
   const type = types.byOid(oid);
   if (type === undefined) throw new SqlError("XX000", `cache lookup failed for type ${oid}`);

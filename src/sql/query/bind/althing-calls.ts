@@ -5,7 +5,7 @@
 import { findCast } from "../../functions/casts.ts";
 import type { CallForm } from "../../functions/function-resolution.ts";
 import { SqlError } from "../../sql-error.ts";
-import { builtinNameOf, type SqlType } from "../../values/sql-type.ts";
+import { isUnknownType, type SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import type { SessionFunction } from "../query-plan.ts";
@@ -52,9 +52,7 @@ function passedAs(given: SqlType, declared: SqlType | undefined): readonly SqlTy
   if (declared === undefined) return [];
   if (declared.name === "jsonb" && given.name === "json" && given.schema === "pg_catalog") return [given];
   const isAccepted =
-    given.oid === declared.oid ||
-    builtinNameOf(given) === "unknown" ||
-    findCast(given, declared, "implicit") !== undefined;
+    given.oid === declared.oid || isUnknownType(given) || findCast(given, declared, "implicit") !== undefined;
   return isAccepted ? [declared] : [];
 }
 

@@ -18,7 +18,7 @@ import type { Oid, Table, View } from "../../catalog/relation.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { positionOf } from "../../syntax/parse-statement.ts";
 import { collatedType } from "../../values/collation.ts";
-import { builtinNameOf, type SqlType } from "../../values/sql-type.ts";
+import { isUnknownType, type SqlType } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -129,7 +129,7 @@ export class Binding {
       const builtin = type === undefined ? builtins("types").byOid.get(oid) : undefined;
       if (builtin !== undefined) throw notSupported(`type ${builtin.detail}`);
       if (type === undefined) throw new SqlError("42704", `type with OID ${oid} does not exist`);
-      return builtinNameOf(type) === "unknown" ? undefined : type;
+      return isUnknownType(type) ? undefined : type;
     });
   }
 

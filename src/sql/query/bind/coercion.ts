@@ -13,7 +13,7 @@ import { SqlError } from "../../sql-error.ts";
 import { involvesDomain } from "../../values/domain-type.ts";
 import { folded } from "../../values/folding.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";
-import { baseTypeOf, builtinNameOf, type SqlType } from "../../values/sql-type.ts";
+import { baseTypeOf, builtinNameOf, isUnknownType, type SqlType } from "../../values/sql-type.ts";
 import type { ValueEnvironment } from "../../values/value-environment.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { startOf, variableOf } from "../bound/expression.ts";
@@ -23,7 +23,7 @@ import { mergedCollation, withCollation } from "./collations.ts";
 import { withDomainChecks, withPartChecks } from "./domain-checks.ts";
 import type { Clause, NameScope } from "./scope.ts";
 
-export const isUnknown = (e: Expression): boolean => builtinNameOf(e.dataType) === "unknown";
+export const isUnknown = (e: Expression): boolean => isUnknownType(e.dataType);
 
 type CoerceOptions = { readonly typmod?: number; readonly context?: CastContext };
 
@@ -60,7 +60,7 @@ function convert(
     if (typed !== undefined) return applyTypmod(typed, typmod, isExplicit);
   }
   if (e.dataType.oid === to.oid) return applyTypmod(e, typmod, isExplicit);
-  if (to.name === "any" || builtinNameOf(to) === "unknown") return e;
+  if (to.name === "any" || isUnknownType(to)) return e;
   if (e.type === "row" && builtinNameOf(e.dataType) === "record" && isComposite(to))
     return asComposite(binding, e, to, context);
   const fields =
@@ -125,7 +125,7 @@ const fixedDate = /^\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d(\.\d+)?)?)?$/;
 const fixedInstant = /^\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d(:\d\d)?)$/;
 
 function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number): Expression | undefined {
-  if (builtinNameOf(to) === "unknown") return e;
+  if (isUnknownType(to)) return e;
   if (e.type === "parameter") {
     binding.parameters[e.index] ??= to;
     const known = binding.parameters[e.index] as SqlType; // just set

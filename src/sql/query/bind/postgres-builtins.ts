@@ -4,7 +4,7 @@
  */
 import { builtins } from "../../catalog/builtin-names.ts";
 import { canCoerce, isPolymorphic, matchGenerics } from "../../functions/common-type.ts";
-import { builtinNameOf, type SqlType, type SqlTypes } from "../../values/sql-type.ts";
+import { isUnknownType, type SqlType, type SqlTypes } from "../../values/sql-type.ts";
 
 export function isPostgresType(schema: string | undefined, name: string): boolean {
   if (schema !== undefined && schema !== "pg_catalog") return false;
@@ -30,7 +30,7 @@ export function isPostgresCall(
     const declared = oids.map((oid) => builtins("types").byOid.get(oid)?.name ?? "");
     const accepts = (from: SqlType, i: number): boolean => {
       const to = declared[i] ?? "";
-      if (builtinNameOf(from) === "unknown" || to === "any" || isPolymorphic(to)) return true;
+      if (isUnknownType(from) || to === "any" || isPolymorphic(to)) return true;
       if (to === "record") return from.representation === "record";
       const type = types.byName(to);
       return type !== undefined && canCoerce(from, type);

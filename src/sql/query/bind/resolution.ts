@@ -18,7 +18,7 @@ import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { namesOf } from "../../syntax/node-tag.ts";
 import { isRangeType } from "../../values/range-types.ts";
-import { builtinNameOf } from "../../values/sql-type.ts";
+import { isUnknownType } from "../../values/sql-type.ts";
 import { signatureNameOf } from "../../values/type-registry.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -129,11 +129,7 @@ export function findFunction(
     argumentTypes.length === args.length &&
     argumentTypes.every((type, i) => {
       const { dataType } = args[i] as Expression; // the lengths are equal
-      return (
-        dataType.oid === type.oid ||
-        builtinNameOf(dataType) === "unknown" ||
-        findCast(dataType, type, "implicit") !== undefined
-      );
+      return dataType.oid === type.oid || isUnknownType(dataType) || findCast(dataType, type, "implicit") !== undefined;
     });
   const call = binding.context.sessionFunctions?.get(name)?.find(acceptsArguments);
   if (call !== undefined) {

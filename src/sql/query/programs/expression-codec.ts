@@ -13,7 +13,7 @@ import { findCast } from "../../functions/casts.ts";
 import { resolveFunction, resolveOperator } from "../../functions/function-resolution.ts";
 import type { CallOrigin, ResolvedAggregate, ResolvedCall, ResolvedCast } from "../../functions/resolved-call.ts";
 import { decodeConstant, encodeConstant } from "../../values/row-codec.ts";
-import { baseTypeOf, builtinNameOf, type SqlType } from "../../values/sql-type.ts";
+import { baseTypeOf, isUnknownType, type SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { childrenOf, constantOf, isVolatile, mapChildren, some } from "../bound/expression.ts";
@@ -27,7 +27,7 @@ export function isBuiltIn(type: SqlType): boolean {
 
 /** pushdown/portable-expressions */
 export const isPortable = ({ origin }: { readonly origin?: CallOrigin | undefined }): boolean =>
-  origin?.types.every((type) => isBuiltIn(type) || builtinNameOf(type) === "unknown") === true;
+  origin?.types.every((type) => isBuiltIn(type) || isUnknownType(type)) === true;
 
 /** pushdown/send-constants. `rowIds`: the variables that differ from row to row. */
 function isRowIndependent(e: Expression, rowIds: ReadonlySet<number>): boolean {
