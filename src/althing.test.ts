@@ -147,7 +147,7 @@ describe("replicate()", () => {
     [{ peers: "h:1" }, "peers"],
     [{ machine: {} }, "machine"],
     [{ machine: { ...machine, results: undefined } }, "machine.results"],
-    [{ limits: { sessionsMax: -1 } }, "limits.sessionsMax"],
+    [{ limits: { awakeGroupsMax: -1 } }, "limits.awakeGroupsMax"],
     [{ timing: {} }, "timing"],
     [{ acceptorOnly: "yes" }, "acceptorOnly"],
     [{ quorums: "sizes:2,2" }, "quorums.type"],

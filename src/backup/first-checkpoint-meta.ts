@@ -4,7 +4,6 @@
  * Source  Ongaro 2014, section 5.1 (a snapshot replaces the log before it).
  */
 import { EMPTY_BYTES } from "../base/bytes.ts";
-import { defaultLimits } from "../config/limits.ts";
 import type { LogStart } from "../consensus/contract/core.ts";
 import { RecordKind } from "../consensus/contract/record.ts";
 import { GroupReplica } from "../group/replica.ts";
@@ -14,7 +13,7 @@ export function firstCheckpointMeta<Result, Query, Response>(
   machine: StateMachine<Result, Query, Response>,
   start: LogStart,
 ): Uint8Array {
-  const replica = new GroupReplica(machine, { sessionsMax: defaultLimits.sessionsMax });
+  const replica = new GroupReplica(machine);
   const { index, term, chain } = start;
   // The CRC-32 of empty input
   replica.apply({ kind: RecordKind.noop, index, term, chain, body: EMPTY_BYTES, bodyCrc: 0 });

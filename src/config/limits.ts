@@ -34,8 +34,6 @@ export interface Limits {
   readonly logRetentionBytes: number;
   /** Size of the in-memory changes that starts a checkpoint. It bounds log replay after a crash. */
   readonly dirtyBytesMax: number;
-  /** Node sessions in the replicated state. All replicas must agree on it, so a node accepts only the default. */
-  readonly sessionsMax: number;
   /** Tablets awake on a node after a failure or a start. Further ones are queued, unless a request needs them. */
   readonly awakeGroupsMax: number;
   /** Connections of one node, and HTTP/2 streams of one connection. */
@@ -97,7 +95,6 @@ export const defaultLimits: Limits = {
   inflightMessagesMax: 256,
   logRetentionBytes: 4 * 1024 * 1024,
   dirtyBytesMax: 4 * 1024 * 1024,
-  sessionsMax: 4_096,
   awakeGroupsMax: 64,
   connectionsMax: 10_000,
   streamsPerConnectionMax: 1_000,

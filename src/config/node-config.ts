@@ -67,6 +67,8 @@ export interface NodeConfig {
   readonly clusterVersionMax?: number;
   /** False: a cut link is not bypassed through a third node, so that simulations show its effects. Default true. */
   readonly usesRelays?: boolean;
+  /** A smaller session table, so that simulations evict sessions. It must be the same on all nodes. */
+  readonly sessionsMax?: number;
   /** A node with a higher priority campaigns earlier. */
   readonly priority: number;
   readonly limits: Limits;

@@ -61,9 +61,6 @@ const isLimits: Check = (value, at) => {
   for (const [name, given] of Object.entries(value as Readonly<Record<string, number>>)) {
     const field = `${at}.${name}`;
     const standard: unknown = Reflect.get(defaultLimits, name);
-    // group-session/ended-by-log: a replica with another limit would evict other sessions, and skip their commands.
-    if (name === "sessionsMax" && given !== standard)
-      throw new OptionError(field, `${field} must be ${defaultLimits.sessionsMax} on every node, not ${given}`);
     if (given === 0 && standard !== 0 && name.endsWith("Max"))
       throw new OptionError(field, `${field} must be at least 1; 0 does not disable it`);
   }

@@ -30,6 +30,8 @@ export interface GroupSettings {
   readonly priority: number;
   /** learners/voter-limit. Absent: no limit. */
   readonly votersMax?: number | undefined;
+  /** The size of the session table, if it is not the default (`requests/sessions.ts`). */
+  readonly sessionsMax?: number | undefined;
   readonly limits: Limits;
   readonly timings: Timings;
   readonly snapshotBytesPerSecond: number;

@@ -46,7 +46,7 @@ export async function recoverGroup<Result, Query, QueryResult>(
   assert(durable !== undefined, "a machine has a checkpoint of its own or a file");
   const meta = (await durable.load()) ?? (await bootstrapWithState(options, durable));
 
-  const replica = new GroupReplica(machine, { sessionsMax: options.limits.sessionsMax });
+  const replica = new GroupReplica(machine, { sessionsMax: options.sessionsMax });
   const bootstrap = options.inherits === true ? undefined : options.bootstrap;
   const { start, leaving }: MetaHead = meta === undefined ? emptyHead(bootstrap) : replica.restoreMeta(meta);
   const damagedUpTo = findDamage(options, start);

@@ -61,7 +61,7 @@ export class GroupReplica<Result, Query, QueryResult> {
 
   constructor(
     machine: StateMachine<Result, Query, QueryResult>,
-    options: { readonly sessionsMax: number; readonly listener?: ReplicaListener<Result> },
+    options: { readonly sessionsMax?: number | undefined; readonly listener?: ReplicaListener<Result> } = {},
   ) {
     this.machine = machine;
     this.sessions = new Sessions(options.sessionsMax);

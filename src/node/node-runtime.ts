@@ -293,6 +293,7 @@ export class NodeRuntime {
       limits: config.limits,
       timings: config.timings,
       snapshotBytesPerSecond: config.snapshotBytesPerSecond,
+      sessionsMax: config.sessionsMax,
       fatal: (error) => this.fail(error),
     };
   }

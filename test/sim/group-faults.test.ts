@@ -189,7 +189,7 @@ describe.each(consensusEngines)("%s", (consensus) => {
         nodes: 5,
         durationMs: 10_000,
         clients: 8,
-        settings: { limits: { sessionsMax: 3 } },
+        settings: { sessionsMax: 3 },
         faults: { kinds, swarm: false, meanGapMs: 1_500, electionMs: 1_000 },
       });
       expect(run.acknowledgedMs.length).toBeGreaterThan(20);

@@ -12,7 +12,6 @@
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type LogIndex, logIndex, META_GROUP, nodeId, term } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
-import { defaultLimits } from "../../config/limits.ts";
 import { type ConsensusEngine, nodeDefaults } from "../../config/node-config.ts";
 import { EMPTY_CONFIGURATION, findMember, type Member } from "../../consensus/contract/configuration.ts";
 import type { LogStart } from "../../consensus/contract/core.ts";
@@ -153,7 +152,7 @@ async function readGroup<Result, Query, Response>(
   const { nodeId: id, incarnation, consensus, joined } = identity;
   const records = (from === undefined ? undefined : recovery.groups.get(from)) ?? [];
   const damage = recovery.damage.filter(({ record }) => record === undefined || record.group === from);
-  const replica = new GroupReplica(machine, { sessionsMax: defaultLimits.sessionsMax });
+  const replica = new GroupReplica(machine);
   const meta = await machine.durable?.load();
   const start: LogStart = meta === undefined ? EMPTY_LOG : replica.restoreMeta(meta).start;
   const damagedUpTo = findDamage({ records, damage }, start);

@@ -30,6 +30,8 @@ import type { Codec } from "../state-machine.ts";
 const RETAINED_BYTES_MAX = 16 * 1024 * 1024;
 /** A larger result is never retained. A result can be as large as all data that a command has deleted. */
 const RESULT_BYTES_MAX = 64 * 1024;
+/** Not an option: a replica with another limit would evict other sessions, and skip their commands. */
+const SESSIONS_MAX = 4_096;
 
 interface Session<Result> {
   last: number;
@@ -46,7 +48,7 @@ export class Sessions<Result> {
   #next = 1;
   #sessions = new Map<SessionId, Session<Result>>();
 
-  constructor(sessionsMax: number) {
+  constructor(sessionsMax: number = SESSIONS_MAX) {
     this.#sessionsMax = sessionsMax;
   }
 

@@ -19,7 +19,7 @@ import {
 describe("parseNodeConfig()", () => {
   test.each([
     [{ lisen: "a:1" }, "there is no option lisen (did you mean listen?)"],
-    [{ limits: { sessionMax: 1 } }, "there is no option limits.sessionMax (did you mean limits.sessionsMax?)"],
+    [{ limits: { keyByteMax: 1 } }, "there is no option limits.keyByteMax (did you mean limits.keyBytesMax?)"],
     [{ limits: { maxKeyBytes: 1 } }, "there is no option limits.maxKeyBytes (did you mean limits.keyBytesMax?)"],
     [{ timings: { heartbeat: 1 } }, "there is no option timings.heartbeat (did you mean timings.heartbeatMs?)"],
     [
@@ -37,8 +37,8 @@ describe("parseNodeConfig()", () => {
     [{ id: "1" }, 'id must be an integer of at least 1, not "1"'],
     [{ listen: "127.0.0.1" }, "listen must be host:port"],
     [{ consensus: "zab" }, 'consensus must be "raft" or "paxos"'],
-    [{ limits: { sessionsMax: -1 } }, "limits.sessionsMax must be"],
-    [{ limits: { sessionsMax: 100 } }, "limits.sessionsMax must be 4096 on every node, not 100"],
+    [{ limits: { awakeGroupsMax: -1 } }, "limits.awakeGroupsMax must be"],
+    [{ limits: { sessionsMax: 100 } }, "there is no option limits.sessionsMax"],
     [{ limits: { uncommittedEntriesMax: 0 } }, "limits.uncommittedEntriesMax must be at least 1; 0 does not disable"],
     [[], "the options must be an object, not an array"],
     ["text", "the options must be an object"],
@@ -120,13 +120,13 @@ describe("completeSettings()", () => {
 
   test("earlier layers win, and limits merge key by key", () => {
     const { node, listen } = completeSettings([
-      { listen: "127.0.0.1:1000", limits: { sessionsMax: 5 } },
-      { listen: "127.0.0.1:2000", name: "env", limits: { sessionsMax: 6, connectionsMax: 7 } },
+      { listen: "127.0.0.1:1000", limits: { awakeGroupsMax: 5 } },
+      { listen: "127.0.0.1:2000", name: "env", limits: { awakeGroupsMax: 6, connectionsMax: 7 } },
       { name: "file", id: 1 },
     ]);
     expect(listen).toBe("127.0.0.1:1000");
     expect(node.name).toBe("env");
-    expect(node.limits).toEqual({ ...defaultLimits, sessionsMax: 5, connectionsMax: 7 });
+    expect(node.limits).toEqual({ ...defaultLimits, awakeGroupsMax: 5, connectionsMax: 7 });
   });
 
   test("an initial member's public address follows from its peer address unless it is given", () => {

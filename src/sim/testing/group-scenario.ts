@@ -42,6 +42,7 @@ export interface Settings {
   readonly quorums?: QuorumSpec;
   /** Nodes that keep the log but no state. */
   readonly acceptors?: readonly number[];
+  readonly sessionsMax?: number;
   readonly limits?: Partial<Limits>;
   readonly timings?: Partial<Timings>;
   readonly snapshotBytesPerSecond?: number;

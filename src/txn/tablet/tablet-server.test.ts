@@ -471,7 +471,7 @@ describe("TabletServer: abandoned transactions", () => {
 
   test("a lost write of unknown outcome does not block readers forever", async () => {
     // The session table holds one session, so a new session ends the leader's, with its proposals.
-    const settings = { limits: { sessionsMax: 1 } };
+    const settings = { sessionsMax: 1 };
     const seen: string[] = [];
     await story(
       async (teller) => {

@@ -114,11 +114,11 @@ describe("wrong usage", () => {
     const folder = await mkdtemp(path.join(os.tmpdir(), "althing-usage-"));
     try {
       const file = path.join(folder, "node.json");
-      await writeFile(file, JSON.stringify({ id: 1, limits: { sesionsMax: 1 } }));
+      await writeFile(file, JSON.stringify({ id: 1, limits: { conectionsMax: 1 } }));
       const { code, stderr } = await runCli(["node", "--config", file]);
       expect([code, stderr]).toEqual([
         2,
-        `error: Cannot use the configuration: ${file}: there is no option limits.sesionsMax (did you mean limits.sessionsMax?)\n`,
+        `error: Cannot use the configuration: ${file}: there is no option limits.conectionsMax (did you mean limits.connectionsMax?)\n`,
       ]);
     } finally {
       await rm(folder, { recursive: true });

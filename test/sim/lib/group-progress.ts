@@ -173,7 +173,7 @@ function settingsOf(kind: ProgressKind, nodes: number): Partial<GroupScenarioOpt
     case "broken":
       return { ...busy, settings: { limits, timings, snapshotBytesPerSecond: 3_000 } };
     case "expired":
-      return { ...busy, settings: { limits: { ...limits, sessionsMax: nodes - 1 }, timings } };
+      return { ...busy, settings: { sessionsMax: nodes - 1, limits, timings } };
     case "rotten": // the log contains every acknowledged write, and most of each record is its content
       return { clients: 6, pauseMs: 20, paddingBytes: 600, settings: { limits: { dirtyBytesMax: 4 * 1024 * 1024 } } };
     case "blackout": // a single node has no others that remember: many writes must be on the way to its disk

@@ -60,7 +60,7 @@ export function variantOptions(variant: GroupVariant): GroupScenarioOptions {
       return {
         ...busy,
         faults: faults(600),
-        settings: { limits: { sessionsMax: 3, logRetentionBytes: 1_024, dirtyBytesMax: 1_024 } },
+        settings: { sessionsMax: 3, limits: { logRetentionBytes: 1_024, dirtyBytesMax: 1_024 } },
       };
     case "storm":
       return { ...busy, faults: faults(300), paddingBytes: 200 };
