@@ -1,5 +1,6 @@
 /** The WHEN condition of a trigger. */
 import type { Node } from "@pgsql/types";
+import { withDeclaredCollation } from "../catalog/collations.ts";
 import type { Table, View } from "../catalog/relation.ts";
 import type { Trigger } from "../catalog/trigger.ts";
 import { binders } from "../query/bind/binders.ts";
@@ -19,10 +20,11 @@ export function bindTriggerCondition(
   relation: Table | View,
   node: Node,
 ): { readonly condition: Expression; readonly variables: readonly Variable[] } {
+  const { catalog } = binding;
   const rows = ["old", "new"].map((tableName) => ({
     tableName,
-    variables: relation.columns.map(({ name, type, typmod, number }) =>
-      binding.variable(name, requireType(binding.catalog.types, type), typmod, {
+    variables: relation.columns.map(({ name, type, typmod, number, collation }) =>
+      binding.variable(name, withDeclaredCollation(catalog, requireType(catalog.types, type), collation), typmod, {
         tableName,
         tableOid: relation.oid,
         columnNumber: number,
