@@ -24,7 +24,7 @@ export interface RowWriter {
   complete: Written<SqlRow>;
   beforeInsert: Written<SqlRow | undefined>;
   beforeDelete: Written<SqlRow | undefined>;
-  insert: Written<Uint8Array>;
+  insert(values: SqlRow, execution: ChangeExecution, isMoved: boolean): MaybePromise<Uint8Array>;
   update(
     key: Uint8Array,
     stored: Uint8Array | undefined,
@@ -151,10 +151,10 @@ export class PartitionRouter<Writer extends RowWriter> {
     );
   }
 
-  insert(values: SqlRow, execution: ChangeExecution): MaybePromise<Uint8Array> {
+  insert(values: SqlRow, execution: ChangeExecution, isMoved = false): MaybePromise<Uint8Array> {
     return andThen(this.leafOf(values, execution), ({ writer, toLeaf }) => {
       execution.session.countChanges(writer.table, 1, 1);
-      return writer.insert(toLeaf(values), execution);
+      return writer.insert(toLeaf(values), execution, isMoved);
     });
   }
 
@@ -173,7 +173,7 @@ export class PartitionRouter<Writer extends RowWriter> {
     await execution.session.lockRows(writer.table, [key], "update");
     execution.writes.remove(moveMarkerOf(key), true); // target-stream/moved-row
     await writer.remove(key, stored, toLeaf(before), execution, toLeaf(after));
-    await this.insert(after, execution);
+    await this.insert(after, execution, true);
     this.#root.triggers?.capture("UPDATE", before, after, execution);
   }
 

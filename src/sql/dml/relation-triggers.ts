@@ -228,16 +228,20 @@ export class RelationTriggers {
     }
   }
 
-  /** Queues the AFTER ROW triggers for a written row, and adds it to the transition tables. */
+  /**
+   * Queues the AFTER ROW triggers for a written row, and adds it to the transition tables. `isMoved`: the row leaves or
+   * enters a partition, which for transition tables is only an update.
+   */
   afterRow(
     operation: RowOperation,
     old: SqlRow | undefined,
     row: SqlRow | undefined,
     execution: ChangeExecution,
+    isMoved = false,
   ): MaybePromise<void> {
     if (!this.watches(operation)) return;
     const events = (execution.work.triggers ??= new TriggerEvents(execution.environment));
-    this.capture(operation, old, row, execution);
+    if (!isMoved) this.capture(operation, old, row, execution);
     return andThen(runCoroutine(this.#firing(this.#afterRow[operation], old, row, execution)), (firing) => {
       if (firing.triggers.length === 0) return undefined;
       const { large } = execution.statement;

@@ -308,12 +308,14 @@ export class TableWriter {
   }
 
   /** The row must be complete. Returns its key. A promise only for a large row, or for an expression of an index. */
-  insert(values: SqlRow, execution: ChangeExecution): MaybePromise<Uint8Array> {
+  insert(values: SqlRow, execution: ChangeExecution, isMoved = false): MaybePromise<Uint8Array> {
     const { triggers, partitions } = this;
     if (partitions !== undefined) return partitions.insert(values, execution);
     const written = this.#insertRow(values, execution);
     if (triggers === undefined) return written;
-    return andThen(written, (key) => andThen(triggers.afterRow("INSERT", undefined, values, execution), () => key));
+    return andThen(written, (key) =>
+      andThen(triggers.afterRow("INSERT", undefined, values, execution, isMoved), () => key),
+    );
   }
 
   #insertRow(values: SqlRow, execution: ChangeExecution): MaybePromise<Uint8Array> {
@@ -503,7 +505,8 @@ export class TableWriter {
   *#remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution, movedTo: SqlRow | undefined): Coroutine<void> {
     yield* this.#removeEntries(yield* awaited(this.entriesOf(values, key, execution)), execution);
     execution.work.recordDelete(this.table, values, movedTo);
-    if (this.triggers !== undefined) yield* awaited(this.triggers.afterRow("DELETE", values, undefined, execution));
+    if (this.triggers !== undefined)
+      yield* awaited(this.triggers.afterRow("DELETE", values, undefined, execution, movedTo !== undefined));
   }
 
   /** change-log/complete. */
