@@ -1,5 +1,6 @@
 /** Triggers as a kind of object (`object-kind.ts`), and ALTER TABLE … ENABLE and DISABLE TRIGGER. */
 import type { AlterTableCmd } from "@pgsql/types";
+import { ancestorsOf } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { Trigger } from "../catalog/trigger.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -34,21 +35,28 @@ const states: Readonly<Record<string, Trigger["enabled"]>> = {
 
 export const isTriggerCommand = ({ subtype }: AlterTableCmd): boolean => (subtype ?? "") in states;
 
-/** ALL includes the checks and actions of foreign keys, which PostgreSQL implements as triggers. */
+/**
+ * ALL includes the checks and actions of foreign keys, which PostgreSQL implements as triggers. `root`: the command
+ * names this ancestor of the table, so it changes only the copies of that table's row triggers.
+ */
 export function enableTriggers(
   ddl: DdlContext,
   table: Table,
   { subtype = "AT_EnableTrig", name }: AlterTableCmd,
+  root?: Table,
 ): Table {
   const enabled = states[subtype] ?? "origin";
   const { triggers = [] } = table;
-  if (name !== undefined && !triggers.some((it) => it.name === name))
+  if (root === undefined && name !== undefined && !triggers.some((it) => it.name === name))
     throw ddl.error("42704", `trigger "${name}" for table "${table.name}" does not exist`);
-  const changed = triggers.map((it) => (name === undefined || it.name === name ? { ...it, enabled } : it));
+  const copied = root && (root.triggers ?? []).flatMap((it) => (it.level === "ROW" ? it.name : []));
+  const isNamed = (it: Trigger): boolean => (name ?? it.name) === it.name && copied?.includes(it.name) !== false;
+  const changed = triggers.map((it) => (isNamed(it) ? { ...it, enabled } : it));
   const result = table.triggers === undefined ? table : { ...table, triggers: changed };
   if (!subtype.endsWith("All")) return result;
+  const referenced = [table, ...ancestorsOf(ddl.change.catalog, table)].map(({ oid }) => oid);
   const hasReferences = [table, ...ddl.change.catalog.tables()].some(({ oid, constraints }) =>
-    constraints.some((it) => it.type === "foreign-key" && (oid === table.oid || it.parent === table.oid)),
+    constraints.some((it) => it.type === "foreign-key" && (oid === table.oid || referenced.includes(it.parent))),
   );
   if (hasReferences) ddl.authority.requireAdministrator("permission denied: a foreign key is a system trigger");
   return { ...result, skipsReferences: hasReferences && enabled === "disabled" ? true : undefined };

@@ -10,6 +10,7 @@ import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { changeRows, noWork, type TableWork } from "../table-changes.ts";
+import { enableTriggers, isTriggerCommand } from "../trigger-kind.ts";
 import { putWithViews } from "../view-columns.ts";
 import { inheritedColumn, inheritParts, withIncompleteIndexes } from "./inherited-parts.ts";
 import { checkPartitioned, keyColumnsOf } from "./partition-key.ts";
@@ -89,7 +90,12 @@ export async function alterPartitioned(alteration: Alteration, before: Table, is
   const work = noWork();
   const after = await apply(before, commands, work);
   checkPartitioned(after);
-  if (!isOnly) return await finish(alteration, { before, after, work });
+  if (!isOnly) {
+    await finish(alteration, { before, after, work });
+    for (const command of commands.filter(isTriggerCommand))
+      ddl.change.put(...descendantsOf(ddl.change.catalog, after).map((it) => enableTriggers(ddl, it, command, after)));
+    return;
+  }
   const required = namesOfColumns(after, work.newNotNull);
   if (children.some(({ columns }) => columns.some(({ name, isNotNull }) => !isNotNull && required.includes(name))))
     throw new SqlError("42P16", "constraint must be added to child tables too", {

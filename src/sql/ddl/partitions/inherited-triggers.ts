@@ -29,12 +29,14 @@ export async function inheritTriggers(ddl: DdlContext, before: Catalog): Promise
   }
 }
 
-/** CREATE OR REPLACE TRIGGER also replaces the triggers of that name which the partitions have by themselves. */
+/** CREATE OR REPLACE TRIGGER replaces the partitions' own triggers of that name too, and enables its copies. */
 export function dropOverridden({ change }: DdlContext, parent: Table, name: string): void {
   const isOverridden = (it: Trigger): boolean => it.name === name && (it.inheritedFrom ?? it.constraint) === undefined;
   for (const table of descendantsOf(change.catalog, parent)) {
     const { triggers = [] } = table;
-    if (triggers.some(isOverridden)) change.put({ ...table, triggers: triggers.filter((it) => !isOverridden(it)) });
+    if (!triggers.some((it) => it.name === name)) continue;
+    const kept = triggers.filter((it) => !isOverridden(it));
+    change.put({ ...table, triggers: kept.map((it) => (it.name === name ? { ...it, enabled: "origin" } : it)) });
   }
 }
 
@@ -44,7 +46,7 @@ interface Original {
   readonly before: Catalog;
 }
 
-/** An existing copy is kept unless the original has changed, because it may have been disabled separately. */
+/** An existing copy is kept unless the original has changed. It is enabled and disabled separately. */
 function copyOf({ change }: DdlContext, { model, parent, before }: Original, table: Table): Trigger {
   const known = table.triggers?.find(({ inheritedFrom }) => inheritedFrom === model.oid);
   const previous = before.tableOf(parent.oid)?.triggers?.find(({ oid }) => oid === model.oid);
@@ -53,6 +55,7 @@ function copyOf({ change }: DdlContext, { model, parent, before }: Original, tab
     ...withoutComment(model),
     oid: known?.oid ?? change.newOid(),
     inheritedFrom: model.oid,
+    enabled: (known ?? model).enabled,
     columns: mapColumns(parent, table, model.columns),
     constraint: model.constraint && { ...model.constraint, oid: known?.constraint?.oid ?? change.newOid() },
   };
