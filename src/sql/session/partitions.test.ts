@@ -54,6 +54,15 @@ test("a partition with referenced rows cannot be detached", async () => {
   expect((await a.run("alter table t detach partition low")).join()).toMatch(/^23503 removing partition "low" /);
 });
 
+test("foreign-key/parent-exists: DETACH does not hide children from the pending check of their parent", async () => {
+  const { a, b } = await setUp();
+  await a.run(`create table p (id int primary key); insert into p values (7); insert into t values (1, 7);
+    alter table t add foreign key (n) references p initially deferred`);
+  await a.run("begin; delete from p");
+  expect((await b.run("alter table t detach partition low")).join()).toMatch(/^55P03 /);
+  expect((await a.run("alter table t detach partition low")).join()).toMatch(/^55006 /);
+});
+
 test("large statements route, move and aggregate rows, and name a duplicate", async () => {
   const { a } = await setUp();
   await a.run("insert into t select i, i % 2 from generate_series(0, 2999) i");

@@ -1,5 +1,6 @@
 /**
- * ATTACH PARTITION and DETACH PARTITION. Neither blocks the writers of other partitions, except for the default one.
+ * ATTACH PARTITION and DETACH PARTITION. Neither blocks the writers of other partitions, except for the default one and
+ * for those that a foreign key references.
  * Source  PostgreSQL 15, ATExecAttachPartition() and ATExecDetachPartition(), for the rules and the messages.
  */
 import type { AlterTableCmd, PartitionCmd } from "@pgsql/types";
@@ -122,6 +123,11 @@ async function withBoundCheck(ddl: DdlContext, parent: Table, child: Table): Pro
 
 async function detach(ddl: DdlContext, parent: Table, { partitionOf: _, ...child }: Table): Promise<void> {
   const { change } = ddl;
+  // foreign-key/parent-exists: a pending check of a removed parent row would no longer find the children in this table.
+  for (const reference of referencesOf(parent)) {
+    const target = change.catalog.tableOf(reference.parent);
+    for (const { rows } of target === undefined ? [] : leavesOf(change.catalog, target)) await change.lockTable(rows);
+  }
   change.put({ ...child, indexes: child.indexes.map(standalone), constraints: child.constraints.map(standalone) });
   // foreign-key/parent-exists
   const referenced = [parent, ...ancestorsOf(change.catalog, parent)].map(({ oid }) => oid);
