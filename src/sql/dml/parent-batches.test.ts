@@ -82,3 +82,14 @@ test("the requests of a statement do not grow with its parents or children", asy
   expect(await session.run("DELETE FROM p; SELECT count(*) FROM k")).toEqual(["DELETE 200", "0"]);
   expect(link.sent.length - from).toBeLessThan(45);
 });
+
+test.each([1, 5])(
+  "foreign-key/parent-exists: %i children cannot round a cascaded key to the old one",
+  async (count) => {
+    const session = await new MemoryServer().connect();
+    await session.run(`create table p (k numeric primary key); create table c (k int references p on update cascade);
+    insert into p select generate_series(1, ${count}); insert into c table p`);
+    expect((await session.run("update p set k = k + 0.2")).join()).toMatch(/^23503 /);
+    expect(await session.run("update p set k = k + 1; select min(k) from c")).toEqual([`UPDATE ${count}`, "2"]);
+  },
+);

@@ -20,7 +20,13 @@ import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeSession } from "./change-execution.ts";
 import { isReferring, missingParent, referencesOf, tableFields } from "./change-work.ts";
-import { type ChildCheck, type ParentCheck, parentKeyOf, type ReferenceCheck } from "./constraint-check.ts";
+import {
+  type ChildCheck,
+  isUpdateCascade,
+  type ParentCheck,
+  parentKeyOf,
+  type ReferenceCheck,
+} from "./constraint-check.ts";
 import { actionOf, keyTable, parentBatches } from "./parent-batches.ts";
 
 export interface ReferenceContext {
@@ -341,7 +347,7 @@ async function checkParents(batch: readonly ParentCheck[], context: ReferenceCon
   // With LIMIT 1 the planner would expect an early match, and usually there is none.
   const query = [`SELECT count(*) > 0 FROM ${name}, ${old.from} WHERE ${where}`, old.parameters, old.types] as const;
   const latest = await session.runLatest?.(child, ...query);
-  const needsOwn = action === "set-default" || (isCheck && latest === undefined);
+  const needsOwn = mayKeepKey(first) || (isCheck && latest === undefined);
   const found = [...(latest ?? []), ...(needsOwn ? await session.run(...query) : [])];
   if (found.some(([hasChild]) => hasChild === true)) for (const check of batch) await checkParent(check, context, true);
 }
@@ -375,15 +381,28 @@ async function checkParent(check: ParentCheck, context: ReferenceContext, isAppl
       const value = action === "set-null" ? "NULL" : "DEFAULT";
       const sets = names.map((column) => `${column} = ${value}`).join(", ");
       if (!isApplied) await context.session.run(`UPDATE ${name} SET ${sets} WHERE ${where}`, from, types);
-      // The default may be the key that was just removed. The update has then changed nothing, and so checked nothing.
-      if (action === "set-default") await checkNoChildren(check, context, where, types);
       break;
     }
     case "no-action":
     case "restrict":
       return await checkNoChildren(check, context, where, types, true);
   }
+  if (mayKeepKey(check)) await checkNoChildren(check, context, where, types);
   await checkNoNewerChild(check, context, where, types);
+}
+
+/**
+ * Whether the action may assign the old key again: as the default, or because the child's type rounds the new one, as
+ * an integer does when 1 becomes 1.2. The update has then changed nothing, and so checked nothing.
+ */
+function mayKeepKey(check: ParentCheck): boolean {
+  if (!isUpdateCascade(check)) return actionOf(check) === "set-default";
+  const { table, child, reference } = check;
+  return reference.columns.some((number, i) => {
+    const own = child.columns.find((it) => it.number === number);
+    const parent = table.columns.find((it) => it.number === reference.parentColumns[i]);
+    return own?.type !== parent?.type || own?.typmod !== parent?.typmod;
+  });
 }
 
 /** Fails with 40001 if the action missed a child that is newer than the transaction's snapshot. */
