@@ -10,7 +10,7 @@
  * The result is project(filter(scan)). The planner then chooses the access path.
  */
 
-import type { Node, SelectStmt } from "@pgsql/types";
+import type { Node, SelectStmt, SubLink } from "@pgsql/types";
 import type { Authority } from "../../catalog/authority.ts";
 import { builtins } from "../../catalog/builtin-names.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
@@ -76,6 +76,8 @@ export class Binding {
   /** Parameter types by zero-based index. Undefined: not inferred yet. */
   readonly parameters: (SqlType | undefined)[];
   readonly reads: Set<Oid> = new Set();
+  /** The column name of each subquery that returns one value. */
+  readonly subqueryNames: Map<SubLink, string> = new Map();
   isWriting = false;
   usesSession = false;
   /** Some type has a collation, so results must derive theirs (`collations.ts`). */

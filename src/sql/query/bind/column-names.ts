@@ -2,47 +2,55 @@
  * Derives the name of a result column that has no alias.
  * Source  PostgreSQL 15, src/backend/parser/parse_target.c, FigureColnameInternal().
  */
-import type { Node } from "@pgsql/types";
+import type { Node, SubLink } from "@pgsql/types";
 import { nameOf, namesOf } from "../../syntax/node-tag.ts";
 
-export function columnName(node: Node): string {
-  return guess(node)?.name ?? "?column?";
+type SubqueryNames = ReadonlyMap<SubLink, string> | undefined;
+
+/** `subqueries`: the column names of bound subqueries. The text of `(SELECT * FROM t)` does not show its name. */
+export function columnName(node: Node, subqueries?: SubqueryNames): string {
+  return guess(node, subqueries)?.name ?? "?column?";
 }
 
 /** `isStrong`: a cast does not replace the name with that of its type. */
-function guess(node: Node | undefined): { readonly name: string; readonly isStrong: boolean } | undefined {
+function guess(
+  node: Node | undefined,
+  subqueries: SubqueryNames,
+): { readonly name: string; readonly isStrong: boolean } | undefined {
   const strong = (name: string): ReturnType<typeof guess> => ({ name, isStrong: true });
   if (node === undefined) return undefined;
   if ("ColumnRef" in node) return strong(namesOf(node.ColumnRef.fields).findLast((name) => name !== "") ?? "?column?");
   if ("A_Indirection" in node) {
     const field = node.A_Indirection.indirection?.findLast((part) => "String" in part);
-    return field === undefined ? guess(node.A_Indirection.arg) : strong(nameOf(field));
+    return field === undefined ? guess(node.A_Indirection.arg, subqueries) : strong(nameOf(field));
   }
   if ("FuncCall" in node) return strong(nameOf(node.FuncCall.funcname?.at(-1)));
   if ("A_Expr" in node) return node.A_Expr.kind === "AEXPR_NULLIF" ? strong("nullif") : undefined;
   if ("TypeCast" in node) {
-    const inner = guess(node.TypeCast.arg);
+    const inner = guess(node.TypeCast.arg, subqueries);
     if (inner?.isStrong === true) return inner;
     const type = nameOf(node.TypeCast.typeName?.names?.at(-1));
     return { name: type, isStrong: false };
   }
-  if ("CollateClause" in node) return guess(node.CollateClause.arg);
+  if ("CollateClause" in node) return guess(node.CollateClause.arg, subqueries);
   if ("GroupingFunc" in node) return strong("grouping");
   if ("SubLink" in node) {
     const { subLinkType, subselect } = node.SubLink;
     if (subLinkType === "EXISTS_SUBLINK") return strong("exists");
     if (subLinkType === "ARRAY_SUBLINK") return strong("array");
     if (subLinkType !== "EXPR_SUBLINK" || subselect === undefined || !("SelectStmt" in subselect)) return undefined;
+    const bound = subqueries?.get(node.SubLink);
+    if (bound !== undefined) return strong(bound);
     let select = subselect.SelectStmt;
     while (select.larg !== undefined) select = select.larg;
     const target = select.targetList?.[0];
     if (target === undefined || !("ResTarget" in target)) {
       return select.valuesLists === undefined ? undefined : strong("column1");
     }
-    return strong(target.ResTarget.name ?? guess(target.ResTarget.val)?.name ?? "?column?");
+    return strong(target.ResTarget.name ?? guess(target.ResTarget.val, subqueries)?.name ?? "?column?");
   }
   if ("CaseExpr" in node) {
-    const inner = guess(node.CaseExpr.defresult);
+    const inner = guess(node.CaseExpr.defresult, subqueries);
     return inner?.isStrong === true ? inner : { name: "case", isStrong: false };
   }
   if ("A_ArrayExpr" in node) return strong("array");

@@ -400,6 +400,7 @@ function bindSubquery(binding: Binding, scope: NameScope, sublink: SubLink): Exp
     if (columns.length !== 1 || first === undefined) {
       throw binding.error("42601", "subquery must return only one column", location);
     }
+    binding.subqueryNames.set(sublink, first.name);
     if (subLinkType === "EXPR_SUBLINK") return subquery("scalar", node, first.type, { typmod: first.typmod });
     const array = first.type.kind === "array" ? first.type : binding.catalog.types.byOid(first.type.arrayOid);
     if (array === undefined) {

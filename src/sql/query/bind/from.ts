@@ -493,6 +493,9 @@ function bindJoin(binding: Binding, scope: NameScope, node: JoinExpr, preceding:
     ...nullable(right.tables, kind === "left" || kind === "full"),
   ];
   if (common !== undefined) {
+    const repeated = common.find((name, i) => common.indexOf(name) < i);
+    if (repeated !== undefined)
+      throw new SqlError("42701", `column name "${repeated}" appears more than once in USING clause`);
     const merged = common.map((name) => mergeColumn(binding, kind, name, lefts, rights));
     const tests = merged.map(({ test }) => test);
     condition = tests.length > 1 ? { type: "and", args: tests, dataType: binding.type("bool"), typmod: -1 } : tests[0];
@@ -544,10 +547,10 @@ function mergeColumn(
   const test = toBoolean(binding, operation(binding, "=", left, right, undefined), "JOIN/USING");
   const [a, b] = unify(binding, [left, right], "JOIN/USING") as readonly [Expression, Expression];
   // An inner join prefers the side that needs no conversion: 1 = 1.00 yields the numeric.
-  const isUnconverted = ({ dataType, typmod }: Expression): boolean =>
-    dataType.oid === a.dataType.oid && typmod === commonTypmod([left, right]);
+  const typmod = commonTypmod([left, right]);
+  const isUnconverted = (e: Expression): boolean => e.dataType.oid === a.dataType.oid && e.typmod === typmod;
   const isRight = kind === "right" || (kind === "inner" && !isUnconverted(left) && isUnconverted(right));
   const expression: Expression =
-    kind === "full" ? { type: "coalesce", args: [a, b], dataType: a.dataType, typmod: -1 } : isRight ? b : a;
+    kind === "full" ? { type: "coalesce", args: [a, b], dataType: a.dataType, typmod } : isRight ? b : a;
   return { column: { name, expression }, test };
 }

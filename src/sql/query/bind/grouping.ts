@@ -121,7 +121,7 @@ function rejectAggregates(binding: Binding, scope: NameScope, e: Expression): Ex
 function setsOf(node: Node, add: (node: Node) => number): readonly (readonly number[])[] {
   const parts = (item: Node): readonly number[] => {
     const row = as(item, "RowExpr");
-    return row?.row_format === "COERCE_IMPLICIT_CAST" ? (row.args ?? []).map(add) : [add(item)];
+    return row?.row_format === "COERCE_IMPLICIT_CAST" ? (row.args ?? []).flatMap(parts) : [add(item)];
   };
   const grouping = as(node, "GroupingSet");
   if (grouping === undefined) return [parts(node)];

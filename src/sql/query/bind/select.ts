@@ -254,7 +254,7 @@ export function bindTargets(
     }
     const expression = binding.binders.expression(binding, scope, val as Node);
     scope.targets.push({ node: val as Node, expression });
-    return [{ name: name ?? columnName(val as Node), expression }];
+    return [{ name: name ?? columnName(val as Node, binding.subqueryNames), expression }];
   });
 }
 
@@ -300,9 +300,8 @@ function distinctOf(
     resolveUnknown(binding, orderExpression(binding, scope, node, outputs, "DISTINCT ON")),
   );
   const keys = new Set(on.map(keyOf));
-  const first = order.slice(0, keys.size);
-  const mismatch = first.find(({ expression }) => !keys.has(keyOf(expression)));
-  if (mismatch !== undefined) {
+  const first = [...new Set(order.map(({ expression }) => keyOf(expression)))].slice(0, keys.size);
+  if (first.some((key) => !keys.has(key))) {
     const message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
     throw binding.error("42P10", message, startOfNode(expressions[0]));
   }
@@ -393,11 +392,25 @@ function bindValues(binding: Binding, scope: NameScope, statement: SelectStmt, o
     rows: rows.map((_, r) => columns.map((column) => column[r] as Expression)),
   };
   const outputs = variables.map(passThrough);
+  const named = variables.map((variable) => ({ name: variable.name, expression: variableOf(variable) }));
+  scope.tables = [{ name: "*VALUES*", columns: named, hasPlainColumns: true }];
   const order = (statement.sortClause ?? []).map((sort) => {
     const by = as(sort, "SortBy") ?? {};
     return sortKey(binding, by, orderExpression(binding, scope, by.node as Node, outputs, "ORDER BY"));
   });
-  if (order.length > 0) node = { type: "sort", input: node, keys: order };
+  if (scope.aggregates.length + scope.windows.length + scope.sets.length + scope.groupings.length > 0)
+    throw notSupported("an aggregate, window or set-returning function in the ORDER BY of VALUES");
+  const computed = [...outputs];
+  const keys = order.map((key) => {
+    if (outputs.some(({ expression }) => expression === key.expression)) return key;
+    const variable = outputVariable(binding, "order", key.expression);
+    computed.push({ variable, expression: key.expression });
+    return { ...key, expression: variableOf(variable) };
+  });
+  const hasExtra = computed.length > outputs.length;
+  if (hasExtra) node = { type: "project", input: node, outputs: computed };
+  if (keys.length > 0) node = { type: "sort", input: node, keys };
   if (statement.lockingClause !== undefined) throw notSupported("FOR UPDATE on VALUES");
-  return { node: limited(binding, scope, statement, node, order), columns: variables };
+  node = limited(binding, scope, statement, node, keys);
+  return { node: hasExtra ? { type: "project", input: node, outputs } : node, columns: variables };
 }
