@@ -76,3 +76,25 @@ test.each([[[0]], [[MARKS_MAX - 1, 1, 1]], [[MARKS_MAX]], [[1, MARKS_MAX + 1, 0]
     expect([written, durable]).toEqual([added, counts.map(() => true)]);
   },
 );
+
+test("blob-store/durable-put: a put survives the next start, wherever a crash has cut off the marks before it", async () => {
+  const prepared = new BlobWorld(kernels);
+  prepared.segmentBytes = 1_000_000;
+  await prepared.open();
+  const deleted = Array.from({ length: 200 }, (_, counter) => blob(counter));
+  await Promise.all(deleted.map((id) => prepared.put(id, 8)));
+  const path = prepared.disk.names().find((name) => name.endsWith(".blobs")) ?? "";
+  const before = prepared.disk.content(path).length;
+  await prepared.store.delete(deleted);
+  for (let length = before; length <= prepared.disk.content(path).length; length += 64) {
+    const world = new BlobWorld(kernels);
+    world.segmentBytes = prepared.segmentBytes;
+    world.disk = prepared.disk.copy();
+    world.disk.cut(path, length);
+    await world.open();
+    await world.put(blob(1_000), 100);
+    await world.store.close();
+    await world.open();
+    expect(world.store.find(blob(1_000)), `cut at ${length}`).toBeDefined();
+  }
+});

@@ -63,6 +63,7 @@ export async function scanSegment(
   const marks: BlobLocation[] = [];
   let durableBytes = 0;
   let damagedBytes = 0;
+  let tornBytes = 0;
   let endBytes = SECTOR_BYTES;
   for (let at = SECTOR_BYTES; at + HEADER_BYTES <= fileBytes; ) {
     const bytes = await window.from(at);
@@ -75,11 +76,13 @@ export async function scanSegment(
     durableBytes = Math.max(durableBytes, header.durableBytes);
     if (header.type === RecordType.marks) marks.push(...(await readMarks(kernels, file, at, header)));
     else blobs.push({ segment, offset: at, bodyBytes: header.bodyBytes, slot: header.slot, id: header.id });
-    at += recordBytes(header.bodyBytes);
-    endBytes = at;
+    endBytes = at + recordBytes(header.bodyBytes);
+    // The file ends within these marks. The next scan would skip whatever is appended as a part of them.
+    if (header.type === RecordType.marks && endBytes > fileBytes) tornBytes += fileBytes - at;
+    at = endBytes;
   }
   const intact: IndexEntry[] = [];
-  let tornBytes = Math.max(0, fileBytes - alignUp(endBytes, SECTOR_BYTES));
+  tornBytes += Math.max(0, fileBytes - alignUp(endBytes, SECTOR_BYTES));
   for (const blob of blobs) {
     if (blob.offset < durableBytes || (await readVerified(kernels, file, seed, blob)) !== undefined) intact.push(blob);
     else tornBytes += recordBytes(blob.bodyBytes);
