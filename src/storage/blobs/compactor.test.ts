@@ -5,7 +5,7 @@ import { Prng } from "../../base/prng.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
 import { TIDY_MS } from "./blob-store.ts";
-import { BlobWorld, blob, contentOf } from "./testing/blob-world.ts";
+import { BlobWorld, blob, codeOf, contentOf } from "./testing/blob-world.ts";
 
 const BLOBS = 16;
 const BYTES = 1_200;
@@ -140,6 +140,29 @@ test("blob-store/verified-compaction: a segment stays if a copy cannot be read b
   expect(world.disk.names()).not.toContain(source);
   expect(await world.store.read(blob(2))).toEqual(contentOf(blob(2), BYTES));
 });
+
+test.each([
+  ["header", -40],
+  ["body", 0],
+])(
+  "blob-store/verified-compaction: a segment without a list stays if the %s of its last blob is damaged",
+  async (_, distance) => {
+    const world = await prepared();
+    await settle();
+    const source = world.disk.names().find((name) => name.endsWith(".blobs")) ?? "";
+    await world.disk.boot().remove(source.replace(".blobs", ".list")); // as on a full disk
+    const last = blob(10);
+    world.disk.rot(source, Buffer.from(world.disk.content(source)).indexOf(contentOf(last, BYTES)) + distance, 1);
+    await world.store.delete(first);
+    await world.store.compacted();
+    expect(world.store.damagedBlobs).toEqual([last]);
+    expect(await codeOf(world.store.read(last))).toBe("DATA_CORRUPT");
+    await world.put(last, BYTES, true);
+    await world.store.compacted();
+    expect(world.disk.names()).not.toContain(source);
+    expect(await world.store.read(last)).toEqual(contentOf(last, BYTES));
+  },
+);
 
 test("the owner learns once of a disk that fails at any step of a compaction, although no caller waits for it", async () => {
   let nth = 1;

@@ -217,8 +217,8 @@ export class Compactor {
       this.#stuck.add(segment);
       return false;
     }
-    const { blobs, marks } = content;
-    const live = blobs.filter((blob) => index.isCurrent(blob));
+    const { marks } = content;
+    const live = this.#liveBlobs(segment, content);
     for (let from = 0; from < live.length; ) {
       let to = from;
       for (let bytes = 0; to < live.length && bytes < copyBytes; to++) bytes += recordBytes(live[to]?.bodyBytes ?? 0);
@@ -245,6 +245,16 @@ export class Compactor {
       this.#others.set(blob);
     }
     return true;
+  }
+
+  /** blob-store/verified-compaction. A scan omits some corrupt blobs, and then only the index knows them. */
+  #liveBlobs(segment: number, { blobs }: SegmentContent): readonly IndexEntry[] {
+    const { index, segments } = this.#parts;
+    const listed = blobs.filter((blob) => index.isCurrent(blob));
+    const bytes = listed.reduce((sum, { bodyBytes }) => sum + recordBytes(bodyBytes), 0);
+    if (bytes === segments.liveBytesOf(segment)) return listed;
+    const inPart = (part: number): IndexEntry[] => index.entriesOf(part).filter((blob) => blob.segment === segment);
+    return Array.from({ length: INDEX_PARTS }, (_, part) => inPart(part)).flat();
   }
 
   /** Copies blobs, reads the copies back and verifies their checksums. False: a blob or its copy is corrupt. */

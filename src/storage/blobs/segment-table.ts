@@ -68,6 +68,11 @@ export class SegmentTable {
     this.#sparse.delete(segment);
   }
 
+  /** The size of the records of its blobs. */
+  liveBytesOf(segment: number): number {
+    return this.#segments.get(segment)?.liveBytes ?? 0;
+  }
+
   /** The bytes that must be copied before the segment can be removed. */
   neededBytes(segment: number): number {
     const one = this.#segments.get(segment);
