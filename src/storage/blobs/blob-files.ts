@@ -18,7 +18,8 @@ const LIST = ".list";
 const UNFINISHED = "unfinished.list";
 
 interface OpenFile {
-  readonly file: Promise<DiskFile>;
+  /** Undefined: it is missing. */
+  readonly file: Promise<DiskFile | undefined>;
   users: number;
   /** The file has been unlinked. Its last user closes it. */
   isRemoved: boolean;
@@ -68,41 +69,37 @@ export class BlobFiles {
   /** Calls `work` with a segment's file, which stays open even if it is removed meanwhile. Undefined: it is missing. */
   async use<T>(segment: number, work: (file: DiskFile) => Promise<T>): Promise<T | undefined> {
     const path = this.#path(segment, SEGMENT);
-    let one = this.#open.get(segment);
-    if (one === undefined) {
-      const file = this.#disk.open(path, { create: false }).then((found) => {
-        if (found === undefined) throw new MissingFile();
-        return found;
-      });
-      one = { file, users: 0, isRemoved: false };
-    }
+    const one = this.#open.get(segment) ?? {
+      file: this.#disk.open(path, { create: false }),
+      users: 0,
+      isRemoved: false,
+    };
     this.#open.delete(segment);
     this.#open.set(segment, one);
     one.users++;
+    let file: DiskFile | undefined;
     try {
-      return await work(await one.file);
-    } catch (error) {
-      if (!(error instanceof MissingFile)) throw error;
-      this.#open.delete(segment);
-      return undefined;
+      file = await one.file;
+      return file === undefined ? undefined : await work(file);
     } finally {
       one.users--;
-      if (one.isRemoved && one.users === 0) await one.file.then((file) => file.close());
+      if (file === undefined && this.#open.get(segment) === one) this.#open.delete(segment); // the next use tries again
+      if (one.isRemoved && one.users === 0) await close(one);
       await this.#evict();
     }
   }
 
   async remove(segment: number): Promise<void> {
-    const one = this.#open.get(segment);
     await this.#disk.remove(this.#path(segment, SEGMENT));
     if ((await this.#disk.list(this.#directory)).includes(name(segment, LIST))) {
       await this.#disk.remove(this.#path(segment, LIST));
     }
     await this.#disk.syncDirectory(this.#directory);
-    this.#open.delete(segment);
+    const one = this.#open.get(segment);
     if (one === undefined) return;
+    this.#open.delete(segment);
     one.isRemoved = true;
-    if (one.users === 0) await one.file.then((file) => file.close());
+    if (one.users === 0) await close(one);
   }
 
   /** Replaces the list of a segment by `bytes`. Fails with DISK_FULL; then there is no list. */
@@ -139,15 +136,15 @@ export class BlobFiles {
   async close(): Promise<void> {
     const all = [...this.#open.values()];
     this.#open.clear();
-    for (const { file } of all) await (await file).close();
+    for (const one of all) await close(one);
   }
 
   async #evict(): Promise<void> {
     if (this.#open.size <= this.#openMax) return;
-    for (const [segment, { file, users }] of this.#open) {
-      if (users > 0) continue;
+    for (const [segment, one] of this.#open) {
+      if (one.users > 0) continue;
       this.#open.delete(segment);
-      await (await file).close();
+      await close(one);
       return;
     }
   }
@@ -159,7 +156,12 @@ export class BlobFiles {
 
 export const isSegment = (path: string): boolean => path.endsWith(SEGMENT);
 
-class MissingFile extends Error {}
+/** If the file could not be opened, its users have received that error. */
+const close = ({ file }: OpenFile): Promise<void> =>
+  file.then(
+    (opened) => opened?.close(),
+    () => undefined,
+  );
 
 /**
  * Detects a latent sector error, the usual way for a sector to fail (Bairavasundaram et al. 2007, *An analysis of

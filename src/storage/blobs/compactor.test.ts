@@ -1,5 +1,6 @@
 /** Something happens at each disk operation of a compaction, then blobs are deleted, and the power fails. */
 import { expect, test } from "vitest";
+import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
@@ -163,6 +164,37 @@ test.each([
     expect(await world.store.read(last)).toEqual(contentOf(last, BYTES));
   },
 );
+
+test("a read that opens a segment while a compaction removes it finds the blob deleted", async () => {
+  const world = await prepared();
+  await world.store.close();
+  await world.open();
+  const second = world.disk.names().filter((name) => name.endsWith(".blobs"))[1] ?? "";
+  for (let counter = 17; counter <= 21; counter++) await world.put(blob(counter), BYTES);
+  await world.store.close();
+  await world.open(); // the second segment is full now, and its file is not open
+  const opening = new Deferred<void>();
+  world.disk.before = (operation, path) => (operation === "open" && path === second ? opening.promise : undefined);
+  const read = codeOf(world.store.read(blob(11)));
+  await world.store.delete(Array.from({ length: 10 }, (_, i) => blob(11 + i)));
+  await world.store.compacted();
+  expect(world.disk.names()).not.toContain(second);
+  opening.resolve();
+  expect(await read).toBe("NOT_FOUND");
+});
+
+test("a segment that could not be opened is opened again by the next read", async () => {
+  const world = await prepared();
+  for (let counter = 17; counter <= 21; counter++) await world.put(blob(counter), BYTES);
+  await world.store.close();
+  await world.open();
+  at(world, 1, () => {
+    throw new AlthingError("DISK_FAILED", "Cannot open the file", { details: { errno: "EIO" } });
+  });
+  expect(await codeOf(world.store.read(blob(11)))).toBe("DATA_CORRUPT");
+  expect(await world.store.read(blob(11))).toEqual(contentOf(blob(11), BYTES));
+  await world.store.close();
+});
 
 test("the owner learns once of a disk that fails at any step of a compaction, although no caller waits for it", async () => {
   let nth = 1;
