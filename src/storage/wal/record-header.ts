@@ -74,6 +74,15 @@ export function nextMagic(view: DataView, from: number): number {
   return at;
 }
 
+/** True if recovery would find a header of this segment in `bytes`, which begin at an aligned offset. */
+export function containsHeader(bytes: Uint8Array, segment: number): boolean {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  for (let at = nextMagic(view, 0); at + HEADER_BYTES <= bytes.length; at = nextMagic(view, at + RECORD_ALIGNMENT)) {
+    if (crc32Of(bytes, at + 4, at + HEADER_BYTES, seedOf(segment)) === view.getUint32(at, true)) return true;
+  }
+  return false;
+}
+
 /** The fields shared by all headers of one batch. */
 export interface BatchStamp {
   readonly segment: number;

@@ -10,7 +10,7 @@ import { Prng } from "../../base/prng.ts";
 import { type LogRecord, RecordKind } from "../../consensus/contract/record.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
-import { HEADER_BYTES } from "./record-header.ts";
+import { HEADER_BYTES, HeaderCodec } from "./record-header.ts";
 import { DIRECTORY, GROUP_A, GROUP_B, WalWorld } from "./testing/wal-world.ts";
 import type { WalRecovery } from "./write-ahead-log.ts";
 
@@ -201,6 +201,41 @@ describe("segments", () => {
     await settle();
     expect(world.wal.stats.recycled).toBe(0);
     expect(entries(await powerCut(), GROUP_B)).toEqual([5, 6]);
+  });
+
+  it.each([
+    [8_192, 6_000],
+    [2 ** 21, 2 ** 20 - 176], // across two reads
+    [2 ** 21, 2 ** 21 - 4_096],
+  ])(
+    "wal/recycled-bytes: of %d bytes are not reused if a value has a header of the next number at %d",
+    async (segmentBytes, offset) => {
+      world = new WalWorld(kernels);
+      world.segmentBytes = segmentBytes;
+      await world.open();
+      // The first file is released when the third is prepared, so it would become the fourth.
+      const forged = new HeaderCodec().note({ segment: 4, durable: 1_000_000, batch: 1 }).subarray(0, HEADER_BYTES);
+      const body = new Uint8Array(offset + HEADER_BYTES);
+      body.set(forged, offset);
+      await world.write(GROUP_A, { ...world.record(command, 1, 0), body, bodyCrc: crc32(body) });
+      await world.write(GROUP_A, world.record(command, 2, segmentBytes * 0.6));
+      await settle();
+      world.wal.trim(GROUP_A, logIndex(1));
+      await settle();
+      expect(world.wal.stats.recycled).toBe(1);
+      const recovery = await reopen();
+      expect(recovery.damage).toEqual([]);
+      expect(entries(recovery)).toEqual([2]);
+    },
+  );
+
+  it("are removed instead of reused if a sector cannot be read", async () => {
+    await fill(1, 10);
+    world.disk.badByte = { path: `${DIRECTORY}/000000000001.wal`, offset: 5_000 };
+    world.wal.trim(GROUP_A, logIndex(5));
+    await settle();
+    expect(world.events).toContainEqual({ type: "wal-segment-released", segment: 1, fate: "removed" });
+    await fill(11, 11);
   });
 
   it("of another size are not reused", async () => {
