@@ -21,6 +21,7 @@ import {
 
 const COPIED_BODY_BYTES_MAX = 1_024;
 const SCRATCH_BYTES = 64 * 1024;
+const NOTHING_DURABLE = { records: 0, bytes: 0 };
 
 /** Records in the order of `append`, as two parallel lists. The first `flush` creates the promise of the batch. */
 export class Batch {
@@ -28,6 +29,8 @@ export class Batch {
   readonly records: LogRecord[] = [];
   /** Encoded size, without the padding to the sector. */
   bytes = 0;
+  /** The first records, which are in earlier segments. A retry after a full disk continues behind them. */
+  durable: { readonly records: number; readonly bytes: number } = NOTHING_DURABLE;
   /** Monotonic time of the first `flush`. */
   sinceMs = 0;
   done: Deferred<void> | undefined;

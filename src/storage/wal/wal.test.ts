@@ -674,6 +674,21 @@ describe("a full disk", () => {
     expect(recovery.damage).toEqual([]);
   });
 
+  it("does not write the durable parts of a large batch again, which would use up each bit of freed space", async () => {
+    const indexes = Array.from({ length: 30 }, (_, i) => i + 1);
+    world.disk.capacityBytes = 10_000;
+    let isDone = false;
+    void world
+      .write(GROUP_A, ...indexes.map((index) => world.record(command, index, 1_000)))
+      .then(() => (isDone = true));
+    for (let round = 0; round < 10; round++) {
+      await world.clock.advance(1_000);
+      world.disk.capacityBytes += world.segmentBytes;
+    }
+    expect(isDone).toBe(true);
+    expect(entries(await powerCut())).toEqual(indexes);
+  });
+
   it("reports DISK_FAILED to a batch that waits for space when the disk fails meanwhile", async () => {
     for (let index = 1; index <= 12; index++) await fill(index, index);
     world.disk.before = (operation) => {

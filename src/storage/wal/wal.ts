@@ -349,8 +349,8 @@ export class Wal implements NodeLog {
   /** One write and one sync, unless the batch does not fit into the segment. */
   async #persist(batch: Batch): Promise<void> {
     const { groups, records } = batch;
-    let leftBytes = batch.bytes;
-    for (let from = 0; from < records.length; ) {
+    let leftBytes = batch.bytes - batch.durable.bytes;
+    for (let from = batch.durable.records; from < records.length; ) {
       const active = await this.#activeFor(leftBytes);
       const { segment, file } = active;
       const carried = active.hasStickyCopy ? [] : this.#sticky.carried();
@@ -383,6 +383,7 @@ export class Wal implements NodeLog {
         segment.addRecord(group, record.kind, record.index);
         if (!this.#segments.isDeleted(group)) this.#sticky.keep(group, record);
       }
+      batch.durable = { records: to, bytes: batch.bytes - leftBytes };
     }
   }
 
