@@ -5,14 +5,21 @@ import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { groupId } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
+import { MapEngine } from "../../coordination/testing/map-engine.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
+import { SharedEngine } from "../../keyspace/shared-engine.ts";
+import type { TabletState } from "../../keyspace/tablet-state.ts";
+import { TabletStore } from "../../keyspace/tablet-store.ts";
 import { NaiveTablet } from "../../keyspace/testing/naive-tablet.ts";
+import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { encodeRunMeta } from "../../txn/runs/run-records.ts";
 import { encodeIntent, setRecord } from "../../txn/tablet/transaction-records.ts";
 import type { RecordState } from "../../txn/tablet-protocol.ts";
 import { batchOf } from "../../txn/testing/programs.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import { SurvivingKeyspace } from "./surviving-keyspace.ts";
+import { SurvivingTablet } from "./surviving-tablet.ts";
 
 const range = (from: string, to?: string): KeyRange => ({
   from: utf8(from),
@@ -50,7 +57,7 @@ class Tablet extends NaiveTablet {
   }
 }
 
-const keyspace = (...tablets: readonly NaiveTablet[]): SurvivingKeyspace =>
+const keyspace = (...tablets: readonly TabletState[]): SurvivingKeyspace =>
   new SurvivingKeyspace(tablets.map((state, i) => ({ tablet: groupId(1_000 + i), state })));
 
 const rowsOf = (space: SurvivingKeyspace): Readonly<Record<string, string>> =>
@@ -79,6 +86,20 @@ describe("SurvivingKeyspace", () => {
     const stale = new Tablet(range("m")).put("m", 20, "deleted long ago").put("n", 10, "old").put("p", 10, "gone");
     stale.put("q", 70, "only here");
     expect(rowsOf(keyspace(stale, grown))).toEqual({ b: "new", n: "here", q: "only here" });
+  });
+
+  test("recover/newest-version-wins: a parent's horizon after a split in its log does not delete the child's keys", () => {
+    const sharedEngine = new SharedEngine(new MapEngine(nodeKernels));
+    const ports = { sharedEngine, kernels: nodeKernels, clock: new ManualClock() };
+    const parent = new SurvivingTablet(new TabletStore({ tablet: groupId(1), range: range(""), ...ports }));
+    parent.putVersion(utf8("m"), { timestamp: timestamp(10), value: stored("before") });
+    parent.raiseHorizon(timestamp(20));
+    const child = { tablet: groupId(2), at: utf8("m"), meta: utf8(""), isKnown: true, onDurable: () => undefined };
+    parent.split({ ...child, side: () => "both" });
+    parent.raiseHorizon(timestamp(50));
+    expect(parent.horizon).toBe(50);
+    const fromSnapshot = new Tablet(range("m")).put("m", 10, "before").put("n", 30, "after");
+    expect(rowsOf(keyspace(parent.store, fromSnapshot))).toEqual({ m: "before", n: "after" });
   });
 
   test("recover/prepared-writes: a run counts if it is committed, or is sealed and its decision is lost", () => {

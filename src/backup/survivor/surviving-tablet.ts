@@ -5,10 +5,13 @@
  * In a running node the child of a split is readable only after the next checkpoint (tablet-store/disjoint-ranges).
  * Recovery takes no checkpoint: the last log entries may never have been committed, so the node's files must not
  * contain their effects.
+ *
+ * After a split the horizon of `store` stays fixed. The store gets no later writes of the child's keys, so with a later
+ * horizon they would count as deleted (recover/newest-version-wins), even if the node has the child from a snapshot.
  */
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { DurableState, MachineSnapshot } from "../../group/state-machine.ts";
-import { intersectRanges, type KeyRange, rangesOverlap } from "../../keyspace/key-range.ts";
+import { compareEnds, intersectRanges, type KeyRange, rangesOverlap } from "../../keyspace/key-range.ts";
 import type { KeyCursor, ProvisionalRun, RunAddition, RunWriter } from "../../keyspace/runs/provisional-run.ts";
 import type { TabletSplit } from "../../keyspace/tablet-split.ts";
 import type { MergedRow, RowSpace, Version, VersionScanOptions } from "../../keyspace/tablet-state.ts";
@@ -20,11 +23,13 @@ export class SurvivingTablet implements TabletBackend {
   readonly store: TabletStore;
   readonly durable: DurableState;
   #range: KeyRange;
+  #horizon: Timestamp;
 
   constructor(store: TabletStore) {
     this.store = store;
     this.durable = store.durable;
     this.#range = store.range;
+    this.#horizon = store.horizon;
   }
 
   get range(): KeyRange {
@@ -32,7 +37,11 @@ export class SurvivingTablet implements TabletBackend {
   }
 
   get horizon(): Timestamp {
-    return this.store.horizon;
+    return this.#horizon;
+  }
+
+  get #isSplit(): boolean {
+    return compareEnds(this.#range.to, this.store.range.to) !== 0;
   }
 
   /** Later entries see the shortened range. No rows are moved. */
@@ -42,7 +51,7 @@ export class SurvivingTablet implements TabletBackend {
 
   /** A merge that follows such a split is skipped, because the right tablet still has its rows. */
   mergeRight(packed: Uint8Array): readonly MergedRow[] | undefined {
-    if (this.#range.to !== this.store.range.to) return undefined;
+    if (this.#isSplit) return undefined;
     const rows = this.store.mergeRight(packed);
     this.#range = this.store.range;
     return rows;
@@ -81,7 +90,8 @@ export class SurvivingTablet implements TabletBackend {
   }
 
   raiseHorizon(horizon: Timestamp): void {
-    this.store.raiseHorizon(horizon);
+    if (horizon > this.#horizon) this.#horizon = horizon;
+    if (!this.#isSplit) this.store.raiseHorizon(horizon);
   }
 
   clearRange(range: KeyRange): void {
