@@ -107,6 +107,9 @@ describe("parseTxn()", () => {
     "\ndel /a --prefix",
     "\nget --prefix /a",
     "\nput a --lease=1",
+    "\ndel 'a b'",
+    "\nput a 'b'",
+    "value(\"a\") != 'b'",
     "\n\n\n\n\n\nget a\n\nget a\n\nget b\n\nget c",
   ])("rejects %j", (text) => {
     expect(() => parseTxn(text)).toThrow(/^Cannot read the transaction/);

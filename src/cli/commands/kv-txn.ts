@@ -114,7 +114,7 @@ function parseCompare(line: string): CompareInput {
     throw syntaxError(`"${line}" is not a compare`, 'for example mod("key") = "0"');
   }
   const key = utf8(unquote(quotedKey));
-  const value = operand.startsWith('"') ? unquote(operand) : operand;
+  const value = textOf(operand);
   const common = { key, result: relations[relation] ?? CompareResult.EQUAL };
   switch (what) {
     case "mod":
@@ -180,7 +180,13 @@ function splitWords(line: string): readonly string[] {
   if (words.some((word) => word.startsWith("--"))) {
     throw syntaxError(`"${line}" has a flag`, "give a range as KEY END, and quote a key or value that begins with --");
   }
-  return words.map((word) => (word.startsWith('"') ? unquote(word) : word));
+  return words.map(textOf);
+}
+
+function textOf(word: string): string {
+  // Otherwise `del 'a b'` would delete the range from `'a` to `b'`.
+  if (word.startsWith("'")) throw syntaxError(`${word} begins with a single quote`, "use double quotes, as in JSON");
+  return word.startsWith('"') ? unquote(word) : word;
 }
 
 function unquote(text: string): string {
