@@ -26,7 +26,7 @@ export async function readStdin(signal: AbortSignal): Promise<Uint8Array> {
   return Buffer.concat(chunks, length);
 }
 
-/** For a notation in which a replaced byte would name another key or value. */
+/** Rejects bytes that are not UTF-8, because replacing them would silently change a key, a value or a password. */
 export async function readStdinText(signal: AbortSignal): Promise<string> {
   const text = asText(await readStdin(signal));
   if (text === undefined) throw new CliFailure("usage", "Cannot read stdin: it is not UTF-8 text; nothing was changed");

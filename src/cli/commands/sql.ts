@@ -8,13 +8,14 @@ import type { SqlResponse } from "../../client/sql/sql-service.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
+import { asText } from "../etcd/text.ts";
 import { CliFailure } from "../failure.ts";
 import type { Output } from "../output.ts";
 import { plural } from "../show.ts";
 import { jsonRows } from "../sql/json-rows.ts";
 import { LineReader } from "../sql/line-reader.ts";
 import { oneLine, splitStatements } from "../sql/statements.ts";
-import { readStdin } from "../stdin.ts";
+import { readStdinText } from "../stdin.ts";
 import { type Column, fitsWidth } from "../table.ts";
 import { printable, textWidth } from "../text-width.ts";
 import { afterWrongPassword } from "../users/password.ts";
@@ -39,7 +40,7 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
   try {
     const scripts = [...(options.command ?? [])];
     for (const path of options.file ?? []) scripts.push(await textOfFile(path));
-    if (scripts.length === 0 && !process.stdin.isTTY) scripts.push(new TextDecoder().decode(await readStdin(signal)));
+    if (scripts.length === 0 && !process.stdin.isTTY) scripts.push(await readStdinText(signal));
     if (scripts.length === 0) await runInteractive(shell, client, context);
     for (const text of scripts) await (isCommand(text) ? runCommand(shell, text.trim(), output) : shell.runAll(text));
   } finally {
@@ -52,11 +53,14 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
 const isCommand = (text: string): boolean => /^\\.*$/.test(text.trim());
 
 async function textOfFile(path: string): Promise<string> {
-  try {
-    return await readFile(path, "utf8");
-  } catch (error) {
+  const bytes = await readFile(path).catch((error: unknown) => {
     throw new CliFailure("usage", `Cannot read ${path}: ${messageOf(error)}`);
-  }
+  });
+  const text = asText(bytes);
+  if (text !== undefined) return text;
+  throw new CliFailure("usage", `Cannot read ${path}: it is not UTF-8 text; none of its statements was run`, {
+    next: "convert it, for example with iconv -f latin1 -t utf-8",
+  });
 }
 
 async function connectTo(context: CommandContext, options: SqlOptions): Promise<PgSession> {

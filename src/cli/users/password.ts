@@ -5,7 +5,7 @@
 import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
-import { readStdin } from "../stdin.ts";
+import { readStdinText } from "../stdin.ts";
 
 /** `what` ends the question "Password …: ", for example "of anna". An existing secret is asked for once. */
 export async function readSecret(
@@ -14,7 +14,7 @@ export async function readSecret(
   { isNew = true }: { readonly isNew?: boolean } = {},
 ): Promise<string> {
   if (!process.stdin.isTTY) {
-    const text = Buffer.from(await readStdin(signal)).toString();
+    const text = await readStdinText(signal);
     const secret = text.replace(/\r?\n$/, ""); // `echo` adds one
     if (secret !== "") return secret;
     throw new CliFailure("usage", `Cannot read the ${what}: stdin is empty`, { next: "pipe it in, or use a terminal" });

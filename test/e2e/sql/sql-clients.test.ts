@@ -264,7 +264,7 @@ test("the OIDs of enums, composite types and row types in pg_type are those of t
 
 test("althing sql: -c, -f, a pipe, --json, --csv, commands of the shell, and errors", async () => {
   const program = join(import.meta.dirname, "../../../src/cli/main.ts");
-  const shell = async (input: string, ...args: readonly string[]): Promise<string> => {
+  const shell = async (input: string | Buffer, ...args: readonly string[]): Promise<string> => {
     const running = promisify(execFile)(process.execPath, [program, "sql", "--endpoints", node.address, ...args]);
     running.child.stdin?.end(input);
     const { stdout, stderr } = await running;
@@ -282,4 +282,8 @@ test("althing sql: -c, -f, a pipe, --json, --csv, commands of the shell, and err
   await expect(shell("", "-c", "\\d nothing")).rejects.toThrow('relation "nothing" does not exist');
   expect(await shell("select current_database() as d", "-d", "postgres", "--csv")).toBe("d\npostgres\n");
   await expect(shell("", "-c", "select 1 / 0")).rejects.toThrow("division by zero (22012)");
+  const latin1 = Buffer.from("insert into shell values (3, 'Müller')", "latin1");
+  writeFileSync(file, latin1);
+  await expect(shell("", "-f", file)).rejects.toThrow("it is not UTF-8 text");
+  await expect(shell(latin1)).rejects.toThrow("it is not UTF-8 text");
 });
