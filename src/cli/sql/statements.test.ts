@@ -13,6 +13,16 @@ describe("splitStatements()", () => {
     const text = `select ';', 'it''s;', e'\\';', ";""", $$ ; $$, $a$ $$; $a$ /* ; /* ; */ ; */ -- ;\n, 1`;
     expect(splitStatements(`${text}; x`)).toEqual({ statements: [text], rest: " x" });
   });
+  it.each([
+    "create function f() returns int BEGIN /* ; */ ATOMIC select case when true then 1 end; select weekend; END",
+    "select e'it''s \\'; a'",
+    "select $größe$ ; $größe$",
+    "select 1 as a$b$",
+    "begin",
+    "end",
+  ])("keeps %s whole", (text) => {
+    expect(splitStatements(`${text}; ${text}; x`)).toEqual({ statements: [text, text], rest: " x" });
+  });
   it("waits for the end of each of them", () => {
     for (const open of ["select 'a;", 'select "a;', "select $$;", "select /* ;", "select /* /* */ ;"]) {
       expect(splitStatements(open)).toEqual({ statements: [], rest: open });

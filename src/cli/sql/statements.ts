@@ -1,12 +1,16 @@
 /**
- * Splits SQL input into statements at semicolons that are not inside of quotes or comments.
+ * Splits SQL input into statements at semicolons that are not inside of quotes, comments or BEGIN ATOMIC … END.
  * Source  chapter 4.1 of PostgreSQL's documentation: strings, dollar quotes, nested comments.
  */
+
+const WORD = /[A-Za-z_\P{ASCII}][\w$\P{ASCII}]*/uy;
 
 /** The complete statements, and the incomplete remainder. */
 export function splitStatements(text: string): { readonly statements: readonly string[]; readonly rest: string } {
   const statements: string[] = [];
   let start = 0;
+  let previous = "";
+  let depth = 0; // of BEGIN ATOMIC, and of each CASE inside it
   for (let at = 0; at < text.length; ) {
     const end = skipQuoted(text, at);
     if (end === undefined) return { statements, rest: text.slice(start) }; // a quote is still open
@@ -14,7 +18,17 @@ export function splitStatements(text: string): { readonly statements: readonly s
       at = end;
       continue;
     }
-    if (text[at] === ";") {
+    WORD.lastIndex = at;
+    const written = WORD.exec(text)?.[0];
+    if (written !== undefined) {
+      const word = written.toLowerCase();
+      if (depth === 0 ? previous === "begin" && word === "atomic" : word === "case") depth++;
+      else if (depth > 0 && word === "end") depth--;
+      previous = word;
+      at += written.length;
+      continue;
+    }
+    if (text[at] === ";" && depth === 0) {
       const statement = text.slice(start, at).trim();
       if (statement !== "") statements.push(statement);
       start = at + 1;
@@ -47,7 +61,8 @@ function skipQuoted(text: string, at: number): number | undefined {
       const hasEscapes = /(^|[^\w$])[eE]$/.test(text.slice(Math.max(0, at - 2), at));
       for (let i = at + 1; i < text.length; i++) {
         if (hasEscapes && text[i] === "\\") i++;
-        else if (text[i] === "'") return i + 1; // a doubled quote closes the string and opens another
+        else if (text.startsWith("''", i)) i++;
+        else if (text[i] === "'") return i + 1;
       }
       return undefined;
     }
@@ -59,7 +74,7 @@ function skipQuoted(text: string, at: number): number | undefined {
     case "/":
       return text[at + 1] === "*" ? endOfComment(text, at) : at;
     case "$": {
-      const tag = /^\$([A-Za-z_]\w*)?\$/.exec(text.slice(at, at + 70))?.[0];
+      const tag = /^\$([A-Za-z_\P{ASCII}][\w\P{ASCII}]*)?\$/u.exec(text.slice(at, at + 70))?.[0];
       return tag === undefined ? at : after(text.indexOf(tag, at + tag.length), tag.length);
     }
     default:
