@@ -214,7 +214,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...(replication === undefined ? [] : replicationRoutes(replication)),
       ...(clusterVersion === undefined ? [] : upgradeRoutes(clusterVersion)),
       ...(port.debug === undefined ? [] : [debugRoute(port.debug, port.metrics)]),
-      ...consoleRoutes({ store, sql, access, guard: files?.guard, dev: port.report?.dev }),
+      ...consoleRoutes({ store, sql, access, proxies: http.proxies, guard: files?.guard, dev: port.report?.dev }),
       ...(port.report === undefined ? [] : [consoleTokenRoute(port.authenticator, port.report.members)]),
     ],
   });

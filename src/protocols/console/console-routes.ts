@@ -15,6 +15,7 @@ import { fields, integer, oneOf, parseRequest, text } from "../api/fields.ts";
 import type { FileGuard } from "../api/file-guard.ts";
 import type { ApiRoute } from "../api/route.ts";
 import { OPERATE } from "../http/http-access.ts";
+import type { TrustedProxies } from "../trusted-proxies.ts";
 import { type DevControl, devActions } from "./dev-control.ts";
 import { keyRoutes } from "./key-routes.ts";
 import { sqlRoutes } from "./sql-routes.ts";
@@ -22,6 +23,7 @@ import { sqlRoutes } from "./sql-routes.ts";
 export interface ConsoleRoutesOptions {
   readonly store?: Store | undefined;
   readonly access: Authorizer;
+  readonly proxies: TrustedProxies;
   readonly guard?: FileGuard | undefined;
   readonly dev?: DevControl | undefined;
   /** Undefined on a node without SQL. */
@@ -40,12 +42,12 @@ const VERSIONS_MAX = 200;
 const pathFields = fields({ path: text });
 const devFields = fields({ action: oneOf(devActions), node: integer(1) });
 
-export function consoleRoutes({ store, access, guard, dev, sql }: ConsoleRoutesOptions): readonly ApiRoute[] {
+export function consoleRoutes({ store, access, proxies, guard, dev, sql }: ConsoleRoutesOptions): readonly ApiRoute[] {
   return [
     ...(store === undefined ? [] : keyRoutes(store, access)),
     ...(guard === undefined ? [] : [versionsRoute(guard)]),
     ...(dev === undefined ? [] : [devRoute(dev)]),
-    ...(sql === undefined ? [] : sqlRoutes({ sql, access })),
+    ...(sql === undefined ? [] : sqlRoutes({ sql, access, proxies })),
   ];
 }
 

@@ -6,19 +6,22 @@ import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { MemoryServer } from "../../sql/session/testing/memory-server.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
+import { recordSecurity, securityOf } from "../connection-security.ts";
+import { TrustedProxies } from "../trusted-proxies.ts";
 import { type SqlOutcome, type SqlOutline, sqlRoutes } from "./sql-routes.ts";
 
 const { users, access, addUser } = memoryAccess();
 const memory = new MemoryServer([], { roles: users.sqlRoles });
+const proxies = new TrustedProxies(["10.0.0.1/32"]);
 
 function call(
   method: "GET" | "POST",
   input: object,
-  options: { readonly principal?: Principal; readonly signal?: AbortSignal } = {},
+  options: { readonly principal?: Principal; readonly signal?: AbortSignal; readonly request?: IncomingMessage } = {},
 ): Promise<unknown> {
-  const route = sqlRoutes({ sql: memory.server, access }).find((one) => one.method === method);
+  const route = sqlRoutes({ sql: memory.server, access, proxies }).find((one) => one.method === method);
   const signal = options.signal ?? new AbortController().signal;
-  const request = new IncomingMessage(new Socket());
+  const { request = new IncomingMessage(new Socket()) } = options;
   return memory.until(
     route?.handle({ names: [], input, signal, principal: options.principal ?? NODE, request }) ??
       Promise.reject(new Error("no route")),
@@ -26,6 +29,22 @@ function call(
 }
 
 const run = async (text: string): Promise<SqlOutcome> => (await call("POST", { text })) as SqlOutcome;
+
+test.each([
+  ["10.0.0.1", false, "https", "t"],
+  ["10.0.0.1", true, "http", "f"],
+  ["10.0.0.2", false, "https", "f"],
+  ["10.0.0.2", true, "http", "t"],
+])(
+  "proxy/trusted-hops: TLS of a session from %s (%s), forwarded as %s",
+  async (remoteAddress, isEncrypted, scheme, ssl) => {
+    const request = new IncomingMessage(new Socket());
+    recordSecurity(request.socket, { ...securityOf(request.socket), remoteAddress, isEncrypted });
+    request.headers = { "x-forwarded-proto": scheme };
+    const text = "select ssl from pg_stat_ssl where pid = pg_backend_pid()";
+    expect(await call("POST", { text }, { request })).toMatchObject({ failure: null, results: [{ rows: [[ssl]] }] });
+  },
+);
 
 test("statements return their rows, and the tables are those of the catalog", async () => {
   const created = await run(

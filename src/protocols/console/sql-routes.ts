@@ -5,10 +5,12 @@
  * console/sql-result-limit. A response has at most `ROWS_MAX` rows and about `BYTES_MAX` bytes, regardless of the
  *     result size.
  */
+import type { IncomingMessage } from "node:http";
 import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
+import type { ClientConnection } from "../../sql/contract/activity.ts";
 import type { RelationOutline } from "../../sql/contract/outline.ts";
 import type {
   RowsResult,
@@ -22,10 +24,12 @@ import { fields, parseRequest, text } from "../api/fields.ts";
 import type { ApiRoute } from "../api/route.ts";
 import { connectionOf } from "../pg/client-connection.ts";
 import { SessionPermissions } from "../pg/sql-permissions.ts";
+import type { TrustedProxies } from "../trusted-proxies.ts";
 
 export interface SqlRoutesOptions {
   readonly sql: SqlServer;
   readonly access: Authorizer;
+  readonly proxies: TrustedProxies;
 }
 
 export interface SqlOutline {
@@ -73,7 +77,7 @@ const RELATIONS_MAX = 1_000;
 const outlineFields = fields({ database: v.optional(text, "althing") });
 const runFields = fields({ database: v.optional(text, "althing"), text });
 
-export function sqlRoutes({ sql, access }: SqlRoutesOptions): readonly ApiRoute[] {
+export function sqlRoutes({ sql, access, proxies }: SqlRoutesOptions): readonly ApiRoute[] {
   return [
     {
       method: "GET",
@@ -94,13 +98,20 @@ export function sqlRoutes({ sql, access }: SqlRoutesOptions): readonly ApiRoute[
       path: "console/sql",
       rule: "handler",
       carriesData: true,
-      handle: async ({ input, signal, principal, request: { socket } }): Promise<SqlOutcome> => {
+      handle: async ({ input, signal, principal, request: message }): Promise<SqlOutcome> => {
         const request = parseRequest(runFields, input, "run the statements");
         access.require(principal, "connect", { type: "database", name: request.database }, "run the statements");
-        return await run({ sql, access }, principal, { ...request, connection: connectionOf(socket) }, signal);
+        return await run({ sql, access }, principal, { ...request, connection: transportOf(message, proxies) }, signal);
       },
     },
   ];
+}
+
+/** Behind a trusted proxy, the TLS of the client counts, because bucket policies test it. Its cipher is unknown. */
+function transportOf({ socket, headers }: IncomingMessage, proxies: TrustedProxies): ClientConnection {
+  const { tls, ...plain } = connectionOf(socket);
+  const { isSecure } = proxies.clientOf(plain.address ?? "", headers, tls !== undefined);
+  return isSecure ? { ...plain, tls: tls ?? { version: "", cipher: "" } } : plain;
 }
 
 async function outline(sql: SqlServer, database: string): Promise<SqlOutline> {
@@ -116,7 +127,7 @@ async function outline(sql: SqlServer, database: string): Promise<SqlOutline> {
 
 /** Runs the statements. Aborting the request cancels the running statement. */
 async function run(
-  { sql, access }: SqlRoutesOptions,
+  { sql, access }: Pick<SqlRoutesOptions, "sql" | "access">,
   principal: Principal,
   { database, text, connection }: Pick<SqlSessionOptions, "database" | "connection"> & { readonly text: string },
   signal: AbortSignal,
