@@ -58,6 +58,11 @@ describe("FormBody", () => {
     expect(await new FormBody(sourceOf(text, 100), type).fields()).toEqual(expected);
   });
 
+  test("only CR and LF end a header", async () => {
+    const text = form.replace(/name="file".*/, 'name="file"; filename="a\u2028b.jpg"');
+    expect((await new FormBody(sourceOf(text, 100), type).fields()).get("filename")).toBe("a\u2028b.jpg");
+  });
+
   test("s3-form/bounded-memory: does not read fields without an end", async () => {
     const source = sourceOf(form.replace("photos/", "p".repeat(10_000_000)), 10_000);
     await expect(new FormBody(source, type).fields()).rejects.toMatchObject({ code: "MalformedPOSTRequest" });

@@ -15,7 +15,7 @@ const malformed = (reason: string): S3Error =>
 
 /** A parameter of Content-Disposition, with or without quotes. Empty: it is absent. */
 function parameterOf(headers: string, name: string): string {
-  const [, disposition = ""] = /^content-disposition:(.*(?:\r\n[ \t].*)*)/im.exec(headers) ?? [];
+  const [, disposition = ""] = /^content-disposition:([^\r\n]*(?:\r\n[ \t][^\r\n]*)*)/im.exec(headers) ?? [];
   const parameters = disposition.matchAll(/[\s;]([\w*]+)=(?:"([^"]*)"|([^\s;"]*))/g);
   const found = [...parameters].find(([, given]) => given?.toLowerCase() === name);
   return found?.[2] ?? found?.[3] ?? "";
