@@ -57,7 +57,7 @@ export async function inheritParts(
     const own = table.indexes.find(
       (index) =>
         (index.inheritedFrom ?? index.isIncomplete) === undefined &&
-        matches({ table: parent, index: model }, { table: child, index }),
+        matches(ddl, { table: parent, index: model }, { table: child, index }),
     );
     if (own !== undefined) {
       table = attached({ table, index: own }, { table: parent, index: model });
@@ -138,28 +138,29 @@ function existing(ddl: DdlContext, table: Table, copy: Constraint): Constraint |
 const keyOf = ({ table, index }: TableIndex): Constraint | undefined =>
   table.constraints.find((it) => "index" in it && it.index === index.oid);
 
+/** The definition without its expressions. */
 function shapeOf({ table, index }: TableIndex): string {
-  const textOf = (stored: Index["where"]): string | undefined => stored && withoutTable(table.columns, stored).sql;
   const key = index.key.map(({ column = 0, expression, collation, operatorClass }) => [
-    textOf(expression) ?? namesOfColumns(table, [column]),
+    expression === undefined ? namesOfColumns(table, [column]) : [],
     collation,
     operatorClass,
   ]);
-  const { method, isUnique, isDeferrable, nullsAreEqual, included, where, state } = index;
-  return JSON.stringify([
-    key,
-    method,
-    isUnique,
-    isDeferrable,
-    nullsAreEqual,
-    namesOfColumns(table, included),
-    textOf(where),
-    state,
-  ]);
+  const { method, isUnique, isDeferrable, nullsAreEqual, included, state } = index;
+  return JSON.stringify([key, method, isUnique, isDeferrable, nullsAreEqual, namesOfColumns(table, included), state]);
 }
 
-const matches = (parent: TableIndex, child: TableIndex): boolean =>
-  shapeOf(parent) === shapeOf(child) && (keyOf(parent) === undefined || keyOf(child) !== undefined);
+function isSameIndex(ddl: DdlContext, parent: TableIndex, child: TableIndex): boolean {
+  const isSame = (a: StoredExpression | undefined, b: StoredExpression | undefined): boolean =>
+    a === undefined || b === undefined ? a === b : isSameExpression(ddl, parent.table, a, b);
+  return (
+    shapeOf(parent) === shapeOf(child) &&
+    isSame(parent.index.where, child.index.where) &&
+    parent.index.key.every(({ expression }, i) => isSame(expression, child.index.key[i]?.expression))
+  );
+}
+
+const matches = (ddl: DdlContext, parent: TableIndex, child: TableIndex): boolean =>
+  isSameIndex(ddl, parent, child) && (keyOf(parent) === undefined || keyOf(child) !== undefined);
 
 /** Returns the table of `child`, with the index and its constraint attached to those of `parent`. */
 function attached(child: TableIndex, parent: TableIndex): Table {
@@ -216,8 +217,8 @@ export function attachIndex(ddl: DdlContext, parent: TableIndex, name: RangeVar 
   if (index.inheritedFrom !== undefined) reject("55000", `Index "${index.name}" is already attached to another index.`);
   if (table.partitionOf?.parent !== parent.table.oid)
     reject("55000", `Index "${index.name}" is not an index on any partition of table "${parent.table.name}".`);
-  if (shapeOf(parent) !== shapeOf(child)) reject("42P17", "The index definitions do not match.");
-  if (!matches(parent, child)) {
+  if (!isSameIndex(ddl, parent, child)) reject("42P17", "The index definitions do not match.");
+  if (!matches(ddl, parent, child)) {
     const owner = `belongs to a constraint in table "${parent.table.name}"`;
     reject("42P17", `The index "${parent.index.name}" ${owner} but no constraint exists for index "${index.name}".`);
   }
