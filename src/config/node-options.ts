@@ -5,7 +5,7 @@
  */
 import { AlthingError } from "../base/errors.ts";
 import { parseQuorums } from "../consensus/quorum/spec-text.ts";
-import { defaultLimits, defaultTimings } from "./limits.ts";
+import { defaultLimits, defaultTimings, type Timings } from "./limits.ts";
 import { consensusEngines, guestAccessLevels, ZONE_PATTERN, ZONE_RULE } from "./node-config.ts";
 import {
   type Check,
@@ -64,15 +64,26 @@ const isLimits: Check = (value, at) => {
     // group-session/ended-by-log: a replica with another limit would evict other sessions, and skip their commands.
     if (name === "sessionsMax" && given !== standard)
       throw new OptionError(field, `${field} must be ${defaultLimits.sessionsMax} on every node, not ${given}`);
-    if (given === 0 && standard !== 0 && name.endsWith("Max"))
-      throw new OptionError(field, `${field} must be at least 1; 0 does not disable it`);
+    if (given === 0 && standard !== 0 && name.endsWith("Max")) throw notDisabled(field);
   }
 };
+
+/** With 0, these would expire at once. */
+const timeouts: readonly (keyof Timings)[] = ["callTimeoutMs", "diskStallMs", "unreadMs", "watchProgressMs"];
+
+const isTimings: Check = (value, at) => {
+  someNumbersOf(defaultTimings)(value, at);
+  const name = timeouts.find((one) => (value as Partial<Timings>)[one] === 0);
+  if (name !== undefined) throw notDisabled(`${at}.${name}`);
+};
+
+const notDisabled = (field: string): OptionError =>
+  new OptionError(field, `${field} must be at least 1; 0 does not disable it`);
 
 /** The options of every node. */
 const tuningFields = {
   limits: optional(isLimits),
-  timings: optional(someNumbersOf(defaultTimings)),
+  timings: optional(isTimings),
 };
 
 /** The options of a node that serves clients, whether it is a process or embedded. */

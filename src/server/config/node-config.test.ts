@@ -40,6 +40,7 @@ describe("parseNodeConfig()", () => {
     [{ limits: { sessionsMax: -1 } }, "limits.sessionsMax must be"],
     [{ limits: { sessionsMax: 100 } }, "limits.sessionsMax must be 4096 on every node, not 100"],
     [{ limits: { uncommittedEntriesMax: 0 } }, "limits.uncommittedEntriesMax must be at least 1; 0 does not disable"],
+    [{ timings: { callTimeoutMs: 0 } }, "timings.callTimeoutMs must be at least 1; 0 does not disable"],
     [[], "the options must be an object, not an array"],
     ["text", "the options must be an object"],
   ])("%j: %s", (content, message) => {
