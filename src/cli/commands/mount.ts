@@ -48,6 +48,9 @@ export async function mountCommand(
   const service = new HttpInodes({ urls, clock, credentials, timeoutMs: flags.timeout ?? TIMEOUT_MS });
   let mounted: Mount | undefined;
   const metrics = await serveMetrics(flags.metricsPort, () => mounted?.metrics() ?? "");
+  // A terminal that closes sends SIGHUP twice, from the shell and from the kernel. So the listener stays until the end.
+  const hangUp = Promise.withResolvers<void>();
+  process.on("SIGHUP", hangUp.resolve);
   try {
     mounted = await mount(point, {
       service,
@@ -75,7 +78,7 @@ export async function mountCommand(
     output.line(`Mounted ${source} on ${point.path}${readOnly ? ", read-only" : ""}. Press Ctrl-C to unmount.`);
     let unreportedFiles = 0;
     try {
-      await Promise.race([mounted.ended, untilAborted(context.signal), once(process, "SIGHUP")]);
+      await Promise.race([mounted.ended, untilAborted(context.signal), hangUp.promise]);
     } finally {
       ({ unreportedFiles } = await mounted.close());
     }
@@ -88,6 +91,7 @@ export async function mountCommand(
       throw new CliFailure("failure", message, { next: "write the data since the last fsync again" });
     }
   } finally {
+    process.off("SIGHUP", hangUp.resolve);
     service.close();
     metrics?.close().closeAllConnections();
   }

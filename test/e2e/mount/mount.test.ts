@@ -258,6 +258,19 @@ describeWithNeeds("althing mount", needs, () => {
     expect([isMounted(busy.path), await files.text("data/unsynced")]).toEqual([false, "buffered"]);
   });
 
+  it("stores buffered writes although SIGHUP is repeated, as when a terminal closes", async () => {
+    using hungUp = await Mounted.start("data", join(scratch, "hung-up"), endpoint);
+    await hungUp.python(`
+      import select
+      os.write(os.open("hung-up.txt", os.O_CREAT | os.O_WRONLY), b"buffered")
+      process = os.pidfd_open(${hungUp.cli.child.pid})
+      while " ${hungUp.path} " in open("/proc/self/mountinfo").read() and not select.select([process], [], [], 0.001)[0]:
+          errno_of(signal.pidfd_send_signal, process, signal.SIGHUP)
+      select.select([process], [], [])`);
+    await hungUp.ended();
+    expect([isMounted(hungUp.path), await files.text("data/hung-up.txt")]).toEqual([false, "buffered"]);
+  });
+
   it("exits with 1 if writes are lost at SIGTERM that no program has been informed of", async () => {
     await a.sh("mkdir full");
     await files.setQuota("data/full/", { bytes: 1 });
