@@ -274,6 +274,16 @@ describe("Listener", () => {
     expect((await usedBytes()) - before).toBeLessThan(10_000_000);
   });
 
+  it("leaves no listener on a connection that outlasts a drain", async () => {
+    const { promise, resolve } = Promise.withResolvers<Socket>();
+    await open({ http1: resolve });
+    dial().write("GET / HTTP/1.1\r\n");
+    const socket = await promise;
+    const before = socket.listenerCount("close");
+    await listener.drain(0);
+    expect(socket.listenerCount("close")).toBe(before);
+  });
+
   it("names the cause and the next step when the port is taken", async () => {
     await open();
     const again = Listener.open({

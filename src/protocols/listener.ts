@@ -87,6 +87,8 @@ export class Listener {
   readonly #encrypted = new WeakMap<Socket, Socket>();
   /** Each socket's bytes at the last `closeQuiet`. */
   readonly #transferred = new WeakMap<Socket, number>();
+  /** Resolves when the last connection closes. Undefined: nothing waits for that. */
+  #emptied: PromiseWithResolvers<void> | undefined;
   /** Totals of closed connections. */
   #received = 0;
   #sent = 0;
@@ -186,8 +188,8 @@ export class Listener {
     await this.#allClosed();
   }
 
-  #allClosed(): Promise<unknown> {
-    return Promise.all([...this.#sockets.keys()].map((socket) => new Promise((done) => socket.once("close", done))));
+  async #allClosed(): Promise<void> {
+    if (this.#sockets.size > 0) await (this.#emptied ??= Promise.withResolvers<void>()).promise;
   }
 
   #listen(host: string, port: number): Promise<void> {
@@ -230,6 +232,9 @@ export class Listener {
       this.#unserved.delete(socket);
       this.#reserve.release(socket);
       if (this.#sockets.delete(socket)) this.#count(socket);
+      if (this.#sockets.size > 0) return;
+      this.#emptied?.resolve();
+      this.#emptied = undefined;
     });
     throttleEnd(socket);
     this.#unserved.add(socket);
