@@ -6,7 +6,7 @@
 import { AlthingError } from "../base/errors.ts";
 import { parseQuorums } from "../consensus/quorum/spec-text.ts";
 import { defaultLimits, defaultTimings } from "./limits.ts";
-import { consensusEngines, guestAccessLevels, ZONE_PATTERN, ZONE_RULE } from "./node-config.ts";
+import { type AutoCompaction, consensusEngines, guestAccessLevels, ZONE_PATTERN, ZONE_RULE } from "./node-config.ts";
 import {
   type Check,
   checkOptions,
@@ -69,6 +69,17 @@ const isLimits: Check = (value, at) => {
   }
 };
 
+/** In etcd a retention of 0 disables compaction. Here it would delete the whole history. */
+const isAutoCompaction: Check = (value, at) => {
+  hasFields({ mode: isOneOf(["off", "revision", "periodic"]), keep: isIntegerFrom(0) })(value, at);
+  const { mode, keep } = value as AutoCompaction; // checked above
+  if (mode !== "off" && keep === 0)
+    throw new OptionError(
+      `${at}.keep`,
+      `${at}.keep must be at least 1; 0 does not disable it, but the mode "off" does`,
+    );
+};
+
 /** The options of every node. */
 const tuningFields = {
   limits: optional(isLimits),
@@ -91,7 +102,7 @@ const serverFields = {
   domains: optional(isListOf(isDomain)),
   jobSlots: optional(isIntegerFrom(0, MAX_JOB_SLOTS)),
   trustedProxies: optional(isListOf(isNetwork)),
-  autoCompaction: optional(hasFields({ mode: isOneOf(["off", "revision", "periodic"]), keep: isIntegerFrom(0) })),
+  autoCompaction: optional(isAutoCompaction),
 };
 
 /** The options of a node process: the keys of `NodeConfigFile`. */

@@ -33,6 +33,7 @@ describe("parseNodeConfig()", () => {
     [{ id: Number.NaN }, "id must be an integer"],
     [{ jobSlots: 65 }, "jobSlots must be an integer from 0 to 64, not 65"],
     [{ autoCompaction: { mode: "off" } }, "autoCompaction.keep must be an integer of at least 0, and is missing"],
+    [{ autoCompaction: { mode: "periodic", keep: 0 } }, "autoCompaction.keep must be at least 1; 0 does not disable"],
     [{ initialCluster: [{ id: 1 }] }, "initialCluster[0].peer must be host:port"],
     [{ id: "1" }, 'id must be an integer of at least 1, not "1"'],
     [{ listen: "127.0.0.1" }, "listen must be host:port"],
