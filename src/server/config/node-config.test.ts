@@ -62,6 +62,16 @@ describe("completeSettings()", () => {
     ]);
   });
 
+  test.each<[NodeConfigFile, string]>([
+    [{ initialCluster: parseInitialCluster("2=b:7401,1=a:9000", "") }, "https://a:7400"],
+    [{ initialCluster: parseInitialCluster("1=a:7401@public:80", "") }, "https://public:80"],
+    [{ listen: "[::]:80", join: true, peerAdvertise: "[fd00::1]:7401" }, "https://[fd00::1]:80"],
+    [{ advertise: "public:80", peerAdvertise: "a:7401" }, "https://public:80"],
+    [{ listen: "10.0.0.1:7400", peerAdvertise: "a:7401" }, "https://10.0.0.1:7400"],
+  ])("a node that listens on all addresses advertises its own: %j", (config, url) => {
+    expect(completeSettings([config, { listen: "0.0.0.0:7400" }]).node.clientUrls).toEqual([url]);
+  });
+
   test("sandbox/own-files: paths are absolute, because the worker that hides them has another directory", () => {
     const files = { certsDir: "certs", publicCertFile: "a.crt", publicKeyFile: "../ä.key", clientCaFile: "ca.crt" };
     const { adminTokenFile, certificates } = completeSettings([{ adminTokenFile: "token", ...files }]);

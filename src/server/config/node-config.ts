@@ -332,7 +332,9 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   const name = merged.name ?? `node-${id}`;
   const listen = merged.listen ?? "127.0.0.1:7400";
   const peerListen = merged.peerListen ?? shiftPort(listen, 1);
-  const advertise = merged.advertise ?? listen;
+  const join = merged.join === true || merged.joinToken !== undefined;
+  const own = join ? undefined : merged.initialCluster?.find((member) => member.id === id);
+  const advertise = merged.advertise ?? reachableAddress(listen, merged.peerAdvertise, own);
   const peerAddress = merged.peerAdvertise ?? peerListen;
   for (const text of [advertise, peerAddress]) {
     if (splitAddress(text)?.port === 0)
@@ -345,7 +347,6 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   // sandbox/own-files: the job worker, which hides these files, has another working directory.
   const paths = withAbsolutePaths(merged, ".");
   const { dir = path.resolve(`.althing/node-${id}`), certsDir, publicCertFile, publicKeyFile, clientCaFile } = paths;
-  const join = merged.join === true || joinToken !== undefined;
   if (!join && !members.some((member) => member.id === id)) {
     throw invalid(
       `the initial cluster does not name this node, id ${id}`,
@@ -400,6 +401,14 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     zone: merged.zone,
     administrator: administratorOf(paths),
   };
+}
+
+/** No client can connect to a wildcard address, so it is replaced by one that the other nodes know for this node. */
+function reachableAddress(listen: string, peerAdvertise: string | undefined, own?: InitialMemberConfig): string {
+  const { host, port } = splitAddress(listen) ?? {};
+  if (host !== "0.0.0.0" && host !== "[::]") return listen;
+  if (own?.client !== undefined) return own.client;
+  return `${splitAddress(peerAdvertise ?? own?.peer ?? listen)?.host}:${port}`;
 }
 
 function administratorOf({ administrator, adminPasswordFile }: NodeConfigFile): FirstAdministrator | undefined {
