@@ -110,7 +110,8 @@ export async function settingsOf(
     "the flags",
     (key) => `--${key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`,
   );
-  const file = fileFlag ?? env["ALTHING_CONFIG"];
+  const { ALTHING_CONFIG: named = "" } = env; // as for the other variables, an empty one is not set
+  const file = fileFlag ?? (named === "" ? undefined : named);
   const fromEnvironment = configFromEnvironment(env);
   for (const { name, suggestion } of fromEnvironment.mistyped) warn(`Ignored ${name}: did you mean ${suggestion}?`);
   const layers: readonly NodeConfigFile[] = [
