@@ -18,7 +18,7 @@ import { checkedMachine } from "./checked-machine.ts";
 import { NodeRuntime } from "./node-runtime.ts";
 
 export interface PeerOptions {
-  /** Starts at 1. Unique, and never reused for another node. */
+  /** Starts at 1. No two running nodes may have the same, even if one of them was removed. */
   readonly id: number;
   /** `host:port` where the node listens for the others. */
   readonly address: string;
@@ -87,7 +87,8 @@ export class ReplicatedNode<Result, Query, QueryResult> {
 
   /**
    * Adds a node as a learner, which is promoted to a voter once it has caught up. With `acceptor` it stores the log but
-   * no state. Fails with `AlthingError` MEMBERSHIP_REJECTED if the change is not allowed.
+   * no state. Fails with `AlthingError` MEMBERSHIP_REJECTED if the change is not allowed. The id of a removed member is
+   * accepted, so the caller must ensure that only one node runs with it.
    */
   async addMember(peer: PeerOptions): Promise<void> {
     const member = newMember(peer, true);
