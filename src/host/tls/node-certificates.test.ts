@@ -24,6 +24,7 @@ test.each([
   [ours.node(2), /it is that of node 2 of cluster althing, and this is node 1 of/, /urn:althing:node:althing:1/],
   [ours.user("anna"), /it names no node/, /--id 1/],
   [{ ca: foreign.ca }, /no CA in .*ca\.crt has signed it$/, /add its CA/],
+  [{ ca: valid.cert }, /ca\.crt: it contains no root certificate$/, /root CA/],
   [{ ca: "" }, /ca\.crt: it contains no certificate$/, /PEM/],
   [{ cert: valid.cert.replace("MII", "AAA") }, /malformed certificate$/, /PEM/],
 ])("unusable files stop the start, with the cause and the next step (%#)", (change, message, next) => {

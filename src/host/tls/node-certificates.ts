@@ -210,7 +210,7 @@ function load(node: NodeIdentity, options: CertificateFiles): Loaded {
   }
   let clientCa = ca;
   if (clientCaFile !== undefined) {
-    const authorities = readCertificates("client CA", clientCaFile);
+    const authorities = readAuthorities("client CA", clientCaFile);
     clientCa = pemOf(authorities);
     expiries.push({ use: "client-ca", file: clientCaFile, expiresAtMs: Math.max(...authorities.map(expiryOf)) });
   }
@@ -248,7 +248,7 @@ function readOwn(
   expiries: CertificateExpiry[],
 ): { readonly own: Identity; readonly ca: string } {
   const [caFile, certFile] = [path.join(directory, CA_FILE), path.join(directory, CERT_FILE)];
-  const authorities = readCertificates("CA certificate", caFile);
+  const authorities = readAuthorities("CA certificate", caFile);
   const own = readKeyPair(certFile, path.join(directory, KEY_FILE));
   const named = nodeOf(own.chain[0]);
   if (named?.nodeId !== node.nodeId || named.cluster !== node.cluster) {
@@ -266,6 +266,13 @@ function readOwn(
     { use: "ca", file: caFile, expiresAtMs: expiryOf(anchor) },
   );
   return { own, ca: pemOf(authorities) };
+}
+
+/** Unlike Go, OpenSSL trusts an intermediate CA only together with its root. Without one, every handshake would fail. */
+function readAuthorities(what: string, file: string): Chain {
+  const authorities = readCertificates(what, file);
+  if (authorities.some(({ subject, issuer }) => subject === issuer)) return authorities;
+  throw fileError(what, file, "it contains no root certificate", "append the self-signed certificate of the root CA");
 }
 
 function requireUsable(file: string, create: () => unknown): void {
