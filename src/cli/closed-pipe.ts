@@ -1,6 +1,6 @@
 /**
- * Handles EPIPE, as in `… | head -1`. A one-shot command exits quietly; a server continues, to close its files. A server
- * also continues after EIO, which a terminal returns once it is closed.
+ * Handles EPIPE, as in `… | head -1`. A one-shot command exits quietly; a server continues, to close its files.
+ * A server also continues after EIO, which a terminal returns once it is closed.
  */
 import { exitCodes } from "./exit-codes.ts";
 

@@ -268,11 +268,12 @@ function readOwn(
   return { own, ca: pemOf(authorities) };
 }
 
-/** Unlike Go, OpenSSL trusts an intermediate CA only together with its root. Without one, every handshake would fail. */
+/** Unlike Go, OpenSSL trusts an intermediate CA only together with its root. Otherwise every handshake fails. */
 function readAuthorities(what: string, file: string): Chain {
   const authorities = readCertificates(what, file);
   if (authorities.some(({ subject, issuer }) => subject === issuer)) return authorities;
-  throw fileError(what, file, "it contains no root certificate", "append the self-signed certificate of the root CA");
+  const next = "append the certificate of the root CA, if every certificate under that root may be trusted";
+  throw fileError(what, file, "it contains no root certificate", next);
 }
 
 function requireUsable(file: string, create: () => unknown): void {
