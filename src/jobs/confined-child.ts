@@ -4,7 +4,7 @@
  *
  * executor/solicited-reports. An executor gets one final report for each command, so it cannot flood the database.
  * executor/dead-before-cleanup. `ended` resolves only when no process of the sandbox is left. Until then one of them
- *     could replace a directory by a symbolic link while the worker removes it, and so delete the node's files.
+ *     could still write to the directory that the worker removes.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, readFileSync } from "node:fs";
