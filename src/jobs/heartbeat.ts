@@ -1,6 +1,8 @@
-/** Calls a function about four times a second from a loop over records, and reads the clock as rarely as possible. */
+/** Calls a function about four times a second from a loop over records, and reads the clock rarely. */
 const INTERVAL_MS = 250;
 const POLL_MS = 10;
+/** If records suddenly become slow, this many of them pass without a beat, and must not exceed the task timeout. */
+const STRIDE_MAX = 64;
 
 export class Heartbeat {
   readonly #beat: () => void;
@@ -28,7 +30,7 @@ export class Heartbeat {
     const passed = now - this.#polledMs;
     this.#stride =
       passed < POLL_MS
-        ? Math.min(this.#stride * 2, 65_536)
+        ? Math.min(this.#stride * 2, STRIDE_MAX)
         : Math.max(1, Math.floor((this.#stride * POLL_MS) / passed));
     this.#left = this.#stride;
     this.#polledMs = now;

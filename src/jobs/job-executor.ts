@@ -335,7 +335,8 @@ class Executor {
     const options = {
       ...defaultEngineOptions,
       memoryBytes,
-      heartbeat: () => heartbeat.beat(),
+      // A streaming program beats for each chunk or status line, which may be minutes apart.
+      heartbeat: this.#commands === undefined ? () => heartbeat.beat() : () => heartbeat.beatNow(),
       openOutput: (name: string) => files.open(`${NAMED_FILE}${name}`),
     };
     const host = { runs: store, crc32, codec };
