@@ -7,6 +7,9 @@
  * - A reducer gets `key TAB value`, sorted by key bytes, and must detect itself where the next key starts.
  * - On stderr, `reporter:counter:group,name,amount` increments a counter, and `reporter:status:text` is a heartbeat.
  * - A nonzero exit code is a failure. A program need not read all of its input.
+ *
+ * streaming/ends-with-attempt. If an attempt fails, its program is killed and its further output is dropped. The
+ *     executor runs the next attempt, whose files may get the same descriptors.
  */
 
 import { type ChildProcess, spawn } from "node:child_process";
@@ -58,15 +61,18 @@ interface ProgramOptions {
 class Program {
   readonly #child: ChildProcess;
   readonly #ended = new Deferred<void>();
+  readonly #heartbeat: () => void;
   #lastLine = "";
+  #isKilled = false;
 
   constructor({ command, directory, variables, counters, heartbeat, onLine }: ProgramOptions) {
     const [file = "", ...args] = splitCommand(command);
     const child = spawn(file, args, { cwd: directory, env: { ...process.env, ...variables }, stdio: "pipe" });
     this.#child = child;
+    this.#heartbeat = heartbeat;
     const fail = (detail: string, cause?: unknown): void => {
       this.#ended.reject(new Error(`Cannot finish ${command}: ${detail}`, { cause }));
-      child.kill("SIGKILL");
+      this.#kill();
     };
     const reader = byteLines().format.open(
       WHOLE_FILE,
@@ -74,6 +80,7 @@ class Program {
       { path: command, recordBytesMax: RECORD_BYTES_MAX, head: new Uint8Array(0) },
     );
     const guard = (action: () => void): void => {
+      if (this.#isKilled) return;
       try {
         heartbeat();
         action();
@@ -108,15 +115,30 @@ class Program {
   /** Resolves when the program can accept more input. The bytes must not be modified afterwards. */
   async write(bytes: Uint8Array): Promise<void> {
     const { stdin } = this.#child;
+    this.#heartbeat();
     if (stdin === null || stdin.destroyed || stdin.write(bytes)) return;
     const drained = new Deferred<void>();
     stdin.once("drain", drained.resolve).once("close", drained.resolve);
     await Promise.race([drained.promise, this.#ended.promise]);
   }
 
-  async end(): Promise<void> {
+  /** Resolves when `writeInput` has written all input, and the program has succeeded. */
+  async run(writeInput: () => Promise<void>): Promise<void> {
+    try {
+      await writeInput();
+    } catch (error) {
+      this.#kill();
+      throw error;
+    }
     this.#child.stdin?.end();
     await this.#ended.promise;
+  }
+
+  /** streaming/ends-with-attempt. The other programs of a shell's pipeline end when their pipes close. */
+  #kill(): void {
+    this.#isKilled = true;
+    this.#child.kill("SIGKILL");
+    for (const stream of this.#child.stdio) stream?.destroy();
   }
 }
 
@@ -180,14 +202,15 @@ export async function streamMap(task: StreamingMap): Promise<MapResult> {
       pending = [];
       for (const chunk of chunks) await program.write(chunk);
     };
-    for await (const page of task.pages(split, blocks.from)) {
-      const wantsMore = blocks.push(page);
+    await program.run(async () => {
+      for await (const page of task.pages(split, blocks.from)) {
+        const wantsMore = blocks.push(page);
+        await flush();
+        if (!wantsMore) break;
+      }
+      blocks.end();
       await flush();
-      if (!wantsMore) break;
-    }
-    blocks.end();
-    await flush();
-    await program.end();
+    });
   }
   counters.add(shuffle === undefined ? counterNames.recordsOut : counterNames.recordsEmitted, emitted);
   const runs = shuffle?.finish() ?? [];
@@ -203,8 +226,7 @@ export async function streamMap(task: StreamingMap): Promise<MapResult> {
     onLine: (line) => addLine(combined, line),
   });
   // One program for all partitions: each key is in one of them, so its records are still adjacent.
-  await feed(combiner, new Merge(runs.map((run) => new RunCursor(host, run))));
-  await combiner.end();
+  await combiner.run(() => feed(combiner, new Merge(runs.map((run) => new RunCursor(host, run)))));
   for (const { file } of runs) host.runs.remove(file);
   return { runs: combined.finish(), counters: counters.all };
 }
@@ -241,8 +263,7 @@ export async function streamReduce(
       appendLine(target, line);
     },
   });
-  await feed(program, records);
-  await program.end();
+  await program.run(() => feed(program, records));
   merge.close();
   counters.add(counterNames.recordsOut, written);
   return counters.all;
