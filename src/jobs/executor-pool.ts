@@ -1,7 +1,9 @@
 /** The executors of a job: starts as many as there is work for, and replaces those that exit. */
 import { join } from "node:path";
 import type { S3Access } from "../client/s3-client.ts";
+import { NodeClock } from "../host/node-clock.ts";
 import type { ExecutorListener, Executors, StageDescription, TaskCommand } from "../mapreduce/master/task-messages.ts";
+import type { Timer } from "../ports/clock.ts";
 import type { ExecutorReport, LoadCommand, ReadyReport } from "./executor-messages.ts";
 import { type ExecutorOptions, ExecutorProcess } from "./executor-process.ts";
 import { removeTree } from "./remove-tree.ts";
@@ -12,6 +14,8 @@ export interface PoolOptions
   /** Whether to collect the job's modules in `packed`. */
   readonly packs?: boolean;
   readonly heapMb: number;
+  /** A process that has not loaded the job by then is killed. Absent: the caller limits the time. */
+  readonly loadTimeoutMs?: number;
   readonly onLine: (line: string) => void;
   /**
    * The job was loaded once, but no process is left and no new one can load it. Absent: the listener counts failures.
@@ -23,6 +27,11 @@ export interface PoolOptions
 const EARLY_EXITS_MAX = 3;
 const WATCH_MS = 1_000;
 const HERE = "here";
+const LOAD_TIMEOUT_MS_MIN = 60_000;
+const clock = new NodeClock();
+
+/** Starting a process on a busy machine may take longer than a short task timeout. */
+export const loadTimeoutFor = (taskTimeoutMs: number): number => Math.max(LOAD_TIMEOUT_MS_MIN, taskTimeoutMs);
 
 export class ExecutorPool implements Executors {
   #options: PoolOptions;
@@ -109,6 +118,7 @@ export class ExecutorPool implements Executors {
         onLine,
         onReport: (report) => this.#onReport(name, report),
         onExit: (reason) => {
+          loading?.cancel();
           // Anything left is removed when the job ends
           void removeTree(directory).then(() => {
             this.#exits.delete(exit.promise);
@@ -118,10 +128,21 @@ export class ExecutorPool implements Executors {
         },
       },
     );
+    const loading = this.#limitLoading(name, executor);
     this.#executors.set(name, executor);
     this.#exits.add(exit.promise);
     const load = { program, directory: this.#options.directory, access, runStorage, tokenFile, packs, isNice };
     executor.send({ type: "load", ...load });
+  }
+
+  /** It has no task yet, so no master would notice that it hangs, and it would keep its slot forever. */
+  #limitLoading(name: string, executor: ExecutorProcess): Timer | undefined {
+    const { loadTimeoutMs } = this.#options;
+    if (loadTimeoutMs === undefined) return undefined;
+    return clock.timer(loadTimeoutMs, () => {
+      if (!this.#ready.has(name))
+        executor.kill(`It has not loaded the job's file within ${Math.round(loadTimeoutMs / 1_000)} s`);
+    });
   }
 
   #onReport(name: string, report: ExecutorReport): void {

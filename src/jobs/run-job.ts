@@ -37,7 +37,7 @@ import { claimDirectory, isResumable } from "./abandoned-directories.ts";
 import type { JobClient } from "./cluster/job-client.ts";
 import { RunsDirectory } from "./cluster/runs-directory.ts";
 import { WORK } from "./executor-messages.ts";
-import { ExecutorPool } from "./executor-pool.ts";
+import { ExecutorPool, loadTimeoutFor } from "./executor-pool.ts";
 import { JobJournal } from "./job-journal.ts";
 import {
   checkFree,
@@ -126,6 +126,7 @@ async function runWithPool(
     access,
     packs: typeof program === "string",
     heapMb: memoryMb,
+    loadTimeoutMs: loadTimeoutFor(options.taskTimeoutMs ?? defaultJobRules.taskTimeoutMs),
     onLine: (text) => onEvent({ type: "line", text }),
     onStuck: (detail) =>
       stuck.abort(new AlthingError("JOB_FAILED", `Cannot start another process for the job: ${detail}`)),

@@ -20,7 +20,7 @@ import { jobTimings } from "../../mapreduce/cluster/job-timings.ts";
 import { JobWorker } from "../../mapreduce/cluster/job-worker.ts";
 import { WorkStore } from "../../mapreduce/cluster/work-store.ts";
 import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
-import { ExecutorPool, type PoolOptions } from "../executor-pool.ts";
+import { ExecutorPool, loadTimeoutFor, type PoolOptions } from "../executor-pool.ts";
 import { removeTree } from "../remove-tree.ts";
 import { PROGRAM_BYTES_MAX } from "../shipped-commands.ts";
 import { unpackProgram } from "../shipped-program.ts";
@@ -123,7 +123,8 @@ async function openProcesses(
     };
     const common = { program, directory: own, runStorage, tokenFile, heapMb: job.memoryMb, isNice: true, onLine };
     unpublish = grants.publish(job.id, tokenFile);
-    pool = new ExecutorPool({ ...common, ...confined, access: { urls: [url], s3 } });
+    const loadTimeoutMs = loadTimeoutFor(job.taskTimeoutMs);
+    pool = new ExecutorPool({ ...common, ...confined, loadTimeoutMs, access: { urls: [url], s3 } });
   } catch (error) {
     await remove();
     throw error;
