@@ -93,7 +93,7 @@ test("a task runs from the archive alone, with its side file, and a probe names 
   write(`archive/${PROGRAM_FILE}`, program);
   write("archive/side/0", "語");
   const job: SparkJob = {
-    ...{ programHash: hashOf(program), access: { urls: [] }, heapMb: 256, taskTimeoutMs: 120_000, env: {} },
+    ...{ programHash: hashOf(program), access: { urls: [] }, heapMb: 256, taskTimeoutMs: 2 ** 40, env: {} },
     sideFiles: { "/elsewhere": "side/0" },
   };
   const respond = async (work: SparkWork): Promise<TaskResponse> => {

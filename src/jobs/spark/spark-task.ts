@@ -24,6 +24,9 @@ import {
 
 type Report = TaskResponse["report"];
 
+/** Node.js fires a longer timer immediately. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
 const probed: Report = { type: "done", attempt: "probe", output: { runs: [], stored: [], files: [] }, counters: {} };
 const failed = (reason: string, isFinal: boolean): Report => ({ type: "failed", reason, isFinal });
 
@@ -55,7 +58,7 @@ async function respond(request: TaskRequest): Promise<TaskResponse> {
 function execute(pool: ExecutorPool, command: TaskCommand | undefined, { taskTimeoutMs }: SparkJob): Promise<Report> {
   return new Promise((resolve) => {
     const silence = `Cannot finish a task: It has not finished a record for ${Math.round(taskTimeoutMs / 1_000)} s`;
-    const timer = setTimeout(() => resolve(failed(silence, false)), taskTimeoutMs);
+    const timer = setTimeout(() => resolve(failed(silence, false)), Math.min(taskTimeoutMs, TIMER_MS_MAX));
     pool.use({
       onJoined: (executor) => (command === undefined ? resolve(probed) : pool.send(executor, command)),
       onLost: (_, reason) => resolve(failed(`Cannot finish a task: ${reason}`, false)),
