@@ -33,3 +33,18 @@ test("a job is cancelled although the first call fails", async () => {
   const following = followJob(new FlakyJobs(), "a", { signal: AbortSignal.abort(), onEvent: () => undefined });
   await expect(following).rejects.toMatchObject({ code: "ABORTED" });
 });
+
+test("each line is shown once, although a node reports an earlier line later", async () => {
+  const jobs = new FlakyJobs();
+  const logs = [["b"], ["a", "b", "b"]];
+  const lines = async (): Promise<readonly string[]> => {
+    await jobs.cancel().catch(() => undefined);
+    await jobs.cancel();
+    return logs.shift() ?? [];
+  };
+  const shown: unknown[] = [];
+  const source = { view: (id: string) => jobs.view(id), cancel: () => jobs.cancel(), lines };
+  const following = followJob(source, "a", { signal: undefined, onEvent: (event) => shown.push(event) });
+  await expect(following).rejects.toMatchObject({ code: "ABORTED" });
+  expect(shown).toMatchObject([{ text: "b" }, { text: "a" }, { text: "b" }]);
+});

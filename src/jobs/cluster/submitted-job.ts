@@ -186,9 +186,10 @@ class Follower {
   readonly #jobs: JobSource;
   readonly #id: string;
   readonly #emit: (event: JobRunEvent) => void;
+  /** How often each line was emitted. The log is ordered by time, so a node may add lines in its middle. */
+  readonly #shown = new Map<string, number>();
   #stage = -1;
   #progress = "";
-  #lines = 0;
   #polls = 0;
 
   constructor(jobs: JobSource, id: string, emit: (event: JobRunEvent) => void) {
@@ -202,11 +203,7 @@ class Follower {
     const view = await this.#jobs.view(this.#id);
     const { header, state } = view;
     this.#emitProgress(view);
-    if (state.status !== "running" || this.#polls++ % 4 === 0) {
-      const lines = await this.#jobs.lines(this.#id);
-      for (const text of lines.slice(this.#lines)) this.#emit({ type: "line", text });
-      this.#lines = lines.length;
-    }
+    if (state.status !== "running" || this.#polls++ % 4 === 0) this.#emitLines(await this.#jobs.lines(this.#id));
     switch (state.status) {
       case "running":
         return undefined;
@@ -216,6 +213,17 @@ class Follower {
         throw new AlthingError("JOB_FAILED", state.reason ?? "Cannot finish the job");
       case "cancelled":
         throw new AlthingError("ABORTED", `Cannot finish ${header.name}: it was cancelled; there is no output`);
+    }
+  }
+
+  #emitLines(lines: readonly string[]): void {
+    const counts = new Map<string, number>();
+    for (const text of lines) {
+      const count = (counts.get(text) ?? 0) + 1;
+      counts.set(text, count);
+      if (count <= (this.#shown.get(text) ?? 0)) continue;
+      this.#shown.set(text, count);
+      this.#emit({ type: "line", text });
     }
   }
 
