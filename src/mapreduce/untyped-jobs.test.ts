@@ -115,6 +115,11 @@ test("strings are not concatenated by a sum or a counter", () => {
   expect(() => run({ map })).toThrow('Cannot count "bytes" by a value of type string');
 });
 
+test.each([Number.NaN, Number.POSITIVE_INFINITY])("a counter rejects %d, which JSON would drop from its sum", (by) => {
+  const map = (_: unknown, __: unknown, context: TaskContext) => context.count("bytes", by);
+  expect(() => run({ map })).toThrow(`Cannot count "bytes" by ${by}`);
+});
+
 test.each([undefined, Number.NaN, -1, Math.abs])("topK(%o) is not an empty list", (given) => {
   expect(() => run({ reduce: topK(given as never) })).toThrow("topK needs the number of values");
 });

@@ -83,6 +83,7 @@ export function taskContext(
   const count = (counter: string, by = 1): void => {
     if (typeof by !== "number")
       throw new TypeError(`Cannot count "${counter}" by a value of type ${typeof by}: convert it with Number()`);
+    if (!Number.isFinite(by)) throw new RangeError(`Cannot count "${counter}" by ${by}: the amount must be finite`);
     counters.add(counter, by);
   };
   return { taskKey, phase, state: undefined, params, write, sideFile, count };
