@@ -34,6 +34,11 @@ export async function inputsOf(
   stages: readonly StageDescription[],
   given: string | readonly string[] | undefined,
 ): Promise<JobInputs> {
+  const [unused] = [given ?? []].flat();
+  if (unused !== undefined && stages[0]?.inputs.every(({ paths }) => paths.length > 0) === true)
+    throw invalid(
+      `Cannot read ${unused}: the job names its own input; remove that path from the job, or omit this one`,
+    );
   return await Promise.all(stages.map((stage, i) => locationsOf(storages, stage, given, i > 0)));
 }
 

@@ -341,6 +341,14 @@ test("a pipeline saves the bad records of every stage", { timeout: SLOW_MS }, as
   expect(await readFile(join(output, "_bad/map-00000.jsonl"), "utf8")).toContain('"record":"b"');
 });
 
+test("an input is rejected if the job names its own", { timeout: SLOW_MS }, async () => {
+  const file = join(directory, "own-input.mjs");
+  const code = `import { job, lines } from "althing/mapreduce";
+    export default job({ input: lines(${JSON.stringify(file)}), map: (line, emit) => emit(line, 1) });`;
+  await writeFile(file, code);
+  await expect(outputOf("own-input", "a\n", {}, file)).rejects.toThrow("the job names its own input");
+});
+
 test("an output that exists is left alone", async () => {
   const output = join(directory, "there");
   await writeFile(output, "mine");
