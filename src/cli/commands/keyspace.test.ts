@@ -2,6 +2,9 @@
  * `db`, `tablet`, `tx`, `ring list`, `ring place` and `member
  * drain` against a real protocol server over tablets in memory.
  */
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { groupId, nodeId } from "../../base/ids.ts";
@@ -124,6 +127,23 @@ describe("db", () => {
     expect(await run("db", "scan", "a", "b", "--prefix")).toMatchObject({ code: 2 });
     expect(await run("db", "scan", "--prefix")).toMatchObject({ code: 2 });
     expect(keyspace.gateway.open).toBe(0);
+  });
+
+  test("warns if a scan in a transaction does not fit into the response", async () => {
+    // A node sets `more` only after 16 MiB of rows.
+    const node = createServer((request, response) => {
+      request.resume();
+      response.setHeader("content-type", "application/json");
+      response.end(JSON.stringify({ results: [{ rows: [] }, { rows: [], more: true }] }));
+    });
+    await once(node.listen(0, "127.0.0.1"), "listening");
+    const endpoint = `127.0.0.1:${(node.address() as AddressInfo).port}`;
+    const { code, stderr } = await runCli(["db", "txn", "--endpoints", endpoint], { input: "scan small\nscan large" });
+    node.close();
+    expect([code, stderr.match(/Warning: .* may have more rows/g)]).toEqual([
+      0,
+      ['Warning: "scan large" may have more rows'],
+    ]);
   });
 
   test("runs a transaction from stdin: all of it, or nothing and the condition that failed", async () => {
