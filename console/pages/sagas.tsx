@@ -163,7 +163,8 @@ const attributesOf = ({ attributes = {} }: SagaRun["run"]): string =>
     .join(", ");
 
 function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }): JSX.Element {
-  const path = `console/sagas/${encodeURIComponent(id)}`;
+  // A browser would resolve `.` and `..`, even if they are escaped. The node removes the slash.
+  const path = `console/sagas/${encodeURIComponent(id === "." || id === ".." ? `/${id}` : id)}`;
   const { value, error, refresh } = usePolling<SagaRun>(`${path}?${new URLSearchParams(scope).toString()}`, {
     intervalMs: 1_000,
   });

@@ -89,7 +89,7 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
     rule: "handler",
     handle: async (call) => {
       const given = parseRequest(schema, call.input, `${path} the run`);
-      await work(runOf(sagas.runsOf(call.principal, given.namespace), nameOf(call)), given);
+      await work(runOf(sagas.runsOf(call.principal, given.namespace), runIdOf(call)), given);
       return {};
     },
   });
@@ -109,7 +109,7 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
       rule: "handler",
       handle: async (call): Promise<SagaRun> => {
         const runs = sagas.runsOf(call.principal, parseRequest(runFields, call.input, "get the run").namespace);
-        const id = nameOf(call);
+        const id = runIdOf(call);
         const [view, newest] = await Promise.all([runOf(runs, id).status(), runs.newestEntries(id)]);
         const timeline = timelineOf(newest.entries.flatMap(decodeEntries));
         const isTruncated = newest.isTruncated || timeline.length > TIMELINE_MAX;
@@ -142,6 +142,9 @@ function jobOf({ header, state, summary }: JobView): JobRow {
     summary: summary ?? null,
   };
 }
+
+/** The console sends the ids `.` and `..` with a slash before them. No id begins with one. */
+const runIdOf = (call: ApiCall): string => nameOf(call).replace(/^\/(?=\.\.?$)/, "");
 
 /** Decodes the id in the path, which the API passes on URL-encoded. */
 function nameOf({ names }: ApiCall): string {
