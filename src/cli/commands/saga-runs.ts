@@ -5,6 +5,7 @@ import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
 import { afterMicrotasks } from "../../ports/clock.ts";
 import type { StartRunOptions } from "../../saga/engine/engine-options.ts";
+import { encodePayload, plainPayload } from "../../saga/payload.ts";
 import { type ExportedRun, replayRun } from "../../saga/rehearsal/replay.ts";
 import type { AnySaga } from "../../saga/saga.ts";
 import { saga as define } from "../../saga/saga.ts";
@@ -70,7 +71,7 @@ export async function run(
       const started = await engine.start(chosen, jsonOrText(input), startOptions(options));
       output.note(`${started.id} survives this process: another worker that has registered ${chosen.name} resumes it`);
       try {
-        const result = (await started.result()) ?? null;
+        const result = plainPayload(encodePayload(await started.result()));
         output.record({ run: started.id, status: "completed", result });
         output.line(JSON.stringify(result));
       } catch (error) {

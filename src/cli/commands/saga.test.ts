@@ -196,6 +196,36 @@ test("starts a run with a key, a priority and a delay", async () => {
   expect((await run("start", "payout", "--priority", "1")).stderr).toContain("name a queue");
 });
 
+test("rejects a filter without --all, and an integer that would lose digits", async () => {
+  const filtered = await run("cancel", "later", "--status", "stuck");
+  expect(filtered).toMatchObject({ code: 2, stderr: expect.stringContaining("only with --all") });
+  for (const input of ["9007199254740993", '{"order":[-12345678901234567890]}', "1e999"]) {
+    const started = await run("start", "payout", input, "--id", "rounded");
+    expect(started).toMatchObject({ code: 2, stderr: expect.stringContaining("as a JSON string") });
+  }
+});
+
+test("prints a bigint, a Date and bytes as the JSON API does", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "althing-sagas-"));
+  const source = `import { saga } from "${new URL("../../saga.ts", import.meta.url).href}";
+    export const typed = saga("typed", async () => [2n ** 60n, new Date(0), Uint8Array.of(1)]);`;
+  await writeFile(join(directory, "typed.mjs"), source);
+  const result = ["1152921504606846976", "1970-01-01T00:00:00.000Z", "AQ=="];
+  const ran = await run("run", join(directory, "typed.mjs"), "--id", "typed");
+  await rm(directory, { recursive: true });
+  expect(ran).toMatchObject({ code: 0, stdout: `${JSON.stringify(result)}\n` });
+  expect(await json("show", "typed")).toMatchObject([{ data: result }]);
+  expect((await run("show", "typed")).stdout).toContain(`result: ${JSON.stringify(result)}`);
+});
+
+test("the console opens runs whose ids a browser would remove from a path", async () => {
+  for (const id of [".", ".."]) {
+    await engine.start(payout, undefined, { id });
+    const page = await fetch(`http://${server.address}/_althing/v1/console/sagas/${encodeURIComponent(`/${id}`)}`);
+    expect(await page.json()).toMatchObject({ run: { id } });
+  }
+});
+
 test("creates, changes, pauses and deletes a schedule, whose runs a worker starts", async () => {
   const created = await json(
     "schedule",

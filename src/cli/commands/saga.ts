@@ -85,7 +85,8 @@ export async function show(context: CommandContext, id: string, options: ClientO
     if (view.startedBy !== undefined) output.line(`started by: ${view.startedBy}`);
     if (view.attributes !== undefined) output.line(`attributes: ${JSON.stringify(view.attributes)}`);
     if (state !== null) output.line(`state: ${JSON.stringify(state)}`);
-    if (view.status === "completed") output.line(`result: ${view.data ?? "none"}`);
+    if (view.status === "completed")
+      output.line(`result: ${view.data === undefined ? "none" : JSON.stringify(plainPayload(view.data))}`);
     output.line();
     output.table(stepColumns, rows.map(cellsOf));
   });
@@ -248,7 +249,7 @@ async function change(
 
 function recordOf(view: RunView): Readonly<Record<string, unknown>> {
   const { id: run, saga, version, status, createdMs, note = null, owner, input, data, startedBy } = view;
-  const payloads = { input: parsed(input), data: parsed(data) };
+  const payloads = { input: plainPayload(input), data: plainPayload(data) };
   return { run, saga, version, status, createdMs, startedBy, note, owner, attributes: view.attributes, ...payloads };
 }
 
@@ -283,5 +284,3 @@ function noteOf({ saga, version, status, note, owner }: RunView): string {
     : [];
   return [...(note === undefined ? [] : [note]), ...wait].join("; ");
 }
-
-const parsed = (text: string | undefined): unknown => (text === undefined ? null : JSON.parse(text));

@@ -29,6 +29,8 @@ export async function* selectRuns(
       "Cannot select runs: specify a run id, or --all with an optional --status and --saga",
     );
   }
+  if (id !== undefined && (filter.status ?? filter.saga) !== undefined)
+    throw new CliFailure("usage", "Cannot select runs: --status and --saga apply only with --all; nothing was changed");
   if (id === undefined) yield* matchingRuns(engine, filter);
   else yield await engine.run(id).status();
 }
@@ -48,5 +50,16 @@ export async function* matchingRuns(engine: SagaEngine, given: RunFilter): Async
 export function jsonOrText(arg: string | undefined): string | object | undefined {
   if (arg === undefined) return undefined;
   const parsed = parseJson(arg) as string | object | undefined; // the type is that of JSON
-  return parsed === undefined ? arg : parsed;
+  if (parsed === undefined) return arg;
+  JSON.parse(arg, requireExact);
+  return parsed;
+}
+
+/** A rounded id would name something else. The types of the library do not have the third parameter yet. */
+function requireExact(_: string, value: unknown, { source = "" }: { readonly source?: string } = {}): unknown {
+  if (typeof value !== "number") return value;
+  if (/^-?\d+$/.test(source) ? Number.isSafeInteger(value) : Number.isFinite(value)) return value;
+  throw new CliFailure("usage", `Cannot use the number ${source}: it is too large for JavaScript to keep its digits`, {
+    next: "write it as a JSON string, in double quotes; nothing was changed",
+  });
 }
