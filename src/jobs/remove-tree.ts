@@ -2,8 +2,8 @@
  * Removes a directory that user code has written.
  *
  * remove-tree/no-links. On Linux, removal follows no symbolic link, even if a process changes the tree meanwhile. A
- *     confined task can pass a descriptor of its directory to another one, which outlives it. With a walk by paths, that
- *     one could replace a directory by a link at the right moment, and so delete the node's files.
+ *     confined task can pass a descriptor of its directory to another one, which outlives it. With a walk by paths,
+ *     that one could replace a directory by a link at the right moment, and so delete the node's files.
  */
 import { execFile } from "node:child_process";
 import { constants, existsSync } from "node:fs";
