@@ -33,6 +33,7 @@ describe("parseNodeConfig()", () => {
     [{ id: Number.NaN }, "id must be an integer"],
     [{ jobSlots: 65 }, "jobSlots must be an integer from 0 to 64, not 65"],
     [{ autoCompaction: { mode: "off" } }, "autoCompaction.keep must be an integer of at least 0, and is missing"],
+    [{ autoCompaction: { mode: "periodic", keep: 0 } }, "autoCompaction.keep must be at least 1; 0 does not disable"],
     [{ initialCluster: [{ id: 1 }] }, "initialCluster[0].peer must be host:port"],
     [{ id: "1" }, 'id must be an integer of at least 1, not "1"'],
     [{ listen: "127.0.0.1" }, "listen must be host:port"],
@@ -60,6 +61,16 @@ describe("completeSettings()", () => {
     expect(node.initialMembers).toEqual([
       { id: 1, name: "node-1", address: "127.0.0.1:7401", clientUrls: ["http://127.0.0.1:7400"] },
     ]);
+  });
+
+  test.each<[NodeConfigFile, string]>([
+    [{ initialCluster: parseInitialCluster("2=b:7401,1=a:9000", "") }, "https://a:7400"],
+    [{ initialCluster: parseInitialCluster("1=a:7401@public:80", "") }, "https://public:80"],
+    [{ listen: "[::]:80", join: true, peerAdvertise: "[fd00::1]:7401" }, "https://[fd00::1]:80"],
+    [{ advertise: "public:80", peerAdvertise: "a:7401" }, "https://public:80"],
+    [{ listen: "10.0.0.1:7400", peerAdvertise: "a:7401" }, "https://10.0.0.1:7400"],
+  ])("a node that listens on all addresses advertises its own: %j", (config, url) => {
+    expect(completeSettings([config, { listen: "0.0.0.0:7400" }]).node.clientUrls).toEqual([url]);
   });
 
   test("sandbox/own-files: paths are absolute, because the worker that hides them has another directory", () => {
