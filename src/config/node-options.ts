@@ -5,8 +5,8 @@
  */
 import { AlthingError } from "../base/errors.ts";
 import { parseQuorums } from "../consensus/quorum/spec-text.ts";
-import { defaultLimits, defaultTimings } from "./limits.ts";
-import { consensusEngines, guestAccessLevels, ZONE_PATTERN, ZONE_RULE } from "./node-config.ts";
+import { defaultLimits, defaultTimings, type Timings } from "./limits.ts";
+import { type AutoCompaction, consensusEngines, guestAccessLevels, ZONE_PATTERN, ZONE_RULE } from "./node-config.ts";
 import {
   type Check,
   checkOptions,
@@ -61,15 +61,37 @@ const isLimits: Check = (value, at) => {
   for (const [name, given] of Object.entries(value as Readonly<Record<string, number>>)) {
     const field = `${at}.${name}`;
     const standard: unknown = Reflect.get(defaultLimits, name);
-    if (given === 0 && standard !== 0 && name.endsWith("Max"))
-      throw new OptionError(field, `${field} must be at least 1; 0 does not disable it`);
+    if (given === 0 && standard !== 0 && name.endsWith("Max")) throw notDisabled(field);
   }
+};
+
+/** With 0, these would expire at once. */
+const timeouts: readonly (keyof Timings)[] = ["callTimeoutMs", "diskStallMs", "unreadMs", "watchProgressMs"];
+
+const isTimings: Check = (value, at) => {
+  someNumbersOf(defaultTimings)(value, at);
+  const name = timeouts.find((one) => (value as Partial<Timings>)[one] === 0);
+  if (name !== undefined) throw notDisabled(`${at}.${name}`);
+};
+
+const notDisabled = (field: string): OptionError =>
+  new OptionError(field, `${field} must be at least 1; 0 does not disable it`);
+
+/** In etcd a retention of 0 disables compaction. Here it would delete the whole history. */
+const isAutoCompaction: Check = (value, at) => {
+  hasFields({ mode: isOneOf(["off", "revision", "periodic"]), keep: isIntegerFrom(0) })(value, at);
+  const { mode, keep } = value as AutoCompaction; // checked above
+  if (mode !== "off" && keep === 0)
+    throw new OptionError(
+      `${at}.keep`,
+      `${at}.keep must be at least 1; 0 does not disable it, but the mode "off" does`,
+    );
 };
 
 /** The options of every node. */
 const tuningFields = {
   limits: optional(isLimits),
-  timings: optional(someNumbersOf(defaultTimings)),
+  timings: optional(isTimings),
 };
 
 /** The options of a node that serves clients, whether it is a process or embedded. */
@@ -88,7 +110,7 @@ const serverFields = {
   domains: optional(isListOf(isDomain)),
   jobSlots: optional(isIntegerFrom(0, MAX_JOB_SLOTS)),
   trustedProxies: optional(isListOf(isNetwork)),
-  autoCompaction: optional(hasFields({ mode: isOneOf(["off", "revision", "periodic"]), keep: isIntegerFrom(0) })),
+  autoCompaction: optional(isAutoCompaction),
 };
 
 /** The options of a node process: the keys of `NodeConfigFile`. */
