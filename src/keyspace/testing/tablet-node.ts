@@ -126,9 +126,10 @@ export class TabletNode {
 
   /** Destroys a replica whose tablet was merged into its neighbour. */
   async destroyMerged(): Promise<void> {
-    const replica = this.#merged.shift();
+    const [replica] = this.#merged;
     if (replica === undefined) return;
     await replica.checkpoint;
+    this.#merged.shift(); // not earlier: its parent may apply the split meanwhile, and looks for it
     // A split that is not durable yet will open it first.
     if (replica.store === undefined) this.#merged.push(replica);
     else await replica.store.destroy();
