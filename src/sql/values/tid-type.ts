@@ -17,7 +17,7 @@ const bytesOf = (hex: string): Uint8Array => Uint8Array.from(hex.match(/../g) ??
 const numberOf = (bytes: Uint8Array): bigint => BigInt(`0x0${hexOf(bytes)}`);
 
 function parseTid(text: string): Uint8Array {
-  const [, first = "0", second] = /^[^(]*\(\s*(\d{1,10000}),\s*(\d{1,5})\)/.exec(text) ?? [];
+  const [, first = "0", second] = /^[^(]*\([ \t-\r]*(\d{1,10000}),[ \t-\r]*(\d{1,5})\)/.exec(text) ?? [];
   const [hex, number] = [BigInt(first).toString(16), Number(second)];
   if (hex.length <= 8 && number < 2 ** 16)
     return bytesOf(`00${hex.padStart(8, "0")}${number.toString(16).padStart(4, "0")}`);

@@ -47,6 +47,16 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
   ({ name, sql, literal }) => /^!?~(\*?|~\*)\(name/.test(name) && /[^\0-~]|u00e9/.test(sql) && isValue(literal),
   // PostgreSQL cannot compare the elements of an array of cursor names.
   ({ sql, expected, literal }) => expected === "42883" && sql.includes("::refcursor[]") && isValue(literal),
+  // PostgreSQL's abbreviation of an IPv6 network can omit groups that are not zero.
+  ({ name, expected, literal }) =>
+    name === "abbrev(cidr)" && expected.includes("::") && isValue(literal) && literal.length > expected.length,
+  // PostgreSQL traps the overflow of the smallest amount divided by -1 as a floating-point exception.
+  ({ name, expected, literal }) => name.startsWith("/(money") && expected === "22P01" && literal === "22003",
+  // Where errors are suppressed, PostgreSQL forgets one that follows `.**` at level 0, and goes on to the next level.
+  ({ name, sql, expected, literal }) =>
+    name.startsWith("jsonb_path_") && /\.\*\*\.\w+\(\)/.test(sql) && isValue(expected) && literal.includes("null"),
+  // Our `pg_lsn` has 63 bits.
+  ({ name, sql, literal }) => name === "cast(text) pg_lsn" && literal === "22003" && /'[89a-f][\da-f]{7}\//i.test(sql),
   // These are reported as not supported.
   ({ sql, literal }) => literal === "0A000" && /\(\?[a-z]*[be]/.test(sql),
 ];
