@@ -46,9 +46,10 @@ test.for(groups)("%s", { timeout: 600_000 }, async ([, own]) => {
   for (const { text, label, parameters } of own) {
     const outcome = await measuredAgainIf(outlastsElection, () => server.measure(client, text, parameters()));
     const { state, message, cpuMs } = outcome;
-    // The generator's own mistake: the call has not reached its function. Casts to regproc and regtype fail like that.
+    // The generator's own mistake: the call has not reached its function. Parsers of names and paths fail like that.
     const isUnresolved =
-      !text.includes('::pg_catalog."reg') && (state === "42883" || /^syntax error(?! in ts)/.test(message));
+      !/pg_catalog\."(to_)?reg(proc|oper|type)/.test(text) &&
+      (state === "42883" || /^syntax error(?! in ts|.* of jsonpath input$)/s.test(message));
     if (state === "XX000" || isUnresolved || cpuMs > 2 * TIMEOUT_MS)
       faults.push(`${text.slice(0, 120)} with ${label}: ${state} ${message} after ${Math.round(cpuMs)} ms`);
     expect(server.pool.heldBytes).toBe(0);

@@ -201,7 +201,7 @@ function callsOf(
         choices.add(names.map((other, i) => (i === at ? kind : (other[i === 0 ? 1 : 0] ?? "small"))).join());
     }
   }
-  const args = types.map((type, i) => `$${i + 1}::${type}`);
+  const args = types.map((type, i) => `$${i + 1}::${type.replace(/^char\b/, '"char"')}`);
   return statements(args).flatMap((text) =>
     Array.from(choices, (label) => ({
       name,
