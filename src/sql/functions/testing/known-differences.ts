@@ -52,7 +52,7 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
     name === "abbrev(cidr)" && expected.includes("::") && isValue(literal) && literal.length > expected.length,
   // PostgreSQL traps the overflow of the smallest amount divided by -1 as a floating-point exception.
   ({ name, expected, literal }) => name.startsWith("/(money") && expected === "22P01" && literal === "22003",
-  // Where errors are suppressed, PostgreSQL forgets one that follows `.**` at level 0, and goes on to the next level.
+  // Where errors are suppressed, PostgreSQL forgets one that follows `.**` at level 0, and continues with level 1.
   ({ name, sql, expected, literal }) =>
     name.startsWith("jsonb_path_") && /\.\*\*\.\w+\(\)/.test(sql) && isValue(expected) && literal.includes("null"),
   // Our `pg_lsn` has 63 bits.
