@@ -18,6 +18,8 @@ describe("splitStatements()", () => {
     "select e'it''s \\'; a'",
     "select $größe$ ; $größe$",
     "select 1 as a$b$",
+    "select begin, atomic from t",
+    'create function f() returns int begin atomic select t.end as end, 1 as case from t; select case when a then 1. end; select 1 as "a"; end',
     "begin",
     "end",
   ])("keeps %s whole", (text) => {

@@ -9,12 +9,13 @@ const WORD = /[A-Za-z_\P{ASCII}][\w$\P{ASCII}]*/uy;
 export function splitStatements(text: string): { readonly statements: readonly string[]; readonly rest: string } {
   const statements: string[] = [];
   let start = 0;
-  let previous = "";
+  let previous = ""; // the last word or punctuation mark
   let depth = 0; // of BEGIN ATOMIC, and of each CASE inside it
   for (let at = 0; at < text.length; ) {
     const end = skipQuoted(text, at);
     if (end === undefined) return { statements, rest: text.slice(start) }; // a quote is still open
     if (end > at) {
+      if (!/^[-/]/.test(text.charAt(at))) previous = ""; // a quote, not a comment
       at = end;
       continue;
     }
@@ -22,9 +23,10 @@ export function splitStatements(text: string): { readonly statements: readonly s
     const written = WORD.exec(text)?.[0];
     if (written !== undefined) {
       const word = written.toLowerCase();
-      if (depth === 0 ? previous === "begin" && word === "atomic" : word === "case") depth++;
-      else if (depth > 0 && word === "end") depth--;
-      previous = word;
+      const keyword = text[at - 1] === "." || previous === "as" ? "" : word; // a column may have any name
+      if (depth === 0 ? previous === "begin" && keyword === "atomic" : keyword === "case") depth++;
+      else if (depth > 0 && keyword === "end") depth--;
+      previous = keyword;
       at += written.length;
       continue;
     }
@@ -33,6 +35,7 @@ export function splitStatements(text: string): { readonly statements: readonly s
       if (statement !== "") statements.push(statement);
       start = at + 1;
     }
+    if (/\S/.test(text.charAt(at))) previous = text.charAt(at);
     at++;
   }
   return { statements, rest: text.slice(start) };
