@@ -5,7 +5,8 @@
 
 import { sleep } from "../../ports/clock.ts";
 import type { Privilege } from "../catalog/acl.ts";
-import type { Column, Sequence } from "../catalog/relation.ts";
+import type { Catalog } from "../catalog/catalog.ts";
+import type { Column, Oid, Sequence } from "../catalog/relation.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import { searchPathIn } from "../catalog/temporary-objects.ts";
 import { similarityThreshold } from "../extensions/pg-trgm.ts";
@@ -244,11 +245,14 @@ const all: readonly SessionFunction[] = [
     if (oid === undefined) throw new SqlError("42P01", `relation "${textOf(tableName)}" does not exist`);
     const table = catalog.relationOf(oid);
     if (table === undefined || table.kind === "sequence") return null; // tools ask for every column of `pg_attribute`
-    const columns: readonly Pick<Column, "name" | "sequence">[] = table.columns;
+    const columns: readonly Pick<Column, "name" | "number" | "identity" | "sequence">[] = table.columns;
     const column = columns.find(({ name }) => name === columnName);
     if (column === undefined)
       throw new SqlError("42703", `column "${textOf(columnName)}" of relation "${table.name}" does not exist`);
-    const sequence = catalog.relationOf(column.sequence ?? 0);
+    const sequence =
+      column.identity === undefined
+        ? ownedSequence(catalog, table.oid, column.number)
+        : catalog.relationOf(column.sequence ?? 0);
     if (sequence === undefined) return null;
     return [catalog.objectOf(sequence.schema)?.name ?? "public", sequence.name].map(quoteIdentifier).join(".");
   }),
@@ -271,3 +275,16 @@ const all: readonly SessionFunction[] = [
 ];
 
 export const sessionFunctions: ReadonlyMap<string, readonly SessionFunction[]> = Map.groupBy(all, ({ name }) => name);
+
+/** Cached, because tools ask for every column of the catalog. */
+const ownedSequences = new WeakMap<Catalog, ReadonlyMap<Oid | undefined, readonly Sequence[]>>();
+
+/** The oldest sequence that the column owns, as a serial column or through OWNED BY. */
+function ownedSequence(catalog: Catalog, table: Oid, column: number): Sequence | undefined {
+  let byTable = ownedSequences.get(catalog);
+  if (byTable === undefined) {
+    const sequences = [...catalog.objects()].filter((it) => it.kind === "sequence").sort((a, b) => a.oid - b.oid);
+    ownedSequences.set(catalog, (byTable = Map.groupBy(sequences, ({ ownedBy }) => ownedBy?.table)));
+  }
+  return byTable.get(table)?.find(({ ownedBy }) => ownedBy?.column === column);
+}
