@@ -186,3 +186,13 @@ test("the tablets sample a large table, and values do not depend on the session'
     expect(Math.abs(rows - 1_000), condition).toBeLessThan(250);
   }
 });
+
+test("statistics/only-hints: LIKE is not evaluated on the statistics if that is too much work for planning", async () => {
+  const { session } = await cluster({ analyzeMs: 0 });
+  await session.run(`CREATE TABLE t (short text, long text);
+    INSERT INTO t SELECT i, repeat('a', 1000) || i FROM generate_series(1000, 1999) i; ANALYZE t`);
+  expect(await estimate(session, "SELECT * FROM t WHERE long LIKE '%a_a%'")).toBeGreaterThan(900);
+  expect(await estimate(session, `SELECT * FROM t WHERE long LIKE '%${"a_".repeat(120)}%'`)).toBe(5);
+  const many = Array.from({ length: 4_000 }, (_, i) => `short LIKE '%${i}%'`).join(" OR ");
+  expect(await estimate(session, `SELECT * FROM t WHERE ${many}`)).toBe(1_000);
+});

@@ -26,8 +26,10 @@ export const workSince = (since: number): number => (steps - since) * 200;
  * multiplies the time, and a slower plan is better than 54001. So only a small subtree may be replanned, and only while
  * most of the statement's steps remain.
  */
-export const mayReplan = (since: number = steps): boolean =>
-  steps - since < STEPS_MAX / 100 && end - steps > STEPS_MAX * 0.75;
+export const mayReplan = (since: number = steps): boolean => steps - since < STEPS_MAX / 100 && canSpare(0);
+
+/** Whether most of the statement's steps remain after optional work of `count` steps. */
+export const canSpare = (count: number): boolean => end - steps - count > STEPS_MAX * 0.75;
 
 /** planning/work-spends-steps */
 export function spend(count = 1): void {

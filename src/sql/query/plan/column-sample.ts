@@ -11,10 +11,12 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { sizeOf } from "../../values/value-size.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { spend } from "../bound/planning-steps.ts";
+import { canSpare, spend } from "../bound/planning-steps.ts";
 
 /** Larger operands are not estimated, because each is compared with 200 values while planning blocks the node. */
 const OPERAND_BYTES_MAX = 256;
+/** The character comparisons of LIKE that count as one planning step. */
+const COMPARISONS_PER_STEP = 32;
 
 export interface ColumnSample {
   readonly type: SqlType;
@@ -22,6 +24,8 @@ export interface ColumnSample {
   readonly histogram: readonly SqlValue[];
   /** The fraction of rows that are neither null nor among the frequent values. */
   readonly restShare: number;
+  /** The total size of the values. */
+  readonly size: number;
 }
 
 const samples = new WeakMap<ColumnStatistics, ColumnSample | undefined>();
@@ -38,7 +42,10 @@ export function sampleOf(
       const parse = (text: string): SqlValue => type.parse(text, -1, environment);
       const frequent = statistics.frequent.map(({ value, share }) => ({ value: parse(value), share }));
       const restShare = frequent.reduce((left, { share }) => left - share, 1 - statistics.nullShare);
-      sample = { type, frequent, histogram: statistics.histogram.map(parse), restShare: Math.max(0, restShare) };
+      const histogram = statistics.histogram.map(parse);
+      const values = [...frequent.map(({ value }) => value), ...histogram];
+      const size = values.reduce((sum: number, value) => sum + sizeOf(value), 0);
+      sample = { type, frequent, histogram, restShare: Math.max(0, restShare), size };
       return null;
     });
     samples.set(
@@ -72,8 +79,10 @@ export function valueNow(e: Expression, environment: SqlEnvironment): SqlValue |
 /** The binder has folded what it could. Of the rest, only date and time arithmetic is known to be cheap. */
 const isCheap = ({ dataType }: Expression): boolean => dataType.category === "D" || dataType.category === "T";
 
-/** Returns undefined if `compute` fails. */
-function attempt(environment: SqlEnvironment, compute: () => number): number | undefined {
+/** Returns undefined if `compute` fails, or takes too many steps: statistics must not make a statement too complex. */
+function attempt(environment: SqlEnvironment, steps: number, compute: () => number): number | undefined {
+  if (!canSpare(steps)) return undefined;
+  spend(steps);
   return folded(environment.budget, [], compute) as number | undefined; // it returns what `compute` does
 }
 
@@ -89,19 +98,24 @@ export function equalShare(
   distinct: number,
   environment: SqlEnvironment,
 ): number | undefined {
-  spend(sample.frequent.length >> 2);
-  return attempt(environment, () => {
+  return attempt(environment, sample.frequent.length >> 2, () => {
     const share = frequentShare(sample, test);
     return share > 0 ? share : sample.restShare / Math.max(1, distinct - sample.frequent.length);
   });
 }
 
-/** The fraction of rows that pass a test without an order, such as LIKE. */
-export function matchShare(sample: ColumnSample, test: Test, environment: SqlEnvironment): number | undefined {
+/** The fraction of rows that pass a LIKE test, which may compare each character with all of `pattern`. */
+export function matchShare(
+  sample: ColumnSample,
+  test: Test,
+  pattern: SqlValue,
+  environment: SqlEnvironment,
+): number | undefined {
   const { frequent, histogram, restShare } = sample;
-  spend(4 * (frequent.length + histogram.length));
+  const comparisons = sample.size * sizeOf(pattern);
   return attempt(
     environment,
+    Math.max(4 * (frequent.length + histogram.length), Math.ceil(comparisons / COMPARISONS_PER_STEP)),
     () => frequentShare(sample, test) + (restShare * (histogram.filter(test).length + 0.25)) / (histogram.length + 0.5),
   );
 }
@@ -114,8 +128,7 @@ export function boundShare(
   environment: SqlEnvironment,
 ): number | undefined {
   const { frequent, histogram, restShare } = sample;
-  spend((frequent.length + histogram.length) >> 2);
-  return attempt(environment, () => {
+  return attempt(environment, (frequent.length + histogram.length) >> 2, () => {
     const above = histogram.findIndex((value) => test(value) === bound.isLower);
     const [low, high] = [histogram[above - 1], histogram[above]];
     let below = histogram.length === 0 ? 0.5 : above < 0 ? 1 : 0;

@@ -350,6 +350,6 @@ function callSelectivity(condition: Expression & { readonly type: "call" }, tabl
   if (!name.includes("~")) return defaultSelectivity;
   // A regular expression may be too expensive for planning.
   const sampled = name.includes("~~") ? sampledCall(call, args, tables) : undefined;
-  const share = sampled && matchShare(sampled.sample, sampled.test, tables.environment);
+  const share = sampled && matchShare(sampled.sample, sampled.test, sampled.constant.value, tables.environment);
   return share ?? (name.startsWith("!") ? 1 - matchSelectivity : matchSelectivity);
 }
