@@ -449,3 +449,12 @@ test("COPY keeps an escaped carriage return at the end of a line, and reads a nu
   expect(await a.run("select v from t order by id")).toEqual(["a\r\n∅\n"]);
   expect(await a.run("copy t from stdin (format csv, force_null *)")).toEqual([expect.stringMatching(/^22023 /)]);
 });
+
+test.each([
+  "select (select count(s)) from (select from t) s",
+  "select (select count((select s))) from (select from t) s",
+  "select (select count(1) filter (where to_json(s) is null)) from t left join (select) s on true",
+])("an aggregate that belongs to an outer relation without columns is rejected: %s", async (text) => {
+  const { a } = await setUp("create table t (n int)");
+  expect((await a.run(text)).join()).toMatch(/^0A000 /);
+});

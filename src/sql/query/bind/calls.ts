@@ -319,10 +319,12 @@ function keyOfAggregate(call: Omit<AggregateCall, "variable">): string {
 /** An aggregate belongs to the innermost query whose columns it reads, or to the enclosing query if it reads none. */
 function ownerOf(scope: NameScope, expressions: readonly Expression[]): NameScope {
   const ids = variablesInAll(expressions);
-  if (ids.size === 0) return scope;
+  if (expressions.length === 0 || (ids.size === 0 && scope.emptyRow !== "outer")) return scope;
   for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
     const owner = at;
     if ([...ids].some((id) => owner.owns(id) || isAggregateOf(owner, id))) return owner;
+    if (owner.emptyRow !== undefined && owner.parent !== undefined)
+      throw notSupported("an aggregate in a subquery with a whole-row reference to a relation without columns");
   }
   return scope;
 }

@@ -158,11 +158,15 @@ function bindName(binding: Binding, scope: NameScope, reference: ColumnRef): Exp
 }
 
 function bindColumn(binding: Binding, scope: NameScope, { fields = [], location }: ColumnRef): Expression {
+  const rowOf = (table: ScopeTable): Expression => {
+    if (table.columns.length === 0 && table.value === undefined) scope.recordEmptyRow(table);
+    return { ...wholeRow(binding, table), location };
+  };
   if (fields.some((field) => "A_Star" in field)) {
     // Outside a column list, `t.*` is a whole-row reference.
     const [table] = fields.length > 1 ? tablesOfStar(binding, scope, { fields, location: location ?? -1 }) : [];
     if (table === undefined) throw binding.error("42601", 'row expansion via "*" is not supported here', location);
-    return { ...wholeRow(binding, table), location };
+    return rowOf(table);
   }
   const names = namesOf(fields);
   const [last = ""] = names.slice(-1);
@@ -170,7 +174,7 @@ function bindColumn(binding: Binding, scope: NameScope, { fields = [], location 
     const column = findColumn(binding, scope, last, location);
     if (column !== undefined) return column;
     const table = findTable(binding, scope, undefined, last, location);
-    if (table !== undefined) return { ...wholeRow(binding, table), location };
+    if (table !== undefined) return rowOf(table);
     throw missingColumn(binding, scope, undefined, last, location);
   }
   if (names.length > 4)

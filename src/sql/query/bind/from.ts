@@ -10,6 +10,7 @@ import { withSystemSchema } from "../../catalog/system-relations.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
+import { collatedType } from "../../values/collation.ts";
 import { requireType } from "../../values/sql-type.ts";
 import type { Expression, JoinKind, QueryNode, SetFunction, Variable } from "../bound/bound-tree.ts";
 import { constantOf, locationOfVariable, passThrough, readsAny, variableOf } from "../bound/expression.ts";
@@ -17,7 +18,7 @@ import { idsOf, someExpression, variablesOf, visitExpressions } from "../bound/q
 import type { VirtualTable } from "../query-plan.ts";
 import type { Binding } from "./binding.ts";
 import { setFunction, userRoutineOf } from "./calls.ts";
-import { commonTypmod, resolveUnknown, toBoolean, unify } from "./coercion.ts";
+import { coerceTo, commonTypmod, resolveUnknown, toBoolean, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
 import { fileCallOf, fileScan } from "./file-scans.ts";
 import { operation } from "./operations.ts";
@@ -550,7 +551,10 @@ function mergeColumn(
   const typmod = commonTypmod([left, right]);
   const isUnconverted = (e: Expression): boolean => e.dataType.oid === a.dataType.oid && e.typmod === typmod;
   const isRight = kind === "right" || (kind === "inner" && !isUnconverted(left) && isUnconverted(right));
-  const expression: Expression =
-    kind === "full" ? { type: "coalesce", args: [a, b], dataType: a.dataType, typmod } : isRight ? b : a;
+  let expression: Expression = isRight ? b : a;
+  if (kind === "full") expression = { type: "coalesce", args: [a, b], dataType: a.dataType, typmod };
+  // `unify` has merged the collations, but the column has only that of its side.
+  else if (expression.dataType.collationUse !== undefined)
+    expression = coerceTo(binding, isRight ? right : left, collatedType(a.dataType, undefined), "JOIN/USING");
   return { column: { name, expression }, test };
 }

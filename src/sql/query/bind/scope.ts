@@ -124,11 +124,22 @@ export class NameScope {
   isConditional = false;
   /** The only row of INSERT … VALUES is being bound. It may have set-returning calls. */
   isInsertedRow = false;
+  /** This query has a whole-row reference to an item without columns: one of its own, or of an enclosing query. */
+  emptyRow: "own" | "outer" | undefined;
   #owned: { readonly tables: readonly ScopeTable[]; readonly ids: ReadonlySet<number> } | undefined;
 
   constructor(parent: NameScope | undefined) {
     this.parent = parent;
     this.ctes = parent?.ctes ?? new Map();
+  }
+
+  /** Such a reference reads no variable, which would show the query that it belongs to. */
+  recordEmptyRow(table: ScopeTable): void {
+    if (this.tables.includes(table)) this.emptyRow ??= "own";
+    else {
+      this.emptyRow = "outer";
+      this.parent?.recordEmptyRow(table);
+    }
   }
 
   /** Whether a variable comes from this query's FROM. */
