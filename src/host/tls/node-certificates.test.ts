@@ -17,6 +17,14 @@ const node = { cluster: "althing", nodeId: 1 };
 const valid = { ca: ours.ca, ...ours.node(1) };
 const bindingOf = (pem: string): unknown => channelBindingOf(new X509Certificate(pem));
 
+/** Our CA with another issuer name of the same length. The check of `ca.crt` does not verify its signature. */
+function issuedBy(name: (own: string) => string): string {
+  const { raw, subject } = new X509Certificate(ours.ca);
+  const own = subject.slice("CN=".length);
+  return new X509Certificate(Buffer.from(raw.toString("latin1").replace(own, name(own)), "latin1")).toString();
+}
+const intermediate = issuedBy(() => new X509Certificate(foreign.ca).subject.slice("CN=".length));
+
 test.each([
   [{ key: ours.node(1).key }, /tls\.key: it does not match the certificate .*tls\.crt$/, /althing cert issue/],
   [ours.node(1, -5), /tls\.crt: it expired on .*, and this machine's clock shows/, /althing cert renew/],
@@ -25,6 +33,7 @@ test.each([
   [ours.user("anna"), /it names no node/, /--id 1/],
   [{ ca: foreign.ca }, /no CA in .*ca\.crt has signed it$/, /add its CA/],
   [{ ca: valid.cert }, /ca\.crt: it contains no root certificate$/, /root CA/],
+  [{ ca: new TestAuthority().ca + intermediate }, /ca\.crt: it lacks the root of the CA that has signed/, /root CA/],
   [{ ca: "" }, /ca\.crt: it contains no certificate$/, /PEM/],
   [{ cert: valid.cert.replace("MII", "AAA") }, /malformed certificate$/, /PEM/],
 ])("unusable files stop the start, with the cause and the next step (%#)", (change, message, next) => {
@@ -36,6 +45,14 @@ test.each([
       details: expect.objectContaining({ next: expect.stringMatching(next) }),
     }),
   );
+});
+
+test.each([
+  ["an intermediate CA with its root", intermediate + foreign.ca],
+  ["a root beside a cross-signed copy", intermediate + ours.ca],
+  ["a root whose issuer name differs in case", issuedBy((own) => own.toUpperCase())],
+])("ca.crt may contain %s", (_, ca) => {
+  expect(new NodeCertificates(node, { certsDir: directories.write("bundle", { ...valid, ca }) }).ca).toBe(ca);
 });
 
 test("a key that other users can read stops the start; one that the group can read does not", () => {

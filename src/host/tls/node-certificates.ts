@@ -8,7 +8,7 @@
  * certificates/keep-last-good. Changed files are used only if all of them are valid together. Until then the node keeps
  *     its previous certificates, and reports the problem. So a certificate may be replaced before its key.
  */
-import { constants } from "node:crypto";
+import { constants, type X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
 import path from "node:path";
 import type { SecureContext, SecureContextOptions } from "node:tls";
@@ -98,6 +98,8 @@ const SETTINGS: SecureContextOptions = {
 
 /** HTTP/1.1 comes before HTTP/2, which carries only gRPC. Browsers and curl offer both, and gRPC clients only `h2`. */
 const APPLICATION_PROTOCOLS = ["postgresql", "http/1.1", "http/1.0", "h2"];
+
+const APPEND_ROOT = "append the certificate of the root CA, if every certificate under that root may be trusted";
 
 export class NodeCertificates {
   /** Called when changed files are in use, or with the reason why they are not. A lasting failure is reported once. */
@@ -260,6 +262,9 @@ function readOwn(
   const anchor = anchorOf(own.chain, authorities);
   if (anchor === undefined)
     throw fileError("certificate", certFile, `no CA in ${caFile} has signed it`, "add its CA to that file first");
+  const rooted = authorities.filter((ca) => hasRoot(ca, authorities));
+  if (anchorOf(own.chain, rooted) === undefined)
+    throw fileError("CA certificate", caFile, `it lacks the root of the CA that has signed ${certFile}`, APPEND_ROOT);
   checkValidity("CA certificate", caFile, anchor);
   expiries.push(
     { use: "node", file: certFile, expiresAtMs: Math.min(...own.chain.map(expiryOf)) },
@@ -271,10 +276,20 @@ function readOwn(
 /** Unlike Go, OpenSSL trusts an intermediate CA only together with its root. Otherwise every handshake fails. */
 function readAuthorities(what: string, file: string): Chain {
   const authorities = readCertificates(what, file);
-  if (authorities.some(({ subject, issuer }) => subject === issuer)) return authorities;
-  const next = "append the certificate of the root CA, if every certificate under that root may be trusted";
-  throw fileError(what, file, "it contains no root certificate", next);
+  if (authorities.some((ca) => namesIssuer(ca, ca))) return authorities;
+  throw fileError(what, file, "it contains no root certificate", APPEND_ROOT);
 }
+
+/** Whether `authorities` contains every issuer above `certificate`. */
+function hasRoot(certificate: X509Certificate, authorities: readonly X509Certificate[]): boolean {
+  if (namesIssuer(certificate, certificate)) return true;
+  const others = authorities.filter((ca) => ca !== certificate);
+  return others.some((ca) => namesIssuer(certificate, ca) && hasRoot(ca, others));
+}
+
+/** `checkIssued` ignores case, as a handshake does, but rejects a self-signed certificate that may not sign others. */
+const namesIssuer = (certificate: X509Certificate, ca: X509Certificate): boolean =>
+  certificate.issuer === ca.subject || certificate.checkIssued(ca);
 
 function requireUsable(file: string, create: () => unknown): void {
   try {
