@@ -4,12 +4,12 @@
  */
 import { exitCodes } from "./exit-codes.ts";
 
-/** The number of `server` commands that are running in this process. */
-export const servers = { running: 0 };
+/** Whether this process runs a `server` command. It stays set, because the error of the last write arrives later. */
+export const server = { hasStarted: false };
 
 export function endOnClosedPipe(): void {
   const onError = (error: Error & { readonly code?: string }): void => {
-    if (servers.running > 0 && (error.code === "EPIPE" || error.code === "EIO")) return;
+    if (server.hasStarted && (error.code === "EPIPE" || error.code === "EIO")) return;
     if (error.code !== "EPIPE") throw error;
     process.exit(exitCodes.success);
   };

@@ -1,7 +1,7 @@
 /** A command's output, cluster client and abort signal. What a command opens through them closes when it ends. */
 
 import type { GrpcClient } from "../client/grpc/client.ts";
-import { servers } from "./closed-pipe.ts";
+import { server } from "./closed-pipe.ts";
 import { type ExitName, exitCodes } from "./exit-codes.ts";
 import { toFailure } from "./failure.ts";
 import { Output } from "./output.ts";
@@ -70,7 +70,7 @@ export async function runCommand(
   };
   process.on("SIGINT", onSignal).on("SIGTERM", onSignal);
   let exit: Exclude<CommandResult, undefined | void>;
-  if (kind === "server") servers.running++;
+  if (kind === "server") server.hasStarted = true;
   try {
     exit = (await command(context)) ?? "success";
     if (stop.signal.aborted && kind === "one-shot") exit = "interrupted";
@@ -85,7 +85,6 @@ export async function runCommand(
   } finally {
     process.off("SIGINT", onSignal).off("SIGTERM", onSignal);
     opened?.close();
-    if (kind === "server") servers.running--;
   }
   process.exitCode = typeof exit === "string" ? exitCodes[exit] : exit.exitCode;
 }

@@ -1,0 +1,16 @@
+import { spawnSync } from "node:child_process";
+import { expect, test } from "vitest";
+import { exitCodes } from "./exit-codes.ts";
+
+const urlOf = (name: string): string => JSON.stringify(new URL(name, import.meta.url).href);
+
+test.each(["EIO", "EPIPE"])("a server keeps its exit code if its last line fails with %s", (code) => {
+  const script = `
+    import { endOnClosedPipe } from ${urlOf("./closed-pipe.ts")};
+    import { runCommand } from ${urlOf("./context.ts")};
+    endOnClosedPipe();
+    await runCommand("server", {}, async () => "conflict");
+    process.stdout.emit("error", Object.assign(new Error("closed"), { code: "${code}" }));`;
+  const { status } = spawnSync(process.execPath, ["--input-type=module", "--eval", script]);
+  expect(status).toBe(exitCodes.conflict);
+});
