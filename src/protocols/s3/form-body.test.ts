@@ -63,6 +63,11 @@ describe("FormBody", () => {
     expect((await new FormBody(sourceOf(text, 100), type).fields()).get("filename")).toBe("a\u2028b.jpg");
   });
 
+  test("removes the directories of a file name that contain a Unicode line separator", async () => {
+    const text = form.replace("dir", "a\u2028b/c");
+    expect((await new FormBody(sourceOf(text, 100), type).fields()).get("filename")).toBe("a.jpg");
+  });
+
   test("s3-form/bounded-memory: does not read fields without an end", async () => {
     const source = sourceOf(form.replace("photos/", "p".repeat(10_000_000)), 10_000);
     await expect(new FormBody(source, type).fields()).rejects.toMatchObject({ code: "MalformedPOSTRequest" });

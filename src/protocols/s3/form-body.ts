@@ -52,7 +52,7 @@ export class FormBody implements ByteSource {
       const headers = await readUntil(utf8("\r\n\r\n"));
       const name = parameterOf(headers, "name");
       if (name.toLowerCase() === "file") {
-        fields.set("filename", parameterOf(headers, "filename").replace(/^.*[\\/]/, ""));
+        fields.set("filename", parameterOf(headers, "filename").replace(/^.*[\\/]/s, ""));
         return fields;
       }
       fields.set(name.toLowerCase(), await readUntil(this.#delimiter));
