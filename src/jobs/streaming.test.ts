@@ -48,3 +48,14 @@ test("a mapper that reads its input shows progress, although it prints nothing",
   await mapWith("sed d", { pages, options: { ...defaultEngineOptions, heartbeat } });
   expect(beatsWhileReading).toBeGreaterThan(0);
 });
+
+test("waiting for a program to read its input leaves no listeners, of which Node.js would warn", async () => {
+  async function* pages(): AsyncGenerator<Uint8Array> {
+    for (let page = 0; page < 20; page++) yield await Promise.resolve(utf8(`${"a".repeat(999)}\n`.repeat(1_000)));
+  }
+  const onWarning = vi.fn();
+  process.on("warning", onWarning);
+  await mapWith("wc -l", { pages });
+  process.off("warning", onWarning);
+  expect(onWarning.mock.calls).toEqual([]);
+});

@@ -120,6 +120,7 @@ class Program {
     const drained = new Deferred<void>();
     stdin.once("drain", drained.resolve).once("close", drained.resolve);
     await Promise.race([drained.promise, this.#ended.promise]);
+    stdin.off("close", drained.resolve);
   }
 
   /** Resolves when `writeInput` has written all input, and the program has succeeded. */
