@@ -1,4 +1,5 @@
 /** Selects one run by id, or all runs that match a filter. */
+import { parseJsonWith } from "../../formats/text/json-lines.ts";
 import { attributesIn } from "../../saga/engine/run-filter.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { RunView } from "../../saga/journal.ts";
@@ -49,16 +50,12 @@ export async function* matchingRuns(engine: SagaEngine, given: RunFilter): Async
 /** Parses an argument as JSON, or otherwise as a plain string. */
 export function jsonOrText(arg: string | undefined): string | object | undefined {
   if (arg === undefined) return undefined;
-  const parsed = parseJson(arg) as string | object | undefined; // the type is that of JSON
-  if (parsed === undefined) return arg;
-  JSON.parse(arg, requireExact);
-  return parsed;
+  if (parseJson(arg) === undefined) return arg;
+  return parseJsonWith(arg, rejectLarge) as string | object; // the type is that of JSON
 }
 
-/** A rounded id would name something else. The types of the library do not have the third parameter yet. */
-function requireExact(_: string, value: unknown, { source = "" }: { readonly source?: string } = {}): unknown {
-  if (typeof value !== "number") return value;
-  if (/^-?\d+$/.test(source) ? Number.isSafeInteger(value) : Number.isFinite(value)) return value;
+/** A rounded id would name something else. */
+function rejectLarge(source: string): never {
   throw new CliFailure("usage", `Cannot use the number ${source}: it is too large for JavaScript to keep its digits`, {
     next: "write it as a JSON string, in double quotes; nothing was changed",
   });

@@ -20,12 +20,19 @@ const INTEGER = /^-?\d{16,131072}$/;
  */
 export function parseJson(text: string, ofDigits: (digits: string) => unknown): unknown {
   if (!hasLongInteger(text)) return JSON.parse(text);
+  return parseJsonWith(text, (source) => {
+    if (INTEGER.test(source)) return ofDigits(source);
+    if (/e/i.test(source)) return Number(source);
+    throw new RangeError(`the number ${source.slice(0, 20)}… is out of range for JavaScript`);
+  });
+}
+
+/** As `JSON.parse`, but an integer beyond 2^53, or a number that would be infinite, becomes `ofLarge` of its text. */
+export function parseJsonWith(text: string, ofLarge: (source: string) => unknown): unknown {
   // The types of the library do not have the third parameter of a reviver yet.
   return JSON.parse(text, (_, value: unknown, { source = "" }: { readonly source?: string } = {}) => {
     if (typeof value !== "number" || Number.isSafeInteger(value)) return value;
-    if (INTEGER.test(source)) return ofDigits(source);
-    if (Number.isFinite(value) || /e/i.test(source)) return value;
-    throw new RangeError(`the number ${source.slice(0, 20)}… is out of range for JavaScript`);
+    return Number.isFinite(value) && !INTEGER.test(source) ? value : ofLarge(source);
   });
 }
 
