@@ -7,6 +7,7 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { messageOf } from "../../base/errors.ts";
+import { NodeClock } from "../../host/node-clock.ts";
 import { unpack } from "../../mapreduce/cluster/job-rows.ts";
 import type { SideFile, TaskCommand } from "../../mapreduce/master/task-messages.ts";
 import { ExecutorPool } from "../executor-pool.ts";
@@ -24,9 +25,7 @@ import {
 
 type Report = TaskResponse["report"];
 
-/** Node.js fires a longer timer immediately. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
-
+const clock = new NodeClock({ keepsAlive: true });
 const probed: Report = { type: "done", attempt: "probe", output: { runs: [], stored: [], files: [] }, counters: {} };
 const failed = (reason: string, isFinal: boolean): Report => ({ type: "failed", reason, isFinal });
 
@@ -58,12 +57,14 @@ async function respond(request: TaskRequest): Promise<TaskResponse> {
 function execute(pool: ExecutorPool, command: TaskCommand | undefined, { taskTimeoutMs }: SparkJob): Promise<Report> {
   return new Promise((resolve) => {
     const silence = `Cannot finish a task: It has not finished a record for ${Math.round(taskTimeoutMs / 1_000)} s`;
-    const timer = setTimeout(() => resolve(failed(silence, false)), Math.min(taskTimeoutMs, TIMER_MS_MAX));
+    const onSilence = (): void => resolve(failed(silence, false));
+    let timer = clock.timer(taskTimeoutMs, onSilence);
     pool.use({
       onJoined: (executor) => (command === undefined ? resolve(probed) : pool.send(executor, command)),
       onLost: (_, reason) => resolve(failed(`Cannot finish a task: ${reason}`, false)),
       onReport: (_, report) => {
-        timer.refresh();
+        timer.cancel();
+        timer = clock.timer(taskTimeoutMs, onSilence);
         if (report.type === "done" || report.type === "failed") resolve(report);
       },
     });
