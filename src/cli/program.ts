@@ -34,6 +34,9 @@ import { hint } from "./invocation.ts";
 import { addVerbAliases, childOf } from "./verbs.ts";
 import { VERSION } from "./version.ts";
 
+/** After a timeout, the time that a command has to release what it holds. */
+const EXIT_GRACE_MS = 1_000;
+
 /** Parses the arguments (without `node` and the script), runs the command, and sets the exit code of the process. */
 export async function main(argv: readonly string[]): Promise<void> {
   endOnClosedPipe();
@@ -41,6 +44,8 @@ export async function main(argv: readonly string[]): Promise<void> {
   const program = words[0] === "node" ? createNodeProgram() : createProgram();
   try {
     await program.parseAsync(helpAsFlag(program, words), { from: "user" });
+    // A request that has timed out may still be pending, and must not keep the process alive.
+    if (process.exitCode === exitCodes.timeout) setTimeout(() => process.exit(), EXIT_GRACE_MS).unref();
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     if (error.exitCode === 0) return; // --help, --version

@@ -1,5 +1,6 @@
 /** `althing saga` against a real protocol server, while a program executes the runs. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -172,6 +173,28 @@ test("the trip of the README stops at Ctrl-C, and the same command resumes it", 
   expect(await engine.run("rome").status()).toMatchObject({ status: "parked", owner: "" });
   await engine.run("rome").cancel();
   expect(await startCli(command).done).toMatchObject({ code: 1, stdout: "the flight is given back\n" });
+}, 180_000);
+
+test("--timeout ends the wait for a run, and does not cancel it", async () => {
+  await engine.start(payout, undefined, { id: "w1" });
+  const timedOut = { code: 8, stderr: expect.stringContaining("timed out after 200 ms") };
+  expect(await run("watch", "w1", "--timeout", "200ms")).toMatchObject(timedOut);
+  expect(await run("approve", "w1", "boss", "--timeout", "1m")).toMatchObject({ code: 0 });
+  expect(await engine.run("w1").result()).toMatchObject({ ok: true });
+});
+
+test("--timeout ends the process although the server never responds", async () => {
+  const silent = createServer((socket) => socket.on("error", () => undefined).resume());
+  await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));
+  const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  try {
+    for (const endpoint of [address, `postgres://nobody@${address}/sagas`]) {
+      const result = await startCli(["saga", "list", "--timeout", "200ms", "--endpoints", endpoint]).done;
+      expect(result, endpoint).toMatchObject({ code: 8, stderr: expect.stringContaining("timed out after 200 ms") });
+    }
+  } finally {
+    silent.close();
+  }
 }, 180_000);
 
 whenInstalled(

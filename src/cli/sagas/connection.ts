@@ -12,6 +12,7 @@ import { NodeRandom } from "../../host/node-random.ts";
 import { NodeOutbound } from "../../host/outbound/node-outbound.ts";
 import { PgLink } from "../../host/postgres/pg-link.ts";
 import { SagaJobs } from "../../jobs/cluster/saga-jobs.ts";
+import { withDeadline } from "../../ports/deadline.ts";
 import type { Random } from "../../ports/random.ts";
 import { RETENTION_MS, type SagaEvent } from "../../saga/engine/engine-options.ts";
 import { SagaEngine } from "../../saga/engine/saga-engine.ts";
@@ -36,11 +37,25 @@ interface SagaOptions extends ClientOptions {
 
 const RUNS_MAX = 10_000;
 
+/** `--timeout` limits all of the work, including the connection. */
 export async function withSagas(
   context: CommandContext,
   options: SagaOptions,
   work: (engine: SagaEngine) => Promise<void>,
-  { sagas, allowPrivate }: ExecutionOptions = { sagas: [], allowPrivate: false },
+  execution: ExecutionOptions = { sagas: [], allowPrivate: false },
+): Promise<void> {
+  const action = "confirm that the command has completed";
+  await withDeadline(clock, action, { timeoutMs: options.timeout }, (deadline) => {
+    const signal = deadline === undefined ? context.signal : AbortSignal.any([context.signal, deadline]);
+    return withEngine({ ...context, signal }, options, work, execution);
+  });
+}
+
+async function withEngine(
+  context: CommandContext,
+  options: SagaOptions,
+  work: (engine: SagaEngine) => Promise<void>,
+  { sagas, allowPrivate }: ExecutionOptions,
 ): Promise<void> {
   const random = new NodeRandom();
   const { journal, address, close } = await openJournal(context, options, random, sagas.length > 0);
@@ -61,13 +76,13 @@ export async function withSagas(
     },
     { sagas, maxRuns: RUNS_MAX, retentionMs: RETENTION_MS, onEvent },
   );
-  // Ctrl-C ends the wait for a result. Closing the engine releases its runs.
+  // Ctrl-C or the timeout ends the wait for a result. Closing the engine releases its runs.
   const stopped = new Deferred<never>();
   const stop = (): void => stopped.reject(context.signal.reason);
-  context.signal.addEventListener("abort", stop, { once: true });
   try {
     await engine.open();
     context.signal.throwIfAborted();
+    context.signal.addEventListener("abort", stop, { once: true });
     await Promise.race([work(engine), stopped.promise]);
   } finally {
     context.signal.removeEventListener("abort", stop);
