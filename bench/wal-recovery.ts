@@ -20,7 +20,7 @@ import { Wal, type WalPorts } from "../src/storage/wal/wal.ts";
 
 const GROUP = groupId(1);
 const FLUSH_BYTES = 1024 * 1024;
-const OPTIONS = { directory: "wal", diskReserveBytes: 0 };
+const OPTIONS = { directory: "wal", salt: 1, diskReserveBytes: 0 };
 
 const { values } = parseArgs({
   options: {

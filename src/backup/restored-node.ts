@@ -159,7 +159,7 @@ export async function createCluster(plan: NewClusterPlan): Promise<Restored> {
     plan.onProgress?.(member, 0);
     const state = await restoreState({ ports, engines }, plan, { start, wallUs, member, moveKeys, subscribers });
     lacksKeyspace = state.lacksKeyspace;
-    await beginLog(ports, metaStart(start));
+    await beginLog(ports, identity, metaStart(start));
     const removed = new Map(state.removed.map((id) => [id, FIRST.index]));
     await markJoined(ports.disk, removed.size === 0 ? identity : { ...identity, removed }); // restore/marked-joined
     await ports.disk.syncDirectory("");
@@ -269,9 +269,10 @@ function resetClusterState(store: Store, used: number, point: ApplyPoint): void 
 }
 
 /** Writes a log whose only record states that the log starts after `start`. */
-async function beginLog(ports: Ports, start: LogStart): Promise<void> {
+async function beginLog(ports: Ports, identity: Identity, start: LogStart): Promise<void> {
   const { wal } = await Wal.open(ports, {
     directory: WAL_DIRECTORY,
+    salt: identity.walSalt,
     segmentBytes: nodeDefaults.walSegmentBytes,
     diskReserveBytes: defaultLimits.diskReserveBytes,
   });

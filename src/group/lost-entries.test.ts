@@ -54,7 +54,7 @@ async function runNode(
   const [peers, leader] = [new Peers(ports, identity(1)), new Peers(ports, identity(2))];
   await peers.listen("n1");
   await leader.listen("n2");
-  const { wal, recovery } = await Wal.open(ports, { directory: "wal", diskReserveBytes: 0 });
+  const { wal, recovery } = await Wal.open(ports, { directory: "wal", salt: 1, diskReserveBytes: 0 });
   const group = await Group.open(ports, {
     group: GROUP,
     directory: "group",

@@ -40,6 +40,17 @@ describe("openDataDirectory()", () => {
     expect(disk.opened.size).toBe(0);
   });
 
+  test("wal/unforgeable-headers: each directory has its own salt, and an invalid one is rejected", async () => {
+    const disk = new FakeDisk();
+    const { walSalt } = (await open(disk)).identity;
+    expect((await open(new FakeDisk(), 2)).identity.walSalt).not.toBe(walSalt);
+    const text = fromUtf8(disk.files.get("identity") ?? new Uint8Array(0));
+    for (const invalid of ["null", "-1", "0.5", `${2 ** 48}`]) {
+      disk.files.set("identity", utf8(text.replace(`"walSalt": ${walSalt}`, `"walSalt": ${invalid}`)));
+      expect(await code(open(disk)), invalid).toBe("DATA_CORRUPT");
+    }
+  });
+
   test("reads back every id of a removed node", async () => {
     const disk = new FakeDisk();
     const removed = new Map([1, 10 ** 15, Number.MAX_SAFE_INTEGER].map((id) => [nodeId(id), logIndex(7)]));

@@ -32,10 +32,11 @@ import { type ClusterKey, fromHex, IDENTITY_BYTES, SECRET_BYTES } from "../group
 import type { RemovedList } from "../group/peers/removed-nodes.ts";
 import type { Disk, DiskLock } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
+import { SALT_BOUND } from "../storage/wal/record-header.ts";
 import { readSmallFile, replaceFile } from "./small-files.ts";
 
 /** The format of everything in the directory, including keyspace rows. Earlier formats were never released. */
-export const DATA_FORMAT = 12;
+export const DATA_FORMAT = 13;
 const FILE = "identity";
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -45,6 +46,8 @@ export interface Identity {
   /** The consensus engine that wrote the log. */
   readonly consensus: ConsensusEngine;
   readonly incarnation: Incarnation;
+  /** The secret in the log's checksums (wal/unforgeable-headers). It never changes, and never leaves the node. */
+  readonly walSalt: number;
   /** The directory belongs to an acceptor: it has a log and no state. */
   readonly acceptor?: true;
   /** The directory holds the single group of an application that uses `replicate`. A cluster node cannot read it. */
@@ -136,6 +139,7 @@ export async function openDataDirectory(
     const identity: Identity = {
       ...owner,
       incarnation: incarnation(2 + 2 * ports.random.below(0x7fff_ffff_fffe)),
+      walSalt: ports.random.below(SALT_BOUND),
       joined: false,
       ...(owner.programGroup === true ? {} : { createdForVersion: supported.max }),
     };
@@ -257,12 +261,14 @@ function parseIdentity(text: string, supported?: VersionRange): Identity {
   const cluster = field("cluster");
   const data = field("incarnation");
   const engine = field("consensus");
+  const walSalt = field("walSalt");
   if (
     !hasFormat ||
     engine === undefined ||
     typeof id !== "number" ||
     typeof cluster !== "string" ||
-    typeof data !== "number"
+    typeof data !== "number" ||
+    !isSalt(walSalt)
   ) {
     throw new AlthingError("DATA_CORRUPT", "Cannot read the data directory: its identity file lacks a field");
   }
@@ -274,7 +280,7 @@ function parseIdentity(text: string, supported?: VersionRange): Identity {
     );
   }
   const joined = field("joined") === true;
-  const identity: Identity = { nodeId: id, cluster, consensus, incarnation: incarnation(data), joined };
+  const identity: Identity = { nodeId: id, cluster, consensus, incarnation: incarnation(data), walSalt, joined };
   return {
     ...identity,
     ...(field("acceptor") === true ? { acceptor: true } : {}),
@@ -284,6 +290,9 @@ function parseIdentity(text: string, supported?: VersionRange): Identity {
     ...parseRemoved(field("removedNodes")),
   };
 }
+
+const isSalt = (value: unknown): value is number =>
+  typeof value === "number" && Number.isInteger(value) && value >= 0 && value < SALT_BOUND;
 
 function parseRemoved(value: unknown): { readonly removed?: RemovedList } {
   if (value === undefined) return {};
@@ -320,6 +329,7 @@ async function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
     cluster,
     consensus,
     incarnation: data,
+    walSalt: identity.walSalt,
     joined,
     acceptor,
     programGroup,

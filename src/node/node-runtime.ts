@@ -151,7 +151,7 @@ export class NodeRuntime {
     scope.own(opened.lock);
     await requireNotOutdated(ports.disk);
     let { identity } = opened;
-    let { wal, recovery } = await openWal(ports, config);
+    let { wal, recovery } = await openWal(ports, config, identity);
     const found = await openRegistry(ports, recovery);
     let { registry } = found;
     const loss = lossOf(recovery, identity) ?? lostStartOf(recovery, config) ?? found.loss;
@@ -169,7 +169,7 @@ export class NodeRuntime {
       identity = await renewIncarnation(ports, identity);
       ports.observer.observe({ type: "log-lost", level: "warn", node: config.id, why: loss });
       for (const name of await ports.disk.list(WAL_DIRECTORY)) await ports.disk.remove(`${WAL_DIRECTORY}/${name}`);
-      ({ wal, recovery } = await openWal(ports, config));
+      ({ wal, recovery } = await openWal(ports, config, identity));
       if (found.loss !== undefined) registry = await GroupRegistry.reset(ports);
       else if (registry.replicas.size > 0) await registry.forgetPromises();
     }
@@ -391,9 +391,14 @@ function hasBootstrapped(group: OpenGroup): boolean {
   return configurationIndex <= commit && configuration.members.some((m) => m.incarnation !== 0);
 }
 
-async function openWal(ports: Ports, config: NodeConfig): Promise<{ wal: Wal; recovery: WalRecovery }> {
+async function openWal(
+  ports: Ports,
+  config: NodeConfig,
+  identity: Identity,
+): Promise<{ wal: Wal; recovery: WalRecovery }> {
   return await Wal.open(ports, {
     directory: WAL_DIRECTORY,
+    salt: identity.walSalt,
     segmentBytes: config.walSegmentBytes,
     diskReserveBytes: config.limits.diskReserveBytes,
   });

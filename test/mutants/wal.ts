@@ -129,8 +129,8 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/storage/wal/record-header.ts",
-        find: "if (crc32Of(source, at + 4, at + HEADER_BYTES, seedOf(segment)) !== view.getUint32(at, true)) return undefined;",
-        replace: "if (crc32Of(source, at + 4, at + HEADER_BYTES, seedOf(segment)) < 0) return undefined;",
+        find: "if (this.#checksum(source, at, segment) !== view.getUint32(at, true)) return undefined;",
+        replace: "if (this.#checksum(source, at, segment) < 0) return undefined;",
       },
     ],
     why: "stale records of a reused segment, and corrupt ones, are read without a check",

@@ -139,7 +139,7 @@ class WalNode {
   }
 
   static async start(ports: Ports, oracle: Oracle, segmentBytes: number): Promise<WalNode> {
-    const { wal, recovery } = await Wal.open(ports, { directory: "wal", segmentBytes, diskReserveBytes: 0 });
+    const { wal, recovery } = await Wal.open(ports, { directory: "wal", salt: 1, segmentBytes, diskReserveBytes: 0 });
     return new WalNode(wal, oracle.check(recovery));
   }
 

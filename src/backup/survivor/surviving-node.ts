@@ -98,6 +98,7 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
   const registry = await GroupRegistry.open(ports);
   const { wal, recovery } = await Wal.open(ports, {
     directory: WAL_DIRECTORY,
+    salt: identity.walSalt,
     segmentBytes: nodeDefaults.walSegmentBytes,
     diskReserveBytes: 0,
   });

@@ -14,8 +14,9 @@ import {
   recordBytes,
   SECTOR_BYTES,
 } from "./record-header.ts";
+import { SALT } from "./testing/wal-world.ts";
 
-const codec = new HeaderCodec();
+const codec = new HeaderCodec(SALT);
 const HIGH = 2 ** 53 - 1;
 const record: LogRecord = {
   kind: RecordKind.configuration,
@@ -38,7 +39,7 @@ const read = (bytes: Uint8Array, segment: number, at = 8) => codec.read(bytes, n
 describe("HeaderCodec", () => {
   it("reads what it wrote, up to the largest integers", () => {
     expect(read(encoded(3), 3)).toEqual({
-      version: 2,
+      version: 3,
       flags: FLAG_BATCH_END,
       kind: RecordKind.configuration,
       bodyLength: 77,
@@ -60,6 +61,14 @@ describe("HeaderCodec", () => {
     expect(read(bytes.slice(0, -1), 3)).toBeUndefined();
   });
 
+  it("wal/unforgeable-headers: reads nothing if any one bit of the salt differs", () => {
+    const bytes = encoded(3);
+    for (let bit = 0n; bit < 48n; bit++) {
+      const other = new HeaderCodec(Number(BigInt(SALT) ^ (1n << bit)));
+      expect(other.read(bytes, new DataView(bytes.buffer), 8, 3), `bit ${bit}`).toBeUndefined();
+    }
+  });
+
   it("reads nothing with any one bit flipped", () => {
     for (let bit = 0; bit < HEADER_BYTES * 8; bit++) {
       const bytes = encoded(3);
@@ -73,7 +82,7 @@ describe("HeaderCodec", () => {
     const bytes = new Uint8Array(80).fill(0xff);
     codec.writeHead(bytes, new DataView(bytes.buffer), 8, 2 ** 33 + 512, { segment: 9, durable: 12, batch: 4 });
     expect(read(bytes, 9)).toEqual({
-      ...{ version: 2, flags: 0, kind: KIND_HEAD, bodyLength: 0, bodyCrc: 0, chain: 0, group: 0, term: 0, lsn: 0 },
+      ...{ version: 3, flags: 0, kind: KIND_HEAD, bodyLength: 0, bodyCrc: 0, chain: 0, group: 0, term: 0, lsn: 0 },
       ...{ index: 2 ** 33 + 512, durable: 12, batch: 4 },
     });
   });

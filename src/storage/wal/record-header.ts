@@ -1,16 +1,21 @@
 /**
  * The fixed header before every record of the log, little-endian:
  *
- *   0 u32 CRC-32 of bytes 4..72, seeded with the segment's number    32 u53 index
+ *   0 u32 CRC-32 of bytes 4..72, seeded with salt and segment        32 u53 index
  *   4 u16 magic   6 u8 version   7 u8 flags                          40 u53 term
- *   8 u16 kind   10 u16 zero    12 u32 body length                   48 u53 lsn
+ *   8 u16 kind   10 u16 salt    12 u32 body length                   48 u53 lsn
  *  16 u32 body CRC-32           20 u32 chain                         56 u53 durable watermark
  *  24 u53 group                                                      64 u53 batch
  *
  * With different seeds, CRC-32 gives different checksums for the same bytes. So a record from an earlier use of a
  * segment file never verifies under the file's new number. Header and body have separate checksums, so an intact header
  * still names an entry whose body is damaged. Records begin at multiples of 8 bytes, batches at multiples of a sector.
+ *
+ * wal/unforgeable-headers. Recovery searches for headers in bytes that clients have stored: in the old content of a
+ *     recycled file, and in the body of a record whose header is unreadable. A header is therefore valid only with the
+ *     log's secret salt. Its low 32 bits are part of the checksum's seed, and its high 16 bits are in the header.
  */
+import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { LogRecord } from "../../consensus/contract/record.ts";
@@ -22,8 +27,11 @@ export const RECORD_ALIGNMENT = 8;
 /** The unit that a disk writes atomically. No two batches share a sector. */
 export const SECTOR_BYTES = 512;
 
+/** A salt is an integer below this (wal/unforgeable-headers). */
+export const SALT_BOUND: number = 2 ** 48;
+
 const MAGIC = 0xa15c;
-const VERSION = 2;
+const VERSION = 3;
 
 /** The last record of its batch. The next batch begins at the next sector. */
 export const FLAG_BATCH_END = 1;
@@ -74,15 +82,6 @@ export function nextMagic(view: DataView, from: number): number {
   return at;
 }
 
-/** True if recovery would find a header of this segment in `bytes`, which begin at an aligned offset. */
-export function containsHeader(bytes: Uint8Array, segment: number): boolean {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  for (let at = nextMagic(view, 0); at + HEADER_BYTES <= bytes.length; at = nextMagic(view, at + RECORD_ALIGNMENT)) {
-    if (crc32Of(bytes, at + 4, at + HEADER_BYTES, seedOf(segment)) === view.getUint32(at, true)) return true;
-  }
-  return false;
-}
-
 /** The fields shared by all headers of one batch. */
 export interface BatchStamp {
   readonly segment: number;
@@ -95,6 +94,8 @@ type MutableHeader = { -readonly [Field in keyof RecordHeader]: RecordHeader[Fie
 
 /** Reads and writes headers. */
 export class HeaderCodec {
+  readonly #saltLow: number;
+  readonly #saltHigh: number;
   readonly #header: MutableHeader = {
     version: 0,
     flags: 0,
@@ -110,6 +111,12 @@ export class HeaderCodec {
     batch: 0,
   };
 
+  constructor(salt: number) {
+    assert(Number.isInteger(salt) && salt >= 0 && salt < SALT_BOUND, "wal/unforgeable-headers: a salt of 48 bits");
+    this.#saltLow = salt | 0;
+    this.#saltHigh = Math.floor(salt / 0x1_0000_0000);
+  }
+
   /** Separate parameters instead of an object, because this runs once per record. */
   write(
     target: Uint8Array,
@@ -122,7 +129,7 @@ export class HeaderCodec {
     batch: BatchStamp,
   ): void {
     view.setUint32(at + 4, MAGIC | (VERSION << 16) | (flags << 24), true);
-    view.setUint32(at + 8, record.kind, true); // and two bytes of zero
+    view.setUint16(at + 8, record.kind, true);
     view.setUint32(at + 12, record.body.length, true);
     view.setUint32(at + 16, record.bodyCrc, true);
     view.setUint32(at + 20, record.chain, true);
@@ -132,18 +139,18 @@ export class HeaderCodec {
     setU53(view, at + 48, lsn);
     setU53(view, at + 56, batch.durable);
     setU53(view, at + 64, batch.batch);
-    seal(target, view, at, batch.segment);
+    this.#seal(target, view, at, batch.segment);
   }
 
   /** The head of a segment in a file of `fileBytes`. */
   writeHead(target: Uint8Array, view: DataView, at: number, fileBytes: number, batch: BatchStamp): void {
     target.fill(0, at, at + HEADER_BYTES);
     view.setUint32(at + 4, MAGIC | (VERSION << 16), true);
-    view.setUint32(at + 8, KIND_HEAD, true);
+    view.setUint16(at + 8, KIND_HEAD, true);
     setU53(view, at + 32, fileBytes);
     setU53(view, at + 56, batch.durable);
     setU53(view, at + 64, batch.batch);
-    seal(target, view, at, batch.segment);
+    this.#seal(target, view, at, batch.segment);
   }
 
   /** A note: one sector that carries the watermark of `batch` and nothing else. */
@@ -151,10 +158,10 @@ export class HeaderCodec {
     const target = new Uint8Array(SECTOR_BYTES);
     const view = new DataView(target.buffer);
     view.setUint32(4, MAGIC | (VERSION << 16), true);
-    view.setUint32(8, KIND_NOTE, true);
+    view.setUint16(8, KIND_NOTE, true);
     setU53(view, 56, batch.durable);
     setU53(view, 64, batch.batch);
-    seal(target, view, 0, batch.segment);
+    this.#seal(target, view, 0, batch.segment);
     return target;
   }
 
@@ -164,7 +171,8 @@ export class HeaderCodec {
    */
   read(source: Uint8Array, view: DataView, at: number, segment: number): RecordHeader | undefined {
     if (at + HEADER_BYTES > source.length || view.getUint16(at + 4, true) !== MAGIC) return undefined;
-    if (crc32Of(source, at + 4, at + HEADER_BYTES, seedOf(segment)) !== view.getUint32(at, true)) return undefined;
+    if (view.getUint16(at + 10, true) !== this.#saltHigh) return undefined;
+    if (this.#checksum(source, at, segment) !== view.getUint32(at, true)) return undefined;
     const header = this.#header;
     header.version = view.getUint8(at + 6);
     if (header.version > VERSION) {
@@ -186,13 +194,16 @@ export class HeaderCodec {
     header.batch = getU53(view, at + 64);
     return header;
   }
-}
 
-function seal(target: Uint8Array, view: DataView, at: number, segment: number): void {
-  view.setUint32(at, crc32Of(target, at + 4, at + HEADER_BYTES, seedOf(segment)), true);
-}
+  #seal(target: Uint8Array, view: DataView, at: number, segment: number): void {
+    view.setUint16(at + 10, this.#saltHigh, true);
+    view.setUint32(at, this.#checksum(target, at, segment), true);
+  }
 
-const seedOf = (segment: number): number => segment >>> 0;
+  #checksum(bytes: Uint8Array, at: number, segment: number): number {
+    return crc32Of(bytes, at + 4, at + HEADER_BYTES, this.#saltLow ^ segment);
+  }
+}
 
 function setU53(view: DataView, at: number, value: number): void {
   view.setUint32(at, value >>> 0, true); // ToUint32 takes the value modulo 2^32

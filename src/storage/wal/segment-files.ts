@@ -9,13 +9,11 @@
  *     externally. An unfinished file has another name and is removed at the next startup. A file's disk space is
  *     allocated too, unless the disk is full.
  * wal/recycled-bytes. A recycled file keeps its old bytes. They are never mistaken for records, because the header
- *     checksum includes the segment number (wal/consecutive-lsns). But a client can store a value that contains headers
- *     of later segments. So a file is read first, and is removed if it has a header with its new number.
+ *     checksum includes the segment number (wal/consecutive-lsns) and a secret (wal/unforgeable-headers).
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
-import { containsHeader, HEADER_BYTES } from "./record-header.ts";
 
 const SUFFIX = ".wal";
 const NUMBER_DIGITS = 12;
@@ -23,7 +21,6 @@ const UNFINISHED = "unfinished";
 /** Segments that are kept for reuse. Further ones are removed. */
 const PREPARED_SEGMENTS_MAX = 2;
 const ZEROES_BYTES = 1024 * 1024;
-const SCAN_BYTES = 1024 * 1024;
 
 export interface OpenedSegment {
   readonly number: number;
@@ -50,7 +47,7 @@ export class SegmentFiles {
   /** Files created on a full disk, without allocated space. A restart forgets this, and recycles them anyway. */
   readonly #sparse = new Set<number>();
   #work: Promise<void> = Promise.resolve();
-  /** A caller is waiting for a segment, so stop zero-filling and scanning. */
+  /** A caller is waiting for a segment, so stop zero-filling. */
   #isUrgent = false;
 
   constructor(
@@ -177,17 +174,7 @@ export class SegmentFiles {
     const file = await this.#disk.open(this.path(number), { create: false });
     assert(file !== undefined, "a live segment exists", { number });
     try {
-      const bytes = new Uint8Array(Math.min(SCAN_BYTES, this.#segmentBytes + HEADER_BYTES));
-      for (let at = 0; ; at += bytes.length - HEADER_BYTES) {
-        const count = await file.read(bytes, at);
-        if (containsHeader(bytes.subarray(0, count), this.#highest + 1)) return false; // wal/recycled-bytes
-        if (count < bytes.length) return at + count === this.#segmentBytes;
-        if (this.#isUrgent || at + count > this.#segmentBytes) return false;
-      }
-    } catch (error) {
-      // Nothing in the file is needed. If the whole disk has failed, the removal reports that.
-      if (hasCode(error, "DISK_FAILED")) return false;
-      throw error;
+      return (await file.length()) === this.#segmentBytes;
     } finally {
       await file.close();
     }

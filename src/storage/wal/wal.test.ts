@@ -11,7 +11,7 @@ import { type LogRecord, RecordKind } from "../../consensus/contract/record.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
 import { HEADER_BYTES, HeaderCodec } from "./record-header.ts";
-import { DIRECTORY, GROUP_A, GROUP_B, WalWorld } from "./testing/wal-world.ts";
+import { DIRECTORY, GROUP_A, GROUP_B, SALT, WalWorld } from "./testing/wal-world.ts";
 import type { WalRecovery } from "./write-ahead-log.ts";
 
 const { command, vote, start } = RecordKind;
@@ -203,41 +203,6 @@ describe("segments", () => {
     expect(entries(await powerCut(), GROUP_B)).toEqual([5, 6]);
   });
 
-  it.each([
-    [8_192, 6_000],
-    [2 ** 21, 2 ** 20 - 176], // across two reads
-    [2 ** 21, 2 ** 21 - 4_096],
-  ])(
-    "wal/recycled-bytes: of %d bytes are not reused if a value has a header of the next number at %d",
-    async (segmentBytes, offset) => {
-      world = new WalWorld(kernels);
-      world.segmentBytes = segmentBytes;
-      await world.open();
-      // The first file is released when the third is prepared, so it would become the fourth.
-      const forged = new HeaderCodec().note({ segment: 4, durable: 1_000_000, batch: 1 }).subarray(0, HEADER_BYTES);
-      const body = new Uint8Array(offset + HEADER_BYTES);
-      body.set(forged, offset);
-      await world.write(GROUP_A, { ...world.record(command, 1, 0), body, bodyCrc: crc32(body) });
-      await world.write(GROUP_A, world.record(command, 2, segmentBytes * 0.6));
-      await settle();
-      world.wal.trim(GROUP_A, logIndex(1));
-      await settle();
-      expect(world.wal.stats.recycled).toBe(1);
-      const recovery = await reopen();
-      expect(recovery.damage).toEqual([]);
-      expect(entries(recovery)).toEqual([2]);
-    },
-  );
-
-  it("are removed instead of reused if a sector cannot be read", async () => {
-    await fill(1, 10);
-    world.disk.badByte = { path: `${DIRECTORY}/000000000001.wal`, offset: 5_000 };
-    world.wal.trim(GROUP_A, logIndex(5));
-    await settle();
-    expect(world.events).toContainEqual({ type: "wal-segment-released", segment: 1, fate: "removed" });
-    await fill(11, 11);
-  });
-
   it("of another size are not reused", async () => {
     await fill(1, 20);
     await world.wal.close();
@@ -248,6 +213,43 @@ describe("segments", () => {
     await settle();
     await fill(61, 80);
     expect(entries(await powerCut()).slice(-22)).toEqual([...Array(22).keys()].map((i) => i + 59));
+  });
+});
+
+describe("wal/unforgeable-headers: a stored value that contains a header", () => {
+  // The log's own salt is the control: it shows that recovery does search these bytes.
+  const salts = [
+    { salt: 0, isMisread: false },
+    { salt: SALT + 1, isMisread: false },
+    { salt: SALT + 2 ** 32, isMisread: false },
+    { salt: SALT, isMisread: true },
+  ];
+
+  /** Writes entry 1. Its body ends with a note that claims a million durable records. */
+  async function writeForged(salt: number, segment: number): Promise<void> {
+    const body = new Uint8Array(6_000 + HEADER_BYTES);
+    body.set(new HeaderCodec(salt).note({ segment, durable: 1_000_000, batch: 1 }).subarray(0, HEADER_BYTES), 6_000);
+    await world.write(GROUP_A, { ...world.record(command, 1, 0), body, bodyCrc: crc32(body) });
+  }
+
+  it.each(salts)("with the salt $salt, in a recycled file", async ({ salt, isMisread }) => {
+    await writeForged(salt, 4); // the first file is released when the third is prepared
+    await world.write(GROUP_A, world.record(command, 2, 5_000));
+    await settle();
+    world.wal.trim(GROUP_A, logIndex(1));
+    await settle();
+    expect(world.events).toContainEqual({ type: "wal-segment-released", segment: 1, fate: "reused" });
+    const recovery = await reopen();
+    expect(recovery.damage.length > 0).toBe(isMisread);
+    expect(entries(recovery)).toEqual([2]);
+  });
+
+  it.each(salts)("with the salt $salt, behind a torn header", async ({ salt, isMisread }) => {
+    await writeForged(salt, 1);
+    world.disk.rot(`${DIRECTORY}/000000000001.wal`, HEADER_BYTES + 33, 1);
+    const recovery = await powerCut();
+    expect(recovery.damage.length > 0).toBe(isMisread);
+    expect(entries(recovery)).toEqual([]);
   });
 });
 
@@ -524,10 +526,10 @@ describe("recovery", () => {
     await world.wal.close();
     const path = `${DIRECTORY}/000000000001.wal`;
     const header = world.disk.content(path).slice(4, 72);
-    world.disk.rot(path, 6, 2 ^ 9);
+    world.disk.rot(path, 6, 3 ^ 9);
     header[2] = 9;
     const old = new DataView(world.disk.content(path).buffer).getUint32(0, true);
-    const sum = crc32(header, 1);
+    const sum = crc32(header, (SALT ^ 1) >>> 0);
     for (let i = 0; i < 4; i++) world.disk.rot(path, i, ((old ^ sum) >>> (8 * i)) & 0xff);
     await expect(world.open()).rejects.toMatchObject({ code: "DATA_NEWER" });
   });

@@ -55,6 +55,8 @@ export type WalPorts = Pick<Ports, "disk" | "kernels" | "observer" | "clock">;
 export interface WalOptions {
   /** The directory, relative to the data directory. Created if it is missing. */
   readonly directory: string;
+  /** A random integer below `SALT_BOUND` that no client knows. With another salt the log appears to be empty. */
+  readonly salt: number;
   /** Default 16 MiB; a multiple of 512. A larger record gets a segment of its own size. */
   readonly segmentBytes?: number;
   /** Free space under which `hasSpace` is false. */
@@ -105,7 +107,7 @@ export class Wal implements NodeLog {
     assert(segmentBytes >= SEGMENT_BYTES_MIN && segmentBytes % SECTOR_BYTES === 0, "segments of whole sectors", {
       segmentBytes,
     });
-    const codec = new HeaderCodec();
+    const codec = new HeaderCodec(options.salt);
     const startMs = ports.clock.monotonicMs();
     const found = await recover(ports, codec, { directory: options.directory, segmentBytes });
     const { log } = found;

@@ -106,7 +106,7 @@ class LogNode {
   }
 
   static async start(ports: Ports, oracle: WalOracle, segmentBytes: number): Promise<LogNode> {
-    const { wal, recovery } = await Wal.open(ports, { directory: "wal", segmentBytes, diskReserveBytes: 0 });
+    const { wal, recovery } = await Wal.open(ports, { directory: "wal", salt: 1, segmentBytes, diskReserveBytes: 0 });
     oracle.check(recovery);
     const node = new LogNode(wal, oracle);
     for (const group of walGroups) {

@@ -10,6 +10,7 @@ import type { WalRecovery } from "../write-ahead-log.ts";
 import { CrashDisk } from "./crash-disk.ts";
 
 export const DIRECTORY = "wal";
+export const SALT = 0x9e37_79b9_7f4a;
 
 export class WalWorld {
   readonly kernels: Kernels;
@@ -40,7 +41,7 @@ export class WalWorld {
         clock: this.clock,
         observer: { observe: (event) => void this.events.push(event) },
       },
-      { directory: DIRECTORY, segmentBytes: this.segmentBytes, diskReserveBytes: this.diskReserveBytes },
+      { directory: DIRECTORY, salt: SALT, segmentBytes: this.segmentBytes, diskReserveBytes: this.diskReserveBytes },
     );
     this.#wal = wal;
     return recovery;
