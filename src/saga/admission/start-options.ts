@@ -49,7 +49,7 @@ export function admissionOf(options: AdmissionOptions, nowMs: number): Pick<RunH
     throw invalid(doing, "priority orders the runs of a queue; name a queue, or remove priority");
   if (delayMs !== undefined && startAt !== undefined) throw invalid(doing, "give delayMs or startAt, not both");
   if (delayMs !== undefined && !(isTime(delayMs) && isTime(nowMs + delayMs)))
-    throw invalid(doing, "delayMs must be a finite number of at least 0");
+    throw invalid(doing, "delayMs must be a number of at least 0, and not too large for a date");
   const atMs = typeof startAt === "object" && typeof startAt?.getTime === "function" ? startAt.getTime() : startAt;
   if (!optional(isTime)(atMs)) throw invalid(doing, "startAt must be a Date, or milliseconds since 1970");
   const dueMs = Number(atMs ?? nowMs + (delayMs ?? 0));
