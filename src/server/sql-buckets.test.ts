@@ -343,6 +343,19 @@ test("the elements of a Parquet list of JSON values do not become dimensions", a
   expect(await rowsOf("select * from read_parquet('s3://lake/lists.parquet')")).toEqual(await rowsOf(lists));
 });
 
+test("a Parquet integer is not read as an interval, because its unit is unknown", async () => {
+  await sql.query(`create domain span as interval; create table spans (n interval);
+    copy (select 1500::int8 as n, 1500 as i, '{1500}'::int8[] as l) to 's3://lake/spans.parquet'`);
+  const spans = "read_parquet('s3://lake/spans.parquet')";
+  expect(await failure("copy spans (n) from 's3://lake/spans.parquet'")).toMatchObject({
+    code: "42846",
+    where: expect.stringContaining("row 1, column n") as unknown,
+  });
+  for (const column of ["i interval", "n span", "l interval[]", "l span[]"])
+    expect(await failure(`select * from ${spans} t(${column})`), column).toMatchObject({ code: "42846" });
+  expect(await rowsOf(`select n * interval '1 ms' from ${spans}`)).toEqual(["(00:00:01.5)"]);
+});
+
 test("COPY loads the hstore values and the arrays of array domains that it has written", async () => {
   await sql.query(String.raw`create extension hstore; create domain amounts as numeric[];
     create type tagged as (h hstore, a amounts[]);

@@ -45,6 +45,19 @@ export function sqlTypeText(type: ColumnType): string {
   return type.type === "map" || type.type === "struct" ? "jsonb" : sqlNames[type.type];
 }
 
+/** pandas and Polars store a duration as an integer of any unit, whose text would be parsed as seconds. */
+function isIntegerAsInterval(from: ColumnType, to: SqlType): boolean {
+  const { schema, name, element } = to.base ?? to;
+  if (from.type === "list") return element !== undefined && isIntegerAsInterval(from.element, element);
+  return from.type.startsWith("int") && schema === "pg_catalog" && name === "interval";
+}
+
+function rejectInteger(): never {
+  throw new SqlError("42846", "cannot convert a Parquet integer to interval, because its unit is unknown", {
+    hint: "Read it as bigint, and multiply it by its unit, as in n * interval '1 microsecond'.",
+  });
+}
+
 /** For values other than null. Where the types differ, the value is converted through its text. */
 export function sqlConverter(
   from: ColumnType,
@@ -52,6 +65,7 @@ export function sqlConverter(
   environment: SqlEnvironment,
 ): (value: unknown) => SqlValue {
   const { type, typmod } = field;
+  if (isIntegerAsInterval(from, type)) return rejectInteger;
   const { budget } = environment;
   const isJson = isJsonType(type);
   const { element } = type.base ?? type;
