@@ -198,6 +198,21 @@ describe("a node that joins", () => {
     ]);
   });
 
+  test("a node with a new disk whose initial members were all replaced is told to join, and then gets the key", async () => {
+    const world = new World();
+    const key = { identity: new Uint8Array(16).fill(7), secret: new Uint8Array(32).fill(8) };
+    for (const id of [4, 5]) await world.start(id, { directory: { key, hasJoined: true }, members: [3, 4, 5] });
+    const directory: Directory = {};
+    const three = await world.start(3, { directory, members: [1, 2, 3] });
+    await world.clock.advance(5_000);
+    expect(directory).toEqual({});
+    expect(three.rejections).toEqual([{ code: "bootstrap-pending", why: expect.stringContaining("with --join") }]);
+    await three.close();
+    await world.start(3, { directory, members: [], isFounder: false });
+    await world.clock.advance(10_000);
+    expect(directory.key).toEqual(key);
+  });
+
   test("an initial member takes no key from strangers before it has opened its groups (enrolment/dialled-only)", async () => {
     const world = new World();
     const directory: Directory = {};

@@ -140,7 +140,11 @@ export class Enrolment implements PeerMembership {
       return `node ${enrolled.id} has a cluster already, and invites this node only if its list of members has this node's address`;
     }
     const nodes = missing.map(({ id }) => `node ${id}`).join(" and ");
-    return `a new cluster starts when all its initial members have connected, and ${nodes} did not respond yet`;
+    const why = `a new cluster starts when all its initial members have connected, and ${nodes} did not respond yet`;
+    // enrolment/dialled-only: the initial members may all have been replaced.
+    const [unlisted] = this.#enrolled;
+    if (unlisted === undefined) return why;
+    return `${why}; node ${unlisted} of an existing cluster has connected: to rejoin it, restart this node with --join`;
   }
 
   /** Works before the groups are open too: the list then comes from the settings or the log. */
