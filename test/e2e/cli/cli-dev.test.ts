@@ -348,6 +348,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
         cluster: "elsewhere",
         consensus: "raft",
         incarnation: 1,
+        walSalt: 1,
         joined: true,
       };
       await writeFile(path.join(folder, "node-2", "identity"), JSON.stringify(foreign));
