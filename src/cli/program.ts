@@ -45,7 +45,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   try {
     await program.parseAsync(helpAsFlag(program, words), { from: "user" });
     // A request that has timed out may still be pending, and must not keep the process alive.
-    if (process.exitCode === exitCodes.timeout) setTimeout(() => process.exit(), EXIT_GRACE_MS).unref();
+    if (process.exitCode === exitCodes.timeout) setTimeout(exitAfterOutput, EXIT_GRACE_MS).unref();
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     if (error.exitCode === 0) return; // --help, --version
@@ -54,6 +54,11 @@ export async function main(argv: readonly string[]): Promise<void> {
     const { reportUsageError } = await import("./usage-error.ts");
     reportUsageError(program, argv, error);
   }
+}
+
+/** `process.exit` discards the output that the reader of a pipe has not taken yet. */
+function exitAfterOutput(): void {
+  process.stdout.write("", () => process.stderr.write("", () => process.exit()));
 }
 
 const LEADING_FLAG = /^(?:--json|-q|--quiet|--(?:endpoints|timeout|profile|(?:ca|cert|key|token)-file)(?:=.*)?)$/s;

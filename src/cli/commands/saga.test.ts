@@ -1,8 +1,11 @@
 /** `althing saga` against a real protocol server, while a program executes the runs. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Client, connect } from "../../client.ts";
@@ -195,6 +198,22 @@ test("--timeout ends the process although the server never responds", async () =
   } finally {
     silent.close();
   }
+}, 180_000);
+
+test("after --timeout a slow reader still gets all output", async () => {
+  await engine.start(payout, undefined, { id: "w2" });
+  const script = `
+    import { main } from ${JSON.stringify(new URL("../program.ts", import.meta.url).href)};
+    process.stdout.write(Buffer.alloc(2 ** 22));
+    await main(["saga", "watch", "w2", "--timeout", "200ms", "--endpoints", "${server.address}"]);
+    setTimeout(() => process.send("the grace period is over"), 2_000);`;
+  const child = spawn(process.execPath, ["--input-type=module", "--eval", script], {
+    stdio: ["ignore", "pipe", "ignore", "ipc"],
+  });
+  const exit = once(child, "exit");
+  await Promise.race([exit, once(child, "message")]);
+  expect(child.stdout && (await buffer(child.stdout)).length).toBeGreaterThanOrEqual(2 ** 22);
+  expect(await exit).toEqual([8, null]);
 }, 180_000);
 
 whenInstalled(
