@@ -195,6 +195,16 @@ export class HeaderCodec {
     return header;
   }
 
+  /** Whether a segment begins with two headers of another salt. Only its high bits can be compared. */
+  isForeign(source: Uint8Array): boolean {
+    if (source.length < 2 * HEADER_BYTES) return false;
+    const view = new DataView(source.buffer, source.byteOffset, source.byteLength);
+    const salt = view.getUint16(10, true);
+    const hasSalt = (at: number): boolean =>
+      view.getUint16(at + 4, true) === MAGIC && view.getUint16(at + 10, true) === salt;
+    return salt !== this.#saltHigh && hasSalt(0) && hasSalt(HEADER_BYTES);
+  }
+
   #seal(target: Uint8Array, view: DataView, at: number, segment: number): void {
     view.setUint16(at + 10, this.#saltHigh, true);
     view.setUint32(at, this.#checksum(target, at, segment), true);

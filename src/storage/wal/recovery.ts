@@ -6,8 +6,12 @@
  * synced before any group sees them. A sync alone would not be enough: after a failed sync the page cache may treat
  * data as written that never reached the disk (Rebello et al., ATC'20). If only unused space was truncated from the
  * last file, its length is restored, so that wal/length-in-head holds for the next batches.
+ *
+ * wal/unreadable-log-kept. If files have content but no valid header, the salt may be wrong. Recovery removes none of
+ *     them, so that the right salt still reads the log.
  */
 import { assert } from "../../base/assert.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { bodyCrc32 } from "./crc32.ts";
@@ -52,6 +56,8 @@ async function recoverWith(
   const numbers = await findSegments(disk, directory);
   const found = new RecoveredLog(numbers[0] ?? 1, segmentBytes);
   const lengths = new Map<number, number>();
+  let hasHeaders = false;
+  let beginning = new Uint8Array(0); // of the oldest segment
   let ahead = numbers[0] === undefined ? undefined : reader.read(numbers[0]);
   for (let i = 0; i < numbers.length; i++) {
     const segment = await ahead;
@@ -60,7 +66,13 @@ async function recoverWith(
     ahead = next === undefined ? undefined : reader.read(next);
     ahead?.catch(() => undefined); // the next iteration handles the error
     lengths.set(segment.number, segment.bytes.length);
-    scan(segment, found, codec, kernels);
+    if (i === 0) beginning = Uint8Array.from(segment.bytes.subarray(0, 2 * HEADER_BYTES));
+    if (scan(segment, found, codec, kernels)) hasHeaders = true;
+  }
+  const isUnreadable = !hasHeaders && beginning.some((byte) => byte !== 0); // wal/unreadable-log-kept
+  if (isUnreadable && codec.isForeign(beginning)) {
+    const why = "it was written with another identity file; nothing was changed";
+    throw new AlthingError("DATA_FOREIGN", `Cannot read the WAL: ${why}; put back this directory's own file identity`);
   }
   const log = found.finish();
   for (const [number, file] of reader.files) {
@@ -77,31 +89,42 @@ async function recoverWith(
   const prepared: number[] = [];
   for (let number = last + 1; lengths.get(number) === segmentBytes; number++) prepared.push(number);
   const highest = last + prepared.length;
-  for (const number of numbers.filter((n) => n > highest).reverse()) {
+  for (const number of numbers.filter((n) => n > highest && !isUnreadable).reverse()) {
     await disk.remove(`${directory}/${segmentName(number)}`);
     await disk.syncDirectory(directory);
   }
   return { log, prepared, highest, tornBytes, files: reader.files };
 }
 
-/** Offers every intact header to the log: record after record, and after a bad one the next header that verifies. */
-function scan(segment: ScannedSegment, log: RecoveredLog, codec: HeaderCodec, kernels: Pick<Kernels, "crc32">): void {
+/**
+ * Offers every intact header to the log: record after record, and after a bad one the next header that verifies.
+ * Returns false if there is none.
+ */
+function scan(
+  segment: ScannedSegment,
+  log: RecoveredLog,
+  codec: HeaderCodec,
+  kernels: Pick<Kernels, "crc32">,
+): boolean {
   const { bytes, number } = segment;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   log.beginSegment(segment);
   let at = 0;
+  let hasHeaders = false;
   while (at + HEADER_BYTES <= bytes.length) {
     const header = codec.read(bytes, view, at, number);
     if (header === undefined) {
       at = nextMagic(view, at + RECORD_ALIGNMENT);
       continue;
     }
+    hasHeaders = true;
     const from = at + HEADER_BYTES;
     const to = from + header.bodyLength;
     const isIntact = to <= bytes.length && bodyCrc32(bytes, from, to, kernels) === header.bodyCrc;
     const end = at + recordBytes(header.bodyLength);
     at = log.offer(header, segment, at, end, isIntact) ? end : at + RECORD_ALIGNMENT;
   }
+  return hasHeaders;
 }
 
 async function lengthen(disk: Disk, directory: string, { number, fileBytes }: Segment): Promise<void> {

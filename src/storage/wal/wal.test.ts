@@ -253,6 +253,25 @@ describe("wal/unforgeable-headers: a stored value that contains a header", () =>
   });
 });
 
+describe("wal/unreadable-log-kept: with a wrong salt", () => {
+  /** Writes entries 1 to 3. The file of the second is longer than a segment, so it cannot pass for a prepared one. */
+  beforeEach(async () => {
+    for (const [i, bytes] of [100, 20_000, 100].entries())
+      await world.write(GROUP_A, world.record(command, i + 1, bytes));
+    await world.wal.close();
+  });
+
+  it("of another directory, the log does not open", async () => {
+    await expect(world.open(SALT + 2 ** 32)).rejects.toMatchObject({ code: "DATA_FOREIGN" });
+    expect(entries(await world.open())).toEqual([1, 2, 3]);
+  });
+
+  it("that differs only in its low bits, no file is removed", async () => {
+    expect(entries(await world.open(SALT + 1))).toEqual([]);
+    expect(entries(await reopen())).toEqual([1, 2, 3]);
+  });
+});
+
 describe("sticky records", () => {
   it("survive the recycling of their segment: the newest of each kind and group", async () => {
     await world.write(GROUP_A, world.record(vote, 0, 5, 1), world.record(start, 3, 40, 1));

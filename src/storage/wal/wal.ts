@@ -55,7 +55,7 @@ export type WalPorts = Pick<Ports, "disk" | "kernels" | "observer" | "clock">;
 export interface WalOptions {
   /** The directory, relative to the data directory. Created if it is missing. */
   readonly directory: string;
-  /** A random integer below `SALT_BOUND` that no client knows. With another salt the log appears to be empty. */
+  /** A random integer below `SALT_BOUND` that no client knows. The log cannot be read with another. */
   readonly salt: number;
   /** Default 16 MiB; a multiple of 512. A larger record gets a segment of its own size. */
   readonly segmentBytes?: number;
@@ -98,7 +98,7 @@ export class Wal implements NodeLog {
   #recycled = 0;
   #flushedAtMs: number;
 
-  /** Recovers the log in `directory`, or creates one. Fails with DISK_FAILED, DATA_NEWER. */
+  /** Recovers the log in `directory`, or creates one. Fails with DISK_FAILED, DATA_NEWER, DATA_FOREIGN. */
   static async open(
     ports: WalPorts,
     options: WalOptions,

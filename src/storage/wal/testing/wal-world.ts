@@ -32,7 +32,7 @@ export class WalWorld {
   }
 
   /** Opens the log as after a restart of the process, with a new clock. */
-  async open(): Promise<WalRecovery> {
+  async open(salt: number = SALT): Promise<WalRecovery> {
     this.clock = new ManualClock();
     const { wal, recovery } = await Wal.open(
       {
@@ -41,7 +41,7 @@ export class WalWorld {
         clock: this.clock,
         observer: { observe: (event) => void this.events.push(event) },
       },
-      { directory: DIRECTORY, salt: SALT, segmentBytes: this.segmentBytes, diskReserveBytes: this.diskReserveBytes },
+      { directory: DIRECTORY, salt, segmentBytes: this.segmentBytes, diskReserveBytes: this.diskReserveBytes },
     );
     this.#wal = wal;
     return recovery;
