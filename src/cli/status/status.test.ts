@@ -52,6 +52,19 @@ describe("judge()", () => {
     expect(first?.next).not.toContain("recover");
   });
 
+  test("a node with an empty directory whose initial members do not respond is told to join, not to recover", () => {
+    const waiting = up(3n, { leader: 0n, errors: ["node 1 did not respond yet"], errorCodes: ["bootstrap-pending"] });
+    const advice = diagnose([down(1n), down(2n), waiting]);
+    expect(advice[0]?.problem).toBe(
+      "1 of 3 voters are reachable, 2 are required; but no reachable node has joined a cluster",
+    );
+    expect(advice[0]?.next).toContain("--join");
+    expect(advice.at(-1)?.next).toContain("--join");
+    expect(advice.filter(({ next }) => next.includes("recover"))).toEqual([]);
+    const survivor = up(1n, { leader: 0n });
+    expect(diagnose([survivor, down(2n), waiting, down(4n), down(5n)])[0]?.next).toContain("recover");
+  });
+
   test("a learner does not count for a majority", () => {
     expect(diagnose([up(1n), { ...down(2n), member: member(2n, { isLearner: true }) }])).toHaveLength(1);
   });

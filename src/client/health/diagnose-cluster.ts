@@ -19,6 +19,9 @@ const LAG_MAX = 5_000;
 
 const TLS_REMEDY = "it is running: check its certificate files and ca.crt, and those of this client";
 
+const BOOTSTRAP_REMEDY =
+  "for a new cluster, start every node of --initial-cluster, and check that they can reach each other's peer ports; if the cluster exists, restart the waiting node with --join";
+
 export interface Advice {
   readonly problem: string;
   readonly next: string;
@@ -63,17 +66,23 @@ export function diagnoseCluster(
     const counted = `${votersUp} of ${voters.length} voters are reachable, ${shortfall}`;
     // A recovery of a cluster that only this client cannot reach would leave two clusters that accept writes.
     const led = reachable.find(({ status }) => status.leader !== 0n && !status.errorCodes.includes("no-majority"));
-    advice.push(
-      led === undefined
-        ? {
-            problem: `${counted}: writes are unavailable`,
-            next: `start the unreachable nodes; if their disks are permanently lost, run ${hint("recover DIR")} on a surviving node`,
-          }
-        : {
-            problem: `${counted}; but ${nameOf(led.member)} has a leader, so the cluster may be working`,
-            next: "check that this client can reach the public addresses of the others, and trusts their certificates",
-          },
-    );
+    if (led !== undefined) {
+      advice.push({
+        problem: `${counted}; but ${nameOf(led.member)} has a leader, so the cluster may be working`,
+        next: "check that this client can reach the public addresses of the others, and trusts their certificates",
+      });
+    } else if (
+      reachable.length > 0 &&
+      reachable.every(({ status }) => status.errorCodes.includes("bootstrap-pending"))
+    ) {
+      // Such a node lists its initial members, which a working cluster may have replaced.
+      advice.push({ problem: `${counted}; but no reachable node has joined a cluster`, next: BOOTSTRAP_REMEDY });
+    } else {
+      advice.push({
+        problem: `${counted}: writes are unavailable`,
+        next: `start the unreachable nodes; if their disks are permanently lost, run ${hint("recover DIR")} on a surviving node`,
+      });
+    }
   } else if (leaderless) {
     advice.push({
       problem: "the cluster has no leader",
@@ -184,7 +193,7 @@ function remedyFor(code: string, remove: string | undefined): string {
     case "certificate":
       return "give each node its own certificate from the cluster's CA (--certs-dir), or stop the node that does not belong here";
     case "bootstrap-pending":
-      return "start every node of --initial-cluster, and check that they can reach each other's peer ports";
+      return BOOTSTRAP_REMEDY;
     default:
       return "check that node's log";
   }
