@@ -3,9 +3,12 @@
  * Source  PostgreSQL's manual, section 4.1 (lexical structure).
  */
 
-const CANDIDATE = /(?:^|;|\*\/|\n)[ \t\r\f\v]*(?:begin|start|commit|end|rollback|abort|prepare)\b/i;
+const CANDIDATE = /(?:^|;|\*\/|[\n\r])[ \t\f\v]*(?:begin|start|commit|end|rollback|abort|prepare)\b/i;
 const WORD = /[\w\u0080-\uffff][\w$\u0080-\uffff]*/y;
 const DOLLAR_QUOTE = /\$(?:[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$/y;
+const LINE_COMMENT = /--[^\n\r]*/y;
+/** A string continues after white space that contains a line break. */
+const CONTINUATION = /'[ \t\f\v]*(?:--[^\n\r]*)?[\n\r](?:[ \t\n\r\f\v]|--[^\n\r]*[\n\r])*'/y;
 const CONTROL = /^(?:BEGIN|START TRANSACTION|COMMIT|END|ABORT|PREPARE TRANSACTION|ROLLBACK(?!(?: \w+)? TO\b))\b/;
 
 /** Returns the first such command, as in `COMMIT`. `ROLLBACK TO SAVEPOINT` is none. */
@@ -39,7 +42,7 @@ export function* tokensOf(script: string): Generator<string> {
       else yield word.toUpperCase();
     } else if (quote !== undefined) at = after(script, quote, at + quote.length);
     else if (character === "'" || character === '"') at = after(script, character, at + 1);
-    else if (script.startsWith("--", at)) at = after(script, "\n", at);
+    else if (script.startsWith("--", at)) at += matchAt(LINE_COMMENT, script, at)?.length ?? 2;
     else if (script.startsWith("/*", at)) at = afterComment(script, at);
     else {
       if (character === ";") yield ";";
@@ -62,7 +65,11 @@ function after(script: string, end: string, from: number): number {
 function afterEscapeString(script: string, from: number): number {
   for (let at = from; at < script.length; at++) {
     if (script[at] === "\\" || script.startsWith("''", at)) at++;
-    else if (script[at] === "'") return at + 1;
+    else if (script[at] === "'") {
+      const continuation = matchAt(CONTINUATION, script, at);
+      if (continuation === undefined) return at + 1;
+      at += continuation.length - 1;
+    }
   }
   return script.length;
 }
