@@ -37,6 +37,7 @@ export function undoNestedEffects(execution: SessionExecution): void {
     owner.advisoryLocks.unpin(state.advisoryPins ?? 0);
   }
   discardSagaWrites(execution);
-  const { filesBefore: files } = execution;
+  const { filesBefore: files, notificationsBefore: notifications } = execution;
   if (block.state.files !== files) block.state = { ...block.state, files }; // sql-files/with-commit
+  if (block.state.notifications !== notifications) block.state = { ...block.state, notifications };
 }

@@ -279,6 +279,7 @@ export interface SessionExecution extends ChangeExecution {
   /** `block.state.sagaWrites` when the statement began. */
   readonly sagaWritesBefore: DeferredWrites | undefined;
   readonly filesBefore: TransactionBlock["state"]["files"];
+  readonly notificationsBefore: TransactionBlock["state"]["notifications"];
   /** Defaults to the node's sequences. */
   readonly sequences?: Sequences;
   /** It only evaluates expressions of a routine, so it has no writes and is not retried. */

@@ -302,6 +302,7 @@ export class StatementSetup {
       checked,
       sagaWritesBefore: block.state.sagaWrites,
       filesBefore: block.state.files,
+      notificationsBefore: block.state.notifications,
     };
   }
 

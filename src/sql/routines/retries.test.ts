@@ -70,6 +70,20 @@ describe("routines/effects-once, routines/notices-once", () => {
     await expectOnce();
   });
 
+  test("a statement that calls pg_notify itself announces only the rows of its last attempt", async () => {
+    const { server, other, client } = await setUp();
+    const running = client.start(`set session_replication_role = replica;
+      with i as (insert into log values (nextval('calls')) returning what),
+        sent as materialized (select pg_notify('changes', what) from i)
+      update t set n = n + 1 from sent where id = 2`);
+    await server.cluster.pass(50);
+    await other.run("commit");
+    await server.until(running);
+    await server.cluster.pass(500);
+    expect(await client.run("select what from log")).toEqual(["2"]);
+    expect(client.received.notifications.map(({ payload }) => payload)).toEqual(["2"]);
+  });
+
   test("a statement that fails sends its notices before the error", async () => {
     const { client, messages } = await setUp();
     expect(await client.run("update t set parent = 7 where id = 1")).toEqual([expect.stringMatching(/^23503/)]);
