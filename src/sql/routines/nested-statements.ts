@@ -189,26 +189,33 @@ export class StatementSite {
     const { runner } = stack.session;
     block.isUsed = true;
     let catalog = runner.setup.knownCatalog(block) ?? frame.scope.catalog;
-    for (const attempts = new Attempts(); ; ) {
-      const mark = runner.notices.hold(this.source.statement.node);
-      try {
-        const planned = yield* this.#plannedWithCurrent(frame, catalog);
-        const isQuery = planned.type === "query" && !planned.plan.isWriting;
-        if (!isQuery) yield* stack.subtransactions.beforeWrite();
-        const execution = runner.setup.execution(block, catalog, parameters);
-        if (!isQuery) return resultOf(frame, yield* runner.runPlanned(planned, this.source.statement, execution));
-        yield* awaited(execution.checked.check());
-        if (isLazy) yield* awaited(execution.statement.timestamp());
-        return started(planned.plan, execution);
-      } catch (error) {
-        if (!isRetryable(error, block, false) || !attempts.allowsAnother(error, runner.setup.knownCatalog(block)))
-          throw afterWrites(error);
-        runner.notices.discard(mark);
-        if (error instanceof CatalogOutdated) catalog = yield* awaited(runner.setup.current(block));
-        stack.session.check();
-      } finally {
-        runner.notices.release(mark);
+    const { advisoryLocks } = stack.session;
+    advisoryLocks.beginStatement();
+    try {
+      for (const attempts = new Attempts(); ; ) {
+        const mark = runner.notices.hold(this.source.statement.node);
+        try {
+          const planned = yield* this.#plannedWithCurrent(frame, catalog);
+          const isQuery = planned.type === "query" && !planned.plan.isWriting;
+          if (!isQuery) yield* stack.subtransactions.beforeWrite();
+          const execution = runner.setup.execution(block, catalog, parameters);
+          if (!isQuery) return resultOf(frame, yield* runner.runPlanned(planned, this.source.statement, execution));
+          yield* awaited(execution.checked.check());
+          if (isLazy) yield* awaited(execution.statement.timestamp());
+          return started(planned.plan, execution);
+        } catch (error) {
+          if (!isRetryable(error, block, false) || !attempts.allowsAnother(error, runner.setup.knownCatalog(block)))
+            throw afterWrites(error);
+          runner.notices.discard(mark);
+          advisoryLocks.undoAttempt();
+          if (error instanceof CatalogOutdated) catalog = yield* awaited(runner.setup.current(block));
+          stack.session.check();
+        } finally {
+          runner.notices.release(mark);
+        }
       }
+    } finally {
+      advisoryLocks.endStatement();
     }
   }
 

@@ -136,3 +136,47 @@ test("who gives the exclusive lock back keeps only the shared one", async () => 
   await a.run("select pg_advisory_lock(1), pg_advisory_lock_shared(1), pg_advisory_unlock(1)");
   expect(await b.run("select pg_try_advisory_lock(1), pg_try_advisory_lock_shared(1)")).toEqual(["f|t"]);
 });
+
+test("a session can acquire a lock in the statement that releases it", async () => {
+  const { a } = await setUp();
+  await a.run("select pg_advisory_lock(1)");
+  expect(await a.run("select pg_advisory_unlock(1), pg_try_advisory_lock(1)")).toEqual(["t|t"]);
+});
+
+describe("advisory/counted-once: a statement that is retried after a concurrent update", () => {
+  const update = (call: string): string =>
+    `with l as materialized (select ${call}(1) as done) update t set n = n + 1 from l where done returning n`;
+  const inFunction = (call: string): string =>
+    `create function f(out r int) language plpgsql as $$ begin ${update(call)} into r; end $$; select f()`;
+
+  test.each([
+    { text: update("pg_try_advisory_lock"), before: 0, after: 1 },
+    { text: update("pg_try_advisory_lock"), before: 1, after: 2 },
+    { text: update("pg_advisory_unlock"), before: 1, after: 0 },
+    { text: update("pg_advisory_unlock"), before: 2, after: 1 },
+    { text: inFunction("pg_try_advisory_lock"), before: 0, after: 1 },
+    { text: inFunction("pg_advisory_unlock"), before: 1, after: 0 },
+  ])("changes the count from $before to $after: $text", async ({ text, before, after }) => {
+    const { pass, a, b, starts } = await setUp();
+    await b.run(`select pg_advisory_lock(1) from generate_series(1, ${before})`);
+    await a.run("begin; update t set n = 10");
+    const waiting = await starts(b, text);
+    await a.run("commit");
+    await pass(1_500);
+    expect(waiting.answer).toBeDefined();
+    expect(await a.run("select n from t")).toEqual(["11"]);
+    expect(await a.run("select pg_try_advisory_xact_lock(1)")).toEqual([after === 0 ? "t" : "f"]);
+    const unlocked = await b.run("select count(*) from generate_series(1, 3) g where pg_advisory_unlock(g / g)");
+    expect(unlocked.at(-1)).toBe(String(after));
+  });
+
+  test("keeps its lock between the attempts", async () => {
+    const { server, pass, a, b, starts } = await setUp();
+    await a.run("begin; update t set n = 10");
+    const first = await starts(b, update("pg_try_advisory_lock"));
+    const second = await starts(await server.connect(), "select pg_advisory_lock(1)");
+    await a.run("commit");
+    await pass(1_500);
+    expect([first.answer, second.answer]).toEqual(["11", undefined]);
+  });
+});

@@ -15,6 +15,10 @@
  *
  * Locks are reentrant: a session must release a lock as many times as it acquired it. A session never waits for itself:
  * acquiring a key in its second mode bypasses the queue.
+ *
+ * advisory/counted-once. Of a statement that is retried, only the last attempt changes the counts of session-level
+ *     locks. Otherwise one that locks would leave an acquisition that its client never releases, and one that unlocks
+ *     would release two.
  */
 import { hexOf } from "../../base/bytes.ts";
 import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
@@ -50,8 +54,16 @@ export const SLOT_LOCKS: string = `${2 ** 32},`;
 interface Held extends AdvisoryLock, StoredClaim {
   queue: SqlTransaction | undefined;
   count: number;
-  /** How many of these acquisitions are held until the session's open transaction ends. */
+  /** How many of these acquisitions are held until the session's open transaction or a retried statement ends. */
   pinned: number;
+}
+
+/** advisory/counted-once: the state of a running statement. */
+interface StatementCounts {
+  /** By `nameOf`: the net number of session-level acquisitions of the current attempt. */
+  changes?: Map<string, number>;
+  /** Acquisitions of earlier attempts. A waiter that got these locks could deadlock with the statement's row locks. */
+  retained?: Held[];
 }
 
 interface Wait {
@@ -92,6 +104,10 @@ export class AdvisoryLocks implements SessionWaits {
   readonly #held = new Map<string, Held>();
   /** The locks that the open transaction has acquired, in order. */
   readonly #pins: Held[] = [];
+  /** The running statements, outermost first. */
+  readonly #statements: StatementCounts[] = [];
+  /** By `nameOf`: releases of earlier attempts that gave up the lock. The next attempt repeats them without effect. */
+  readonly #released = new Map<string, number>();
   readonly #removals = new Set<Promise<void>>();
   #holder: string | undefined;
   #claims = 0;
@@ -154,11 +170,12 @@ export class AdvisoryLocks implements SessionWaits {
     if (block !== undefined) {
       held.pinned++;
       block.state = { ...block.state, advisoryPins: this.#pins.push(held) };
-    }
+    } else this.#record(lock, 1);
     return true;
   }
 
   async #acquire(lock: AdvisoryLock, waits: boolean): Promise<Held | undefined> {
+    if (this.#removals.size > 0) await this.settled(); // a lock that was just released still has its queue
     const session = this.#session;
     const holder = (this.#holder ??= this.#newName());
     const claim = { holder, number: ++this.#claims, isShared: lock.isShared };
@@ -310,21 +327,31 @@ export class AdvisoryLocks implements SessionWaits {
 
   /** Returns false if the session does not hold the lock. */
   release(lock: AdvisoryLock): boolean {
-    const held = this.#held.get(nameOf(lock));
-    if (held === undefined || held.count === held.pinned) return false;
-    this.#release(held, 1);
+    const name = nameOf(lock);
+    const held = this.#held.get(name);
+    if (held !== undefined && held.count > held.pinned) this.#release(held, 1);
+    else if (this.#released.has(name)) add(this.#released, name, -1);
+    else return false;
+    this.#record(lock, -1);
     return true;
   }
 
   /** Releases all session-level locks. Transaction-level locks remain. */
   releaseAll(isKept?: (lock: AdvisoryLock) => boolean): void {
-    for (const held of this.#held.values()) if (isKept?.(held) !== true) this.#release(held, held.count - held.pinned);
+    for (const held of this.#held.values()) {
+      if (isKept?.(held) === true) continue;
+      this.#record(held, held.pinned - held.count);
+      this.#release(held, held.count - held.pinned);
+    }
   }
 
   /** Releases all but the first `retained` transaction-level locks, at the end of the transaction or at ROLLBACK TO. */
   unpin(retained: number): void {
-    if (this.#pins.length <= retained) return;
-    for (const held of this.#pins.splice(retained)) {
+    if (this.#pins.length > retained) this.#releasePins(this.#pins.splice(retained));
+  }
+
+  #releasePins(pins: readonly Held[]): void {
+    for (const held of pins) {
       held.pinned--;
       this.#release(held, 1);
     }
@@ -371,6 +398,45 @@ export class AdvisoryLocks implements SessionWaits {
   settled(): Promise<unknown> | undefined {
     return this.#removals.size === 0 ? undefined : Promise.all(this.#removals);
   }
+
+  // Retries (advisory/counted-once)
+
+  /** Call before the first attempt of a statement, and `endStatement` after the last. */
+  beginStatement(): void {
+    this.#statements.push({});
+  }
+
+  /** Restores the counts before another attempt. */
+  undoAttempt(): void {
+    const statement = this.#statements.at(-1);
+    if (statement?.changes === undefined) return;
+    for (const [name, change] of [...statement.changes]) {
+      for (const { changes } of this.#statements) if (changes !== undefined) add(changes, name, -change);
+      const held = this.#held.get(name);
+      if (held === undefined) add(this.#released, name, Math.max(0, -change));
+      else if (change < 0) held.count -= change;
+      else
+        for (let i = 0; i < change && held.pinned < held.count; i++, held.pinned++)
+          (statement.retained ??= []).push(held);
+    }
+  }
+
+  endStatement(): void {
+    const retained = this.#statements.pop()?.retained;
+    if (retained !== undefined) this.#releasePins(retained);
+    if (this.#statements.length === 0 && this.#released.size > 0) this.#released.clear();
+  }
+
+  #record(lock: AdvisoryLock, change: number): void {
+    if (lock.key.startsWith(SLOT_LOCKS)) return; // their owner keeps them across attempts
+    for (const statement of this.#statements) add((statement.changes ??= new Map()), nameOf(lock), change);
+  }
+}
+
+function add(counts: Map<string, number>, name: string, change: number): void {
+  const count = (counts.get(name) ?? 0) + change;
+  if (count === 0) counts.delete(name);
+  else counts.set(name, count);
 }
 
 const nameOf = ({ key, isShared }: AdvisoryLock): string => `${isShared ? "s" : "x"}${key}`;

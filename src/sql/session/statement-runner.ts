@@ -196,33 +196,40 @@ export class StatementRunner implements StatementServices {
     definition?: Definition,
   ): Coroutine<StatementRun> {
     const session = this.session;
-    for (const attempts = new Attempts(); ; ) {
-      const block = session.begin();
-      block.isUsed = true;
-      let run: StatementRun | undefined;
-      const mark = this.notices.hold(statement.node);
-      try {
-        run = isPlannable(statement.node)
-          ? yield* this.#runOnce(statement, options, block, isSingleStatement)
-          : yield* awaited(this.#runDdl(statement, block, isSingleStatement, definition));
-        // Commit before sending RETURNING rows, because they cannot be taken back if the commit fails.
-        if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) yield* awaited(session.commit());
-        return run;
-      } catch (error) {
-        if (run?.type === "rows") yield* awaited(run.rows.close());
-        if (
-          !attempts.allowsAnother(error, this.setup.knownCatalog(block)) ||
-          !isRetryable(error, block, isSingleStatement)
-        )
-          throw afterWrites(error);
-        this.notices.discard(mark);
-        if (error instanceof CatalogOutdated) yield* awaited(this.setup.current(block));
-        else if (!(error instanceof RowChanged)) session.rollBack();
-        this.#followerReads.catchUp(); // a stale snapshot may be older than the catalog
-        session.check();
-      } finally {
-        this.notices.release(mark);
+    const { advisoryLocks } = session;
+    advisoryLocks.beginStatement();
+    try {
+      for (const attempts = new Attempts(); ; ) {
+        const block = session.begin();
+        block.isUsed = true;
+        let run: StatementRun | undefined;
+        const mark = this.notices.hold(statement.node);
+        try {
+          run = isPlannable(statement.node)
+            ? yield* this.#runOnce(statement, options, block, isSingleStatement)
+            : yield* awaited(this.#runDdl(statement, block, isSingleStatement, definition));
+          // Commit before sending RETURNING rows, because they cannot be taken back if the commit fails.
+          if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) yield* awaited(session.commit());
+          return run;
+        } catch (error) {
+          if (run?.type === "rows") yield* awaited(run.rows.close());
+          if (
+            !attempts.allowsAnother(error, this.setup.knownCatalog(block)) ||
+            !isRetryable(error, block, isSingleStatement)
+          )
+            throw afterWrites(error);
+          this.notices.discard(mark);
+          advisoryLocks.undoAttempt();
+          if (error instanceof CatalogOutdated) yield* awaited(this.setup.current(block));
+          else if (!(error instanceof RowChanged)) session.rollBack();
+          this.#followerReads.catchUp(); // a stale snapshot may be older than the catalog
+          session.check();
+        } finally {
+          this.notices.release(mark);
+        }
       }
+    } finally {
+      advisoryLocks.endStatement();
     }
   }
 
@@ -550,29 +557,36 @@ export class StatementRunner implements StatementServices {
     const [statement] = parseStatements(sql);
     assert(statement !== undefined, "an inner statement is not empty");
     let catalog = known;
-    for (const attempts = new Attempts(); ; ) {
-      const context = { ...this.setup.context(block, catalog, types), authority: undefined };
-      const planned = planStatement(statement, 0, context, this.session.services.plans);
-      const latest = isLatest ? block.transaction.statement(isLatest) : undefined;
-      const execution = this.setup.execution(block, catalog, parameters, latest);
-      const forgetTriggers = this.constraints.markAction(execution.work);
-      const rows = new BufferedRows(execution);
-      const mark = this.notices.hold(statement.node);
-      try {
-        if (planned.type === "change") return (await runCoroutine(this.#change(planned.plan, execution))).rows.rows;
-        assert(planned.type === "query", "an inner statement reads or changes rows");
-        await runCoroutine(rows.collect(planned.plan.run(execution)));
-        return rows.rows;
-      } catch (error) {
-        if (planned.type === "query") await runCoroutine(discard(execution, rows, error));
-        if (!attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
-        if (error instanceof CatalogOutdated) catalog = await this.setup.current(block);
-        else if (!(error instanceof RowChanged) || (block.level !== "read-committed" && !isLatest)) throw error;
-        this.notices.discard(mark);
-        forgetTriggers();
-      } finally {
-        this.notices.release(mark);
+    const { advisoryLocks } = this.session;
+    advisoryLocks.beginStatement();
+    try {
+      for (const attempts = new Attempts(); ; ) {
+        const context = { ...this.setup.context(block, catalog, types), authority: undefined };
+        const planned = planStatement(statement, 0, context, this.session.services.plans);
+        const latest = isLatest ? block.transaction.statement(isLatest) : undefined;
+        const execution = this.setup.execution(block, catalog, parameters, latest);
+        const forgetTriggers = this.constraints.markAction(execution.work);
+        const rows = new BufferedRows(execution);
+        const mark = this.notices.hold(statement.node);
+        try {
+          if (planned.type === "change") return (await runCoroutine(this.#change(planned.plan, execution))).rows.rows;
+          assert(planned.type === "query", "an inner statement reads or changes rows");
+          await runCoroutine(rows.collect(planned.plan.run(execution)));
+          return rows.rows;
+        } catch (error) {
+          if (planned.type === "query") await runCoroutine(discard(execution, rows, error));
+          if (!attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
+          if (error instanceof CatalogOutdated) catalog = await this.setup.current(block);
+          else if (!(error instanceof RowChanged) || (block.level !== "read-committed" && !isLatest)) throw error;
+          this.notices.discard(mark);
+          advisoryLocks.undoAttempt();
+          forgetTriggers();
+        } finally {
+          this.notices.release(mark);
+        }
       }
+    } finally {
+      advisoryLocks.endStatement();
     }
   }
 }
