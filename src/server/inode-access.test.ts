@@ -197,6 +197,18 @@ describe("permissions", () => {
     await anna.session.change("unlink", await entry("anna/back-door"));
   });
 
+  test("a folder cannot be listed by renaming it into a prefix that the user may list", async () => {
+    await put("unlisted/folder/name");
+    const lena = await clientOf(
+      await node.addUser("lena", "read,write,delete,list bucket:box/lena/", "read,write,delete bucket:box/unlisted/"),
+    );
+    await put("lena/own");
+    await expect.soft(rename(lena, "unlisted/folder", "lena/folder")).rejects.toMatchObject(DENIED);
+    const body = JSON.stringify({ from: "box/unlisted/", to: "box/lena/all/" });
+    expect((await node.fetch(lena.account, "files/rename", { method: "POST", body })).status).toBe(403);
+    await rename(lena, "unlisted/folder/name", "lena/name");
+  });
+
   test("node-inodes/only-writers-store: a reader stores no bytes, unless a policy lets it write", async () => {
     const objects = node.server.node.files?.objects ?? expect.unreachable();
     await put("shared/large");

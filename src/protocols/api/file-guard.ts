@@ -55,12 +55,13 @@ export const accessesOf: Accesses = {
   ],
   rename: ({ from, to }) => {
     const isPrefix = from.endsWith("/") || to.endsWith("/");
-    // Renaming a folder also moves its old versions.
+    // Renaming a folder also moves its old versions, and reveals its names to a caller who may list the target.
     const versions: readonly S3Action[] = isPrefix ? ["s3:GetObjectVersion", "s3:DeleteObjectVersion"] : [];
     return [
       ["s3:GetObject", from, { isPrefix }],
       ["s3:DeleteObject", from, { isPrefix }],
       ["s3:PutObject", to, { isPrefix }],
+      ...(isPrefix ? [["s3:ListBucket", from] as const] : []),
       ...versions.map((action): FileAccess => [action, from, { isPrefix, ifVersioned: true }]),
     ];
   },
@@ -220,7 +221,7 @@ type Sender = Omit<RequestContext, "caller" | "nowMs">;
 type Denial = (() => AlthingError) | undefined;
 
 /** Those of a rename. */
-const FEW_ACCESSES = 5;
+const FEW_ACCESSES = 6;
 
 /** Fails with NOT_FOUND if there is no such bucket. */
 export async function fileDenial(

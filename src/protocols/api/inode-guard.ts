@@ -66,7 +66,8 @@ function choicesOf({
       return [list(parent), path.endsWith("/") ? list(path) : on("s3:GetObject")];
     }
     case "read":
-      return [on("s3:GetObject", "s3:GetObjectVersion")];
+      // Renaming a directory reveals its names to a caller who may list the target.
+      return [[...on("s3:GetObject", "s3:GetObjectVersion"), ...(isTree ? [["s3:ListBucket", path] as const] : [])]];
     case "write":
       return [on("s3:PutObject")];
     case "delete":

@@ -190,7 +190,7 @@ const fileCases: readonly Case[] = [
   api("copy", { ...get, ...put }, (from) => ({ from, to: `${from}2` })),
   api("rename", move, (from) => ({ from, to: `${from}2` })),
   {
-    ...api("rename", move, (_, { bucket }) => ({ from: `${bucket}/dir/`, to: `${bucket}/dir2/` })),
+    ...api("rename", { ...move, ...list }, (_, { bucket }) => ({ from: `${bucket}/dir/`, to: `${bucket}/dir2/` })),
     withVersions: { GetObjectVersion: "read", DeleteObjectVersion: "delete" },
   },
   api("remove", { DeleteObject: "delete" }, (path) => ({ paths: [path] })),
