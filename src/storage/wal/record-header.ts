@@ -3,7 +3,7 @@
  *
  *   0 u32 CRC-32 of bytes 4..72, seeded with salt and segment        32 u53 index
  *   4 u16 magic   6 u8 version   7 u8 flags                          40 u53 term
- *   8 u16 kind   10 u16 salt    12 u32 body length                   48 u53 lsn
+ *   8 u16 kind  10 u16 residue  12 u32 body length                   48 u53 lsn
  *  16 u32 body CRC-32           20 u32 chain                         56 u53 durable watermark
  *  24 u53 group                                                      64 u53 batch
  *
@@ -13,7 +13,7 @@
  *
  * wal/unforgeable-headers. Recovery searches for headers in bytes that clients have stored: in the old content of a
  *     recycled file, and in the body of a record whose header is unreadable. A header is therefore valid only with the
- *     log's secret salt. Its low 32 bits are part of the checksum's seed, and its high 16 bits are in the header.
+ *     log's secret salt. Its low 32 bits are part of the checksum's seed, and its residue is in the header.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -30,6 +30,8 @@ export const SECTOR_BYTES = 512;
 /** A salt is an integer below this (wal/unforgeable-headers). */
 export const SALT_BOUND: number = 2 ** 48;
 
+/** The largest prime of 16 bits. A salt with one corrupt digit or bit has another residue. */
+const SALT_MODULUS = 65_521;
 const MAGIC = 0xa15c;
 const VERSION = 3;
 
@@ -95,7 +97,7 @@ type MutableHeader = { -readonly [Field in keyof RecordHeader]: RecordHeader[Fie
 /** Reads and writes headers. */
 export class HeaderCodec {
   readonly #saltLow: number;
-  readonly #saltHigh: number;
+  readonly #saltResidue: number;
   readonly #header: MutableHeader = {
     version: 0,
     flags: 0,
@@ -114,7 +116,7 @@ export class HeaderCodec {
   constructor(salt: number) {
     assert(Number.isInteger(salt) && salt >= 0 && salt < SALT_BOUND, "wal/unforgeable-headers: a salt of 48 bits");
     this.#saltLow = salt | 0;
-    this.#saltHigh = Math.floor(salt / 0x1_0000_0000);
+    this.#saltResidue = salt % SALT_MODULUS;
   }
 
   /** Separate parameters instead of an object, because this runs once per record. */
@@ -171,7 +173,7 @@ export class HeaderCodec {
    */
   read(source: Uint8Array, view: DataView, at: number, segment: number): RecordHeader | undefined {
     if (at + HEADER_BYTES > source.length || view.getUint16(at + 4, true) !== MAGIC) return undefined;
-    if (view.getUint16(at + 10, true) !== this.#saltHigh) return undefined;
+    if (view.getUint16(at + 10, true) !== this.#saltResidue) return undefined;
     if (this.#checksum(source, at, segment) !== view.getUint32(at, true)) return undefined;
     const header = this.#header;
     header.version = view.getUint8(at + 6);
@@ -195,18 +197,18 @@ export class HeaderCodec {
     return header;
   }
 
-  /** Whether a segment begins with two headers of another salt. Only its high bits can be compared. */
+  /** Whether a segment begins with two headers of another salt. Only the residues can be compared. */
   isForeign(source: Uint8Array): boolean {
     if (source.length < 2 * HEADER_BYTES) return false;
     const view = new DataView(source.buffer, source.byteOffset, source.byteLength);
     const salt = view.getUint16(10, true);
     const hasSalt = (at: number): boolean =>
       view.getUint16(at + 4, true) === MAGIC && view.getUint16(at + 10, true) === salt;
-    return salt !== this.#saltHigh && hasSalt(0) && hasSalt(HEADER_BYTES);
+    return salt !== this.#saltResidue && hasSalt(0) && hasSalt(HEADER_BYTES);
   }
 
   #seal(target: Uint8Array, view: DataView, at: number, segment: number): void {
-    view.setUint16(at + 10, this.#saltHigh, true);
+    view.setUint16(at + 10, this.#saltResidue, true);
     view.setUint32(at, this.#checksum(target, at, segment), true);
   }
 

@@ -71,7 +71,7 @@ async function recoverWith(
   }
   const isUnreadable = !hasHeaders && beginning.some((byte) => byte !== 0); // wal/unreadable-log-kept
   if (isUnreadable && codec.isForeign(beginning)) {
-    const why = "it was written with another identity file; nothing was changed";
+    const why = "it was written with another identity file, or walSalt in that file is corrupt; nothing was changed";
     throw new AlthingError("DATA_FOREIGN", `Cannot read the WAL: ${why}; put back this directory's own file identity`);
   }
   const log = found.finish();

@@ -10,7 +10,7 @@ import { Prng } from "../../base/prng.ts";
 import { type LogRecord, RecordKind } from "../../consensus/contract/record.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
-import { HEADER_BYTES, HeaderCodec } from "./record-header.ts";
+import { HEADER_BYTES, HeaderCodec, SALT_BOUND } from "./record-header.ts";
 import { DIRECTORY, GROUP_A, GROUP_B, SALT, WalWorld } from "./testing/wal-world.ts";
 import type { WalRecovery } from "./write-ahead-log.ts";
 
@@ -220,8 +220,8 @@ describe("wal/unforgeable-headers: a stored value that contains a header", () =>
   // The log's own salt is the control: it shows that recovery does search these bytes.
   const salts = [
     { salt: 0, isMisread: false },
-    { salt: SALT + 1, isMisread: false },
-    { salt: SALT + 2 ** 32, isMisread: false },
+    { salt: SALT + 65_521, isMisread: false }, // only the seed differs
+    { salt: SALT + 2 ** 32, isMisread: false }, // only the residue differs
     { salt: SALT, isMisread: true },
   ];
 
@@ -266,8 +266,20 @@ describe("wal/unreadable-log-kept: with a wrong salt", () => {
     expect(entries(await world.open())).toEqual([1, 2, 3]);
   });
 
-  it("that differs only in its low bits, no file is removed", async () => {
-    expect(entries(await world.open(SALT + 1))).toEqual([]);
+  it("that has one corrupt digit, the log does not open", async () => {
+    const digits = String(SALT);
+    for (let at = 0; at < digits.length; at++) {
+      for (let digit = 0; digit < 10; digit++) {
+        const salt = Number(`${digits.slice(0, at)}${digit}${digits.slice(at + 1)}`);
+        if (salt === SALT || salt >= SALT_BOUND) continue;
+        await expect(world.open(salt), `${salt}`).rejects.toMatchObject({ code: "DATA_FOREIGN" });
+      }
+    }
+    expect(entries(await world.open())).toEqual([1, 2, 3]);
+  });
+
+  it("that happens to have the same residue, no file is removed", async () => {
+    expect(entries(await world.open(SALT + 65_521))).toEqual([]);
     expect(entries(await reopen())).toEqual([1, 2, 3]);
   });
 });
