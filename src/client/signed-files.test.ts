@@ -85,6 +85,7 @@ test("a policy also holds for calls about a whole folder or bucket", async () =>
     { ...rule("Deny", "dan", "s3:ListBucket", ""), Condition: { StringLike: { "s3:prefix": "docs/*" } } },
     rule("Allow", "eva", "s3:*", "/only/"),
     rule("Allow", "eva", "s3:*", "/eva/*"),
+    { ...rule("Allow", "eva", "s3:ListBucket", ""), Condition: { StringLike: { "s3:prefix": ["eva/*", "only/*"] } } },
   ];
   await rig.client().send(new PutBucketPolicyCommand({ Bucket: "ruled", Policy: JSON.stringify({ Statement }) }));
   const permissions = [
