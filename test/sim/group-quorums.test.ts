@@ -68,7 +68,7 @@ for (const { nodes, quorums, faults } of runs) {
 
 testSeeds(
   "quorums change during load and faults, and all nodes end with the same ones",
-  seeds,
+  { ...seeds, further: 6 },
   async (seed) => {
     const choices = ["majority", "sizes:3,3", "sizes:4,2", "sizes:2,4", "weighted:4,3/1=2,2=1,3=1,4=1,5=1"];
     let changed = 0;

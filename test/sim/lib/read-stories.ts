@@ -30,7 +30,7 @@ const noLoad: Load = {
 
 /** Runs `tell` on an otherwise idle cluster. `until` sleeps until a time of the fault schedule. */
 export async function story(
-  options: Partial<KeyspaceRunOptions>,
+  { seed = 1, ...options }: Partial<KeyspaceRunOptions> & { readonly seed?: number },
   tell: (client: Client, until: (ms: number) => Promise<void>) => Promise<void>,
 ): Promise<void> {
   let isTold = false;
@@ -53,7 +53,7 @@ export async function story(
     tuning,
     operations,
   } as const;
-  await runSimulation(keyspaceScenario(1, all));
+  await runSimulation(keyspaceScenario(seed, all));
   assert(isTold, "the story has ended");
 }
 
