@@ -174,9 +174,8 @@ test("a drain that lowers redundancy needs force and is reported; a dead node is
 
 test("leaders are spread by load, replicas by bytes, and a nearly full node sheds; then nothing moves", async () => {
   const controller = { splitBytes: 64 * 1_024, busyWorkPerSecond: 10 };
-  const faults = [{ type: "full-disk", atMs: 62_000, node: 4, freeBytes: 420 * 1_024, forMs: 12_000 }] as const;
-  // A known gap: with six of the seeds 1 to 9, one node still leads two hot tablets and another none.
-  const options = { seed: 3, nodes: 4, durationMs: 76_000, tuning: { controller }, network, faults };
+  const faults = [{ type: "full-disk", atMs: 72_000, node: 4, freeBytes: 420 * 1_024, forMs: 12_000 }] as const;
+  const options = { seed: 1, nodes: 4, durationMs: 86_000, tuning: { controller }, network, faults };
   await story(options, async (client, until) => {
     const starts = keys(12);
     const [hot, large] = [starts.slice(0, 4), starts.slice(4, 8)];
@@ -185,16 +184,19 @@ test("leaders are spread by load, replicas by bytes, and a nearly full node shed
         some.map((key) => keyspace.map.at(encodeKey("get", key, 1_000)).descriptor),
       );
     const load = async (forMs: number): Promise<void> => {
+      // An open loop, so that the load does not depend on the latency of the seed's network.
+      const calls: Promise<unknown>[] = [];
       for (const untilMs = client.nowMs + forMs; client.nowMs < untilMs; await client.sleep(100))
-        await client.call(1, ({ database }) => Promise.all(hot.map((key) => database.get(key))));
+        calls.push(client.call(1, ({ database }) => Promise.all(hot.map((key) => database.get(key)))));
+      await Promise.all(calls);
     };
-    await fill(client, starts);
+    await fill(client, starts, 0); // the load of writing files would still count a minute later
     for (const key of large) await at(client, 1, ({ database }) => database.put(key, key.repeat(10_000)));
     // All hot tablets are led by node 1, and node 4 has no large one.
     const gathered = await placed([...hot, ...large]);
     for (const to of [[1, 2, 3].map(nodeId), []]) {
       for (const { tablet } of gathered) await at(client, 1, ({ keyspace }) => keyspace.admin.move(tablet, to));
-      await load(to.length === 0 ? 25_000 : 12_000);
+      await load(to.length === 0 ? 35_000 : 12_000);
     }
     const settled = await placed(starts);
     expect(new Set((await placed(hot)).map(({ replicas }) => replicas[0])).size).toBe(4);
@@ -204,7 +206,7 @@ test("leaders are spread by load, replicas by bytes, and a nearly full node shed
     await load(15_000);
     expect(await placed(starts)).toEqual(settled);
 
-    await until(62_000);
+    await until(72_000);
     const before = (await report(client)).nodes[3]?.replicas ?? 0;
     await reportWhen(client, 11_500, ({ nodes }) => (nodes[3]?.replicas ?? before) < before);
   });
