@@ -29,6 +29,9 @@ import {
 const MISCONFIGURED: readonly unknown[] = ["28000", "28P01", "3D000", "3F000", "42501", "42703"];
 /** The pool's own default may be serializable, which would fail on a witness that commits meanwhile. */
 const BEGIN_OWN = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 500";
+/** COMMIT runs the query of a new holdable cursor, which may write. PREPARE TRANSACTION rejects such a cursor. */
+const IS_READ_ONLY = `SELECT pg_current_xact_id_if_assigned() IS NULL
+  AND NOT EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE is_holdable AND creation_time >= now())`;
 const ENABLE = "set it to at least max_connections, and restart the server";
 
 export class PostgresDialect implements Dialect {
@@ -89,7 +92,7 @@ export class PostgresDialect implements Dialect {
 
   async isReadOnly(connection: Connection): Promise<boolean> {
     try {
-      const { rows } = await connection.run("SELECT pg_current_xact_id_if_assigned() IS NULL");
+      const { rows } = await connection.run(IS_READ_ONLY);
       return rows[0]?.[0] === "t";
     } catch (error) {
       throw this.#explained(error);

@@ -3,7 +3,7 @@ import { sql as fragment } from "drizzle-orm";
 import { drizzle as drizzleMysql } from "drizzle-orm/mysql2";
 import { drizzle as drizzlePostgres } from "drizzle-orm/node-postgres";
 import { Kysely, MysqlDialect, PostgresDialect } from "kysely";
-import { createPool as createCallbackPool, type PoolConnection as CallbackConnection } from "mysql2";
+import { type PoolConnection as CallbackConnection, createPool as createCallbackPool } from "mysql2";
 import mysql from "mysql2/promise";
 import pg from "pg";
 import Cursor from "pg-cursor";
@@ -290,6 +290,17 @@ function postgresOnly(): void {
     await (await resource.begin(xid, call)).query("select pg_notify('paid', '1')");
     await expect(resource.prepare(xid, call)).rejects.toThrow(/cannot PREPARE.*NOTIFY/);
     expect(await resource.rollback(xid, call)).toBe("rolled-back");
+  });
+
+  test("a branch with a new holdable cursor does not commit with its vote, because COMMIT runs the query", async () => {
+    await using resource = await direct(banks.postgres.url, { connections: 1 });
+    await resource.query("declare earlier cursor with hold for select 1");
+    const [reader, holder] = [newXid(), newXid()];
+    await (await resource.begin(reader, call)).query("declare plain cursor for select 1");
+    expect(await resource.prepare(reader, call)).toBe("read-only");
+    await (await resource.begin(holder, call)).query("declare held cursor with hold for select 1");
+    await expect(resource.prepare(holder, call)).rejects.toThrow(/cannot PREPARE.*WITH HOLD/);
+    expect(await resource.rollback(holder, call)).toBe("rolled-back");
   });
 
   test("a COMMIT that is hidden from the check of the text is a heuristic outcome", async () => {
