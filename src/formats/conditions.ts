@@ -1,6 +1,6 @@
 /** Compares the values of a column with a constant, for rows and for the bounds in statistics. */
 import type { ColumnType } from "./columns.ts";
-import { parseDate, parseDecimal, parseTime, parseTimestamp } from "./value-text.ts";
+import { parseDate, parseDecimal, parseTime, parseTimestamp, parseUuid } from "./value-text.ts";
 
 export type Operator = "=" | "<" | "<=" | ">" | ">=";
 
@@ -10,7 +10,8 @@ export type Comparison = (value: unknown) => number;
 /** Undefined: the type has no order, or the constant is not one of its values. */
 export function comparisonWith(type: ColumnType, constant: unknown): Comparison | undefined {
   if (["string", "uuid"].includes(type.type) && typeof constant === "string") {
-    const text = type.type === "uuid" ? constant.toLowerCase() : constant;
+    const text = type.type === "uuid" ? parseUuid(constant) : constant;
+    if (text === undefined) return undefined;
     return (value) => (typeof value === "string" ? compareCodePoints(value, text) : Number.NaN);
   }
   const bound = rankOf(type, constant);

@@ -12,6 +12,10 @@ export const INFINITE_NANOS: bigint = 10n ** 40n;
 
 const pad = (number: number, width: number): string => String(number).padStart(width, "0");
 
+/** Returns it in lower case. */
+export const parseUuid = (text: string): string | undefined =>
+  /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(text) ? text.toLowerCase() : undefined;
+
 export function decimalText(unscaled: number | bigint, scale: number): string {
   if (scale === 0) return String(unscaled);
   const digits = String(unscaled < 0 ? -unscaled : unscaled).padStart(scale + 1, "0");

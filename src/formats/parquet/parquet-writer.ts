@@ -4,7 +4,15 @@ import { ParquetWriter as Encoder } from "hyparquet-writer/src/parquet-writer.js
 import { utf8 } from "../../base/bytes.ts";
 import { type Column, type ColumnType, typeName } from "../columns.ts";
 import { FormatError } from "../format-error.ts";
-import { INFINITE_NANOS, parseDate, parseDecimal, parseTime, parseTimestamp, TIMESTAMP_MAX } from "../value-text.ts";
+import {
+  INFINITE_NANOS,
+  parseDate,
+  parseDecimal,
+  parseTime,
+  parseTimestamp,
+  parseUuid,
+  TIMESTAMP_MAX,
+} from "../value-text.ts";
 import type { ParquetWriter, ParquetWriterOptions } from "./parquet.ts";
 
 type Element = ConstructorParameters<typeof Encoder>[0]["schema"][number];
@@ -175,8 +183,7 @@ function scalar(type: ColumnType, value: unknown): unknown {
   if (typeof value !== "string") return undefined;
   if (type.type === "string") return value;
   if (type.type === "json") return utf8(value);
-  if (type.type === "uuid")
-    return /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(value) ? value.toLowerCase() : undefined;
+  if (type.type === "uuid") return parseUuid(value);
   if (type.type === "date") return parseDate(value);
   const nanos = type.type === "time" ? parseTime(value) : type.type === "timestamp" ? parseTimestamp(value) : undefined;
   if (nanos === INFINITE_NANOS || nanos === -INFINITE_NANOS) return nanos < 0 ? -TIMESTAMP_MAX : TIMESTAMP_MAX;

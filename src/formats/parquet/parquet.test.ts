@@ -83,6 +83,11 @@ test("parquet/safe-skipping a row group is skipped only if no row matches, for e
   }
 });
 
+test("a constant that is not a value of the type has no comparison", () => {
+  for (const type of [{ type: "uuid" }, { type: "date" }, { type: "time" }] as const)
+    expect(comparisonWith(type, "000000000000400080000000000000ff"), type.type).toBeUndefined();
+});
+
 // Files by hand. Fields are named by their ids in parquet.thrift.
 
 function thrift(fields: Parameters<typeof serializeTCompactProtocol>[1]): Uint8Array {
