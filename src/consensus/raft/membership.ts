@@ -26,12 +26,14 @@ export class Membership {
   readonly #replicator: Replicator;
   readonly #transfer: LeadershipTransfer;
   #announced: LogIndex;
+  #announcedConfiguration: Configuration;
 
   constructor(replica: Replica, replicator: Replicator, transfer: LeadershipTransfer) {
     this.#replica = replica;
     this.#replicator = replicator;
     this.#transfer = transfer;
     this.#announced = replica.log.start.index;
+    this.#announcedConfiguration = replica.log.start.configuration;
   }
 
   change(members: readonly Member[], quorums: QuorumSpec | undefined): void {
@@ -79,6 +81,8 @@ export class Membership {
     if (index < this.#announced) this.#announced = index; // rolled back
     if (index <= this.#announced || index > commit) return;
     this.#announced = index;
+    if (configuration === this.#announcedConfiguration) return; // trimming the log has raised its index
+    this.#announcedConfiguration = configuration;
     effects.emit({ type: "configuration", configuration, index, committed: true });
   }
 
