@@ -1,7 +1,7 @@
 /**
  * Fingerprints of the stored and wire formats, taken from the source text. A module's fingerprint covers, in order:
- * its calls of `ByteWriter`, `ByteReader` and `DataView`; its protobuf fields; its version, magic and tag constants; and
- * the fields of the types that it parses from JSON, with all types that these refer to.
+ * its calls of `ByteWriter`, `ByteReader` and `DataView`; its protobuf fields; its version, magic and tag constants; its
+ * table of short field names; and the fields of the types that it parses from JSON, with all types that these refer to.
  *
  * Comments, local names and control flow do not count. So a new meaning of unchanged bytes is not detected, and a
  * refactoring that reorders calls is.
@@ -28,6 +28,7 @@ const VERSION_CONSTANT = /\bconst (?:[A-Z_]+_)?(?:VERSION|FORMAT|MAGIC)(?:: \w+)
 const TAG =
   /^(?:export )?const (?![A-Z_]*(?:MAX|MIN|MS|BYTES|ROWS)\b)\w+ = (?:\d\w*;|(?:\{[^{}()]*\}|\[[^[\]()]*\]) as const)|\bcase \d+:/gm;
 const TAG_TABLE = /^(?:export )?const [A-Z]\w+ = \{[\w\s:,]*\d,?\s*\} as const/gm;
+const SHORT_NAMES = /^const shortNames\b[^]*?^\};/gm;
 const JSON_TYPE =
   /JSON\.parse\(.*\) as ([^;\n]+)|\b(?:decode|decodeCatalogValue|jsonOf|objectOf|parseStored|unpack|SessionRows)<([^(\n]+)>/g;
 
@@ -44,7 +45,8 @@ export function fingerprints(given: Sources): ReadonlyMap<string, string> {
     const codec = [...calls, ...all(PROTOBUF_FIELD)];
     const roots = [...text.matchAll(JSON_TYPE)].map(([, cast, argument]) => cast ?? argument ?? "");
     const types = typesReachedFrom(roots.join(" "), path, sources, new Set());
-    const parts = [...codec, ...all(codec.length > 0 ? TAG : TAG_TABLE), ...all(VERSION_CONSTANT), ...types];
+    const tags = [...all(codec.length > 0 ? TAG : TAG_TABLE), ...all(SHORT_NAMES)];
+    const parts = [...codec, ...tags, ...all(VERSION_CONSTANT), ...types];
     const normalized = parts.join("\n").replace(/\b(?:export|readonly)\b|[\s,;|]/g, "");
     if (parts.length > 0) found.set(path, hash("sha256", normalized).slice(0, 12));
   }

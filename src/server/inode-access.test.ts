@@ -27,9 +27,9 @@ let root: Client;
 let anna: Client;
 const clients: Client[] = [];
 
-async function clientOf(account: Account): Promise<Client> {
+async function clientOf(account: Account, name = bucket): Promise<Client> {
   const service = new HttpInodes({ urls: [node.endpoint], clock, credentials: { token: account.token } });
-  const session = await ClientSession.open({ service, bucket, client: `${account.name}:/mnt/ü`, clock });
+  const session = await ClientSession.open({ service, bucket: name, client: `${account.name}:/mnt/ü`, clock });
   clients.push({ account, service, session });
   return { account, service, session };
 }
@@ -88,6 +88,23 @@ describe("permissions", () => {
     await session.change("unlink", await entry("anna/linked"));
     await read(anna, await ref("shared/s"));
     expect(await session.lock(await ref("shared/s"), lock)).toBeUndefined();
+  });
+
+  test("file-write/version-id: a write never replaces the version of another user", async () => {
+    await node.administer("files/create-bucket", { bucket: "kept" });
+    const { objects } = node.server.node.files ?? {};
+    await objects?.changeBucket("kept", (settings) => ({ ...settings, versioning: "enabled" }));
+    const first = await clientOf(node.root, "kept");
+    const second = await clientOf(await node.addUser("ben", "write,list bucket:kept"), "kept");
+    const top = await first.service.call("resolve", { bucket: "kept", path: "" });
+    const parent = { path: "", inode: top.attributes.inode };
+    const { attributes } = await first.session.change("create", { parent, name: "f", type: "file" });
+    const counts = [];
+    for (const writer of [first, first, second, second, first]) {
+      await write(writer, { path: "f", inode: attributes.inode });
+      counts.push((await objects?.listVersions({ bucket: "kept", limit: 10 }))?.versions.length);
+    }
+    expect(counts).toEqual([1, 1, 2, 2, 3]);
   });
 
   test("every call is denied outside of them, reveals no name, and changes nothing", async () => {

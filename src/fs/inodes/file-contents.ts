@@ -5,7 +5,8 @@
  *     changed in its row instead. If the transaction finds that the file does not fit there, it is rolled back and
  *     repeated with blobs, as in `objects/appends.ts`.
  * file-write/version-id. A version id never gets other bytes. In a versioned bucket a write adds a version, or replaces
- *     a *draft* and its id: an unlocked version that POSIX requests began less than `DRAFT_MS` ago.
+ *     a *draft* and its id: an unlocked version that the same user began with POSIX requests less than `DRAFT_MS` ago.
+ *     Replacing another user's version would need the permission to delete versions.
  *
  * Example for file-write/version-id:
  *     put a                     version 1
@@ -217,10 +218,11 @@ export class FileContents {
     const { location, newest } = file.found;
     const others = await versions.links.others(work.change, file);
     const modifiedMs = clock.wallMs();
-    const { draftMs = Number.NEGATIVE_INFINITY, accessed = timeOf(newest.modifiedMs) } = newest.posix ?? {};
-    const isDraft = size > 0 && Math.abs(modifiedMs - draftMs) < DRAFT_MS;
-    const began = file.target.bucket.settings.versioning === "enabled" ? (isDraft ? draftMs : modifiedMs) : undefined;
-    const times = { accessed, modified: work.now, changed: work.now, draftMs: began };
+    const { draft, accessed = timeOf(newest.modifiedMs) } = newest.posix ?? {};
+    const isDraft = size > 0 && draft?.[1] === work.user && Math.abs(modifiedMs - draft[0]) < DRAFT_MS;
+    const next = isDraft ? draft : ([modifiedMs, work.user] as const);
+    const isVersioned = file.target.bucket.settings.versioning === "enabled";
+    const times = { accessed, modified: work.now, changed: work.now, draft: isVersioned ? next : undefined };
     const posix = { ...numbered(location, newest), ...times, ...attributes };
     // Unique, and with a `-` because it is not the MD5 of the content
     const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]);

@@ -27,6 +27,8 @@ export type InodeAction = "stat" | "list" | "read" | "write" | "delete";
 
 export interface InodeOptions {
   readonly guard?: ChangeGuard | undefined;
+  /** Who makes the change (file-write/version-id). */
+  readonly user?: string;
   /**
    * Throws ACCESS_DENIED. It is called in the transaction, with the current object key of each name that the request
    * uses. The key of a directory ends in `/`, and that of the root is empty. A kept inode has its last key,

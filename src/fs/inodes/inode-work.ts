@@ -80,11 +80,13 @@ export class InodeView extends InodeFinder {
 export class InodeWork extends InodeView {
   readonly change: QueuedChange;
   readonly now: NonNullable<PosixFields["changed"]>;
+  readonly user: string;
 
   constructor(parts: StoreParts, change: QueuedChange, bucket: string, options: InodeOptions) {
     super(parts, change.rows, bucket, options);
     this.change = change;
     this.now = timeOf(parts.clock.wallMs());
+    this.user = options.user ?? "";
   }
 }
 

@@ -50,8 +50,8 @@ export async function create(work: InodeWork, request: Request<"create">): Promi
   const { parent, path } = entry;
   const { bucket } = parent.target;
   const isDraft = request.type === "file" && bucket.settings.versioning === "enabled";
-  const draft = { draftMs: isDraft ? parts.clock.wallMs() : undefined };
-  const empty = emptyVersion(work, { ...posix, ...draft, ...inherited(parent, request) });
+  const draft = isDraft ? ([parts.clock.wallMs(), work.user] as const) : undefined;
+  const empty = emptyVersion(work, { ...posix, draft, ...inherited(parent, request) });
   const isEncrypted = request.type === "file" && bucket.settings.isEncrypted === true;
   const version = isEncrypted ? { ...empty, attributes: { ...empty.attributes, encryption: MANAGED_MARK } } : empty;
   await parts.versions.add(work.change, { bucket, key: isDirectory ? keyOfDirectory(path) : path }, version);

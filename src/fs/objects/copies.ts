@@ -171,7 +171,7 @@ export async function moveObject(
   const found = (await versions.find(work.rows, old)) as FoundObject; // the caller has found it
   const { newest: row } = found;
   work.cause = "rename";
-  const own = { isIndexed: true as const, draftMs: undefined, changed: timeOf(clock.wallMs()) };
+  const own = { isIndexed: true as const, draft: undefined, changed: timeOf(clock.wallMs()) };
   const moved = { ...newVersionOf(row), posix: { ...numbered(found.location, row), ...own } };
   if (old.bucket.settings.versioning === "never") {
     const sharing = await versions.removeNewest(work, old, found, "object");

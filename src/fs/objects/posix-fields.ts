@@ -35,8 +35,8 @@ export interface PosixFields {
   readonly isIndexed?: true | undefined;
   /** Absent: one. */
   readonly links?: number | undefined;
-  /** When this version was begun, if further writes may replace it (`inodes/file-contents.ts`). */
-  readonly draftMs?: number | undefined;
+  /** When and by whom this version was begun, if further writes may replace it (`inodes/file-contents.ts`). */
+  readonly draft?: readonly [beganMs: number, user: string] | undefined;
   /** Only in a kept inode: its last key. */
   readonly keptAs?: string | undefined;
   /** Only in a kept inode: the folder quotas that count it (folder-quota/counts-kept). */
@@ -58,7 +58,7 @@ const shortNames: Readonly<Record<keyof PosixFields, string>> = {
   xattrs: "x",
   isIndexed: "n",
   links: "l",
-  draftMs: "v",
+  draft: "v",
   keptAs: "k",
   keptIn: "q",
 };
@@ -83,7 +83,7 @@ export function decodePosix(stored: StoredPosix): PosixFields {
 export function detached(fields: PosixFields | undefined): PosixFields | undefined {
   if (fields === undefined) return undefined;
   const generation = fields.inode === undefined ? fields.generation : (fields.generation ?? 0) + 1;
-  const { inode: _, isIndexed: __, links: ___, draftMs: ____, keptAs: _____, keptIn: ______, ...rest } = fields;
+  const { inode: _, isIndexed: __, links: ___, draft: ____, keptAs: _____, keptIn: ______, ...rest } = fields;
   return { ...rest, generation };
 }
 

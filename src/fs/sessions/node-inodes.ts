@@ -148,7 +148,7 @@ export class NodeInodes implements InodeService {
         // The store's result is the response
         (await slot.run(rows, change as () => Promise<unknown> as () => Promise<R>)) as unknown as Result,
     };
-    return this.#sequenced(slot, () => send({ ...optionsOf(name, request, caller), guard }));
+    return this.#sequenced(slot, () => send({ ...optionsOf(name, request, caller), guard, user: caller.user }));
   }
 
   /** replay/final-rejection. Another attempt may have succeeded meanwhile, and then its response is the result. */
