@@ -36,7 +36,7 @@ import { SALT_BOUND } from "../storage/wal/record-header.ts";
 import { readSmallFile, replaceFile } from "./small-files.ts";
 
 /** The format of everything in the directory, including keyspace rows. Earlier formats were never released. */
-export const DATA_FORMAT = 13;
+export const DATA_FORMAT = 14;
 const FILE = "identity";
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -58,6 +58,8 @@ export interface Identity {
   readonly key?: ClusterKey;
   /** Other nodes that were removed from the cluster (`removal-recorder.ts`). Absent: none. */
   readonly removed?: RemovedList;
+  /** The cluster has shrunk to this voter (removal-recorder/last-voter). */
+  readonly isLastVoter?: true | undefined;
   /** The node's floor (`version/version-floor.ts`). Absent: it has not stored one yet. */
   readonly clusterVersion?: number;
   /** Until then: the newest version of the build that created the directory, which may have stored such formats. */
@@ -90,6 +92,10 @@ export class StoredIdentity {
 
   storeRemoved(removed: RemovedList): Promise<void> {
     return this.#set({ removed });
+  }
+
+  storeLastVoter(isLastVoter: boolean): Promise<void> {
+    return this.#set({ isLastVoter: isLastVoter || undefined });
   }
 
   storeClusterVersion(clusterVersion: number): Promise<void> {
@@ -285,6 +291,7 @@ function parseIdentity(text: string, supported?: VersionRange): Identity {
     ...identity,
     ...(field("acceptor") === true ? { acceptor: true } : {}),
     ...(field("programGroup") === true ? { programGroup: true } : {}),
+    ...(field("isLastVoter") === true ? { isLastVoter: true } : {}),
     ...versions,
     ...parseKey(field("clusterIdentity"), field("clusterSecret")),
     ...parseRemoved(field("removedNodes")),
@@ -335,6 +342,7 @@ async function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
     programGroup,
     ...keys,
     removedNodes,
+    isLastVoter: identity.isLastVoter,
     clusterVersion: identity.clusterVersion,
     createdForVersion: identity.createdForVersion,
   };

@@ -157,7 +157,7 @@ export class NodeRuntime {
     const loss = lossOf(recovery, identity) ?? lostStartOf(recovery, config) ?? found.loss;
     const hasIntactLog = loss === undefined;
     if (loss !== undefined) {
-      const alone = isAlone(recovery, config); // before the log is closed, because its records are read from it
+      const alone = isAlone(recovery, config, identity); // reads records, so the log must be open
       await wal.close();
       if (alone) {
         throw new AlthingError(
@@ -229,6 +229,16 @@ export class NodeRuntime {
   /** Makes `peers.removed` durable. Fails with DISK_FULL, DISK_FAILED. */
   async storeRemoved(): Promise<void> {
     await this.#identity.storeRemoved(new Map(this.peers.removed));
+  }
+
+  /** removal-recorder/last-voter. Fails with DISK_FULL, DISK_FAILED. */
+  async storeLastVoter(isLastVoter: boolean): Promise<void> {
+    await this.#identity.storeLastVoter(isLastVoter);
+  }
+
+  /** Whether no other node may have a copy, as far as that is known without an open group. */
+  get mayBeAlone(): boolean {
+    return mayBeAlone(this.config, this.identity);
   }
 
   get nodeId(): NodeId {
@@ -448,14 +458,17 @@ function lostStartOf(recovery: WalRecovery, { acceptor = false }: NodeConfig): s
 const hasConfiguration = (kind: RecordKind): boolean =>
   kind === RecordKind.configuration || kind === RecordKind.acceptedConfiguration || kind === RecordKind.start;
 
-/** True if the log lists no other voter. Without a configuration in the log, the settings apply. */
-function isAlone(recovery: WalRecovery, config: NodeConfig): boolean {
+const mayBeAlone = ({ initialMembers }: NodeConfig, { isLastVoter }: Identity): boolean =>
+  isLastVoter === true || initialMembers?.length === 1;
+
+/** True if there is no other voter. A damaged log may have lost the configuration that removed the others. */
+function isAlone(recovery: WalRecovery, config: NodeConfig, identity: Identity): boolean {
   let newest: Configuration | undefined;
   for (const record of recovery.groups.get(META_GROUP) ?? []) {
     if (!hasConfiguration(record.kind)) continue;
     if (record.body.length > 0) newest = decodeConfiguration(record.body);
   }
-  if (newest === undefined) return config.initialMembers?.length === 1;
+  if (newest === undefined || identity.isLastVoter === true) return mayBeAlone(config, identity);
   const voters = incomingVoters(newest);
   return voters.length === 1 && voters[0] === config.id;
 }

@@ -26,7 +26,6 @@ import { PeerCalls } from "../group/peers/node-calls.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
-import { verifyClaim } from "./verify-claim.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
 import { clusterId, NodeRuntime } from "./node-runtime.ts";
@@ -37,6 +36,7 @@ import { sampleResources } from "./resource-sampler.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
 import { Keyspace, type KeyspaceTuning } from "./tablets/keyspace.ts";
+import { verifyClaim } from "./verify-claim.ts";
 import { COMMIT } from "./version/build.ts";
 import { ClusterVersion } from "./version/cluster-version.ts";
 import { VoterController } from "./voters/voter-controller.ts";
@@ -184,7 +184,7 @@ export class AlthingNode {
         store: damageOf(store),
         directory: META_DIRECTORY,
         isAlone: () =>
-          isAlone(config) || !group.members.some(({ id, role }) => role === "voter" && id !== group.nodeId),
+          runtime.mayBeAlone || !group.members.some(({ id, role }) => role === "voter" && id !== group.nodeId),
         notify: () => coordination.alarms.raiseCorrupt(),
         fail: (error) => {
           if (!isClosing) runtime.fail(error);
@@ -343,7 +343,7 @@ async function openMeta(
     return { engine: noEngine, store: await statelessStore(ports), group };
   }
   const discard = async (damage: AlthingError, wasAlone = false): Promise<void> => {
-    if (wasAlone || isAlone(config)) throw noOtherCopy(damage);
+    if (wasAlone || runtime.mayBeAlone) throw noOtherCopy(damage);
     ports.observer.observe({ type: "engine-discarded", level: "warn", why: damage.message });
     await engines.discard(ENGINE_DIRECTORY);
   };
@@ -395,11 +395,6 @@ const damageOf = (store: Store): DamageSource => ({
   },
   onDamage: (damaged) => store.listen({ published: () => undefined, replaced: () => undefined, damaged }),
 });
-
-/** The cluster began with this node alone, so no other one has a copy. */
-function isAlone({ initialMembers }: NodeConfig): boolean {
-  return initialMembers?.length === 1;
-}
 
 function compactionMode(config: AutoCompaction): AutoCompactionMode {
   switch (config.mode) {

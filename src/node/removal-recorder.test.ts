@@ -78,6 +78,13 @@ class Cluster {
     }).length;
   }
 
+  /** Returns the paths of the files that remain. */
+  deleteLog(id: number): () => readonly string[] {
+    const { files } = this.#sites.get(id)?.disk ?? new FakeDisk();
+    for (const path of [...files.keys()]) if (path.startsWith("wal/")) files.delete(path);
+    return () => [...files.keys()].filter((path) => !path.startsWith("wal/"));
+  }
+
   async stored(id: number): Promise<readonly number[]> {
     const disk = this.#sites.get(id)?.disk ?? new FakeDisk();
     const json = fromUtf8((await readSmallFile(disk, "identity", 10_000)) ?? new Uint8Array(0));
@@ -114,6 +121,27 @@ describe.each(consensusEngines)("on %s", (consensus) => {
     expect(await cluster.until(cluster.node(1).audit.list({ limit: 10 }))).toMatchObject([
       { action: "peer.login", chain: "failures", details: { reason: "node 3 was removed from the cluster" } },
     ]);
+  });
+
+  test("removal-recorder/last-voter the last node keeps its store if its log is lost", async () => {
+    const cluster = await Cluster.open(consensus);
+    for (const id of [3, 2]) await cluster.remove(id, 1);
+    await cluster.stop(1, 2, 3);
+    const files = cluster.deleteLog(1);
+    const before = files();
+    await expect(cluster.start(1)).rejects.toThrow("there is no other copy; nothing was changed");
+    expect(files()).toEqual(before);
+  });
+
+  test("removal-recorder/last-voter ends when another voter has joined", async () => {
+    const cluster = await Cluster.open(consensus);
+    for (const id of [3, 2]) await cluster.remove(id, 1);
+    await cluster.until(cluster.node(1).coordination.cluster.add(MemberAddRequest.make({ peerUrls: ["http://n4:1"] })));
+    await cluster.start(4);
+    await cluster.clock.advance(3_000);
+    await cluster.stop(1);
+    cluster.deleteLog(1);
+    await expect(cluster.start(1)).resolves.toBeUndefined();
   });
 });
 

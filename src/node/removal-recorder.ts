@@ -7,8 +7,11 @@
  *     removed member without one.
  * removal-recorder/only-when-committed. A node with such an entry is removed once a committed configuration lacks it,
  *     and is not older than one that had it. Until then the removal may fail, or be undone by the next leader.
+ * removal-recorder/last-voter. The identity file also records that the cluster has shrunk to this node. If it then
+ *     finds its log or its store damaged, it does not delete them in order to fetch a copy that no node has.
  */
 import type { LogIndex, NodeId } from "../base/ids.ts";
+import { hasOneVoter, isVoter } from "../consensus/contract/configuration.ts";
 import type { Directory } from "../coordination/directory.ts";
 import { leavingMembers } from "../coordination/leaving-members.ts";
 import type { GroupHandle } from "../group/handle.ts";
@@ -37,7 +40,7 @@ export class RemovalRecorder {
     const step = (): Promise<StepResult> => this.#step();
     this.#task = new BackgroundTask(runtime.ports, { name: "removed-nodes", busyDelayMs: POLL_MS, step });
     const check = (): void => {
-      if (this.#exclude() || !this.#isStored) this.#task.wake();
+      if (this.#exclude() || !this.#isStored || this.#hasLastVoterChanged) this.#task.wake();
     };
     runtime.peers.onRemoved = () => this.#task.wake();
     this.#unsubscribe = [group.onChange(check), directory.onChange(check)];
@@ -52,6 +55,14 @@ export class RemovalRecorder {
   get #isStored(): boolean {
     const { peers, identity } = this.#sources.runtime;
     return peers.removed.size === (identity.removed?.size ?? 0);
+  }
+
+  /** removal-recorder/last-voter. The settings of a node that began alone say the same. */
+  get #hasLastVoterChanged(): boolean {
+    const { runtime, group } = this.#sources;
+    const { configuration } = group.status();
+    const isLast = hasOneVoter(configuration) && isVoter(configuration, runtime.nodeId);
+    return isLast ? !runtime.mayBeAlone : runtime.identity.isLastVoter === true;
   }
 
   /** Returns true if a removal is not committed yet. */
@@ -69,8 +80,10 @@ export class RemovalRecorder {
   }
 
   async #step(): Promise<StepResult> {
+    const { runtime } = this.#sources;
     const isPending = this.#exclude();
-    if (!this.#isStored) await this.#sources.runtime.storeRemoved();
-    return isPending ? "busy" : "idle";
+    if (!this.#isStored) await runtime.storeRemoved();
+    if (this.#hasLastVoterChanged) await runtime.storeLastVoter(runtime.identity.isLastVoter !== true);
+    return isPending || this.#hasLastVoterChanged ? "busy" : "idle";
   }
 }

@@ -550,11 +550,10 @@ export class Keyspace {
   }
 
   #holdsOnlyCopy(): boolean {
-    const { initialMembers } = this.#options.runtime.config;
     const isAlone = [...this.#replicas.open].some(({ group }) => {
       const voters = group.members.filter(({ role }) => role === "voter");
       return voters.length === 1 && voters[0]?.id === group.nodeId;
     });
-    return isAlone || initialMembers?.length === 1;
+    return isAlone || this.#options.runtime.mayBeAlone;
   }
 }
