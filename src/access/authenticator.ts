@@ -275,10 +275,10 @@ export class Authenticator {
   signedBy(id: string, origin: Origin, verify: (secret: string) => void): Principal | undefined {
     const { users } = this.#options;
     const key = users?.accessKey(id);
-    const record = key && users?.record(key.user);
-    if (key === undefined || record === undefined) return undefined;
+    const serial = users?.keySerial(id);
+    if (key === undefined || serial === undefined) return undefined;
     this.checkSignature(key, origin, verify);
-    return userPrincipal(key.user, { type: "access-key", id, serial: record.serial }, origin.address);
+    return userPrincipal(key.user, { type: "access-key", id, serial }, origin.address);
   }
 
   /** Calls `verify`, and records the attempt. Fails as it and `LoginGuard` do. */

@@ -53,7 +53,8 @@ interface CompiledUser {
   readonly record: UserRecord;
   readonly roles: readonly RoleRecord[];
   readonly grants: Grants;
-  readonly keys: ReadonlySet<string>;
+  /** Their serials, by id. */
+  readonly keys: ReadonlyMap<string, number | undefined>;
   readonly tokens: ReadonlySet<string>;
   /** The version of the users at which `record` and `roles` were last compared with the directory. */
   version: number;
@@ -293,6 +294,8 @@ export class Authorizer implements AccessControl {
     const found = this.#user(user);
     if (found === undefined) return undefined;
     const { record, grants } = found;
+    if (credential.type === "access-key")
+      return found.keys.get(credential.id) === credential.serial ? grants : undefined;
     if (credential.serial !== (credential.type === "password" ? record.passwordSerial : record.serial))
       return undefined;
     // authenticate/guest-passwords
@@ -300,7 +303,6 @@ export class Authorizer implements AccessControl {
     // The token of a login would otherwise open new sessions after NOLOGIN or VALID UNTIL.
     if (credential.type === "password" && tokenKey !== undefined && record.sql !== undefined)
       if (!record.sql.canLogin || hasExpired(record.sql, this.#clock.wallMs())) return undefined;
-    if (credential.type === "access-key" && !found.keys.has(credential.id)) return undefined;
     return credential.type === "token" && !found.tokens.has(credential.id) ? undefined : grants;
   }
 
@@ -326,7 +328,8 @@ export class Authorizer implements AccessControl {
       return cached;
     }
     const grants = record.isAdmin ? EVERYTHING : new Grants([record, ...roles].flatMap((one) => one.permissions));
-    const [keys, tokens] = [new Set(record.keys), new Set(record.tokens.map(({ id }) => id))];
+    const keys = new Map(record.keys.map((id) => [id, users.keySerial(id)]));
+    const tokens = new Set(record.tokens.map(({ id }) => id));
     const user = { record, roles, grants, keys, tokens, version };
     this.#compiled.set(name, user);
     return user;

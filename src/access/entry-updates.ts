@@ -29,7 +29,11 @@ export function replaceEntry(directory: Directory, name: string, bytes: Uint8Arr
 }
 
 /** 48 random bits, never 0. */
-export const newSerial = (random: Random): number => random.bytes(6).reduce((sum, byte) => sum * 256 + byte, 0) + 1;
+export const newSerial = (random: Random): number => serialOf(random.bytes(6));
+
+/** The serial that the first six of these random bytes determine. */
+export const serialOf = (bytes: Uint8Array): number =>
+  bytes.subarray(0, 6).reduce((sum, byte) => sum * 256 + byte, 0) + 1;
 
 const causes: Readonly<Record<UserErrorReason, (name: string) => string>> = {
   "user-exists": () => "the user already exists",

@@ -63,6 +63,7 @@ export type Credential =
   | { readonly type: "password"; readonly serial: number }
   /** `serial` distinguishes the user from an earlier one with the same name. */
   | { readonly type: "certificate"; readonly serial: number }
+  /** `serial` is that of the access key, whose id can be reused, or that of the token's user. */
   | { readonly type: "access-key" | "token"; readonly id: string; readonly serial: number };
 
 /** An authenticated client. Immutable. */

@@ -25,7 +25,7 @@ import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
-import { newSerial, replaceEntry, updateEntries, userError } from "./entry-updates.ts";
+import { newSerial, replaceEntry, serialOf, updateEntries, userError } from "./entry-updates.ts";
 import { checkPermissions } from "./permissions.ts";
 import { BOOTSTRAP_ROLE, isPredefinedRole, oidOfRole } from "./role-oids.ts";
 import { isVerifier, SCRAM_SALT_BYTES, scramVerifier } from "./scram-verifier.ts";
@@ -122,6 +122,12 @@ export class StoredUsers implements Users {
     const key = secret === undefined ? undefined : { id, secret, user };
     this.#keys.set(entry, { key });
     return key;
+  }
+
+  /** Distinguishes an access key from an earlier one with the same id. It is part of the secret's random nonce. */
+  keySerial(id: string): number | undefined {
+    const entry = this.#options.directory.get(accessKeyRow(id));
+    return entry && serialOf(decodeKey(entry.bytes).sealed);
   }
 
   list({ after = "", limit = LIST_LIMIT }: Parameters<Users["list"]>[0] = {}): readonly User[] {

@@ -142,6 +142,14 @@ test("invalid requests get no credentials", async () => {
   expect((await call(rig.admin, { path: B, service: "sts" })).code).toBe("AuthorizationHeaderMalformed");
 });
 
+test("temporary-key/ends-with-issuer: a new key with the same id does not revive it", async () => {
+  const stolen = await rig.users.createKey("ada");
+  const ofStolen = await assume(stolen);
+  await rig.users.removeKey(stolen.id);
+  const renewed = await rig.users.createKey("ada", { id: stolen.id, secret: "another-secret" });
+  expect([await get(ofStolen, B), await get(await assume(renewed), B)]).toEqual(["ExpiredToken", "ok"]);
+});
+
 test("temporary-key/ends-with-issuer: by expiry, removal of the key, and rotation", async () => {
   const parent = await rig.users.createKey("ada");
   const [ofParent, rotated] = [await assume(parent), await assume(rig.admin)];
