@@ -105,6 +105,11 @@ describe("permissions", () => {
       counts.push((await objects?.listVersions({ bucket: "kept", limit: 10 }))?.versions.length);
     }
     expect(counts).toEqual([1, 1, 2, 2, 3]);
+
+    const appended = await node.fetch(second.account, "files/kept/f?append=a", { method: "PUT", body: "z" });
+    expect(appended.status).toBe(200);
+    await write(first, { path: "f", inode: attributes.inode });
+    expect((await objects?.listVersions({ bucket: "kept", limit: 10 }))?.versions).toHaveLength(4);
   });
 
   test("every call is denied outside of them, reveals no name, and changes nothing", async () => {

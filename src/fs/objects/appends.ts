@@ -142,7 +142,8 @@ async function attemptIn(
     await versions.add(work, target, version);
   } else {
     const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = old;
-    const posix = withoutTimes(numbered(found.location, old)); // inode/stable-number
+    // inode/stable-number, file-write/version-id: the version may now have the bytes of another user
+    const posix = { ...withoutTimes(numbered(found.location, old)), draft: undefined };
     await versions.grow(work, target, found, { ...rest, etag, attributes, content: joined, modifiedMs, posix });
   }
   if (token !== undefined) await recordToken(work, { versions, tokensMax }, target, token, result);
