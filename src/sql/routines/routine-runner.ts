@@ -140,19 +140,27 @@ export class RoutineRunner implements SessionRoutines {
     const { session } = stack;
     const [mayEndTransaction, ended] = [!session.isInBlock, stack.transactionsEnded];
     const isSingle = options.mayCommit && session.begin().isUntouched;
-    for (const attempts = new Attempts(); ; ) {
-      const block = session.begin();
-      block.isUsed = true;
-      try {
-        const run = await this.#runOnce(statement, options, mayEndTransaction);
-        if (isSingle) await session.commit();
-        return run;
-      } catch (error) {
-        const mayRetry = isSingle && stack.transactionsEnded === ended && isRetryable(afterWrites(error), block, true);
-        if (!mayRetry || !attempts.allowsAnother(error, undefined)) throw afterWrites(error);
-        session.rollBack();
-        session.check();
+    const { advisoryLocks } = session;
+    advisoryLocks.beginStatement();
+    try {
+      for (const attempts = new Attempts(); ; ) {
+        const block = session.begin();
+        block.isUsed = true;
+        try {
+          const run = await this.#runOnce(statement, options, mayEndTransaction);
+          if (isSingle) await session.commit();
+          return run;
+        } catch (error) {
+          const mayRetry =
+            isSingle && stack.transactionsEnded === ended && isRetryable(afterWrites(error), block, true);
+          if (!mayRetry || !attempts.allowsAnother(error, undefined)) throw afterWrites(error);
+          advisoryLocks.undoAttempt();
+          session.rollBack();
+          session.check();
+        }
       }
+    } finally {
+      advisoryLocks.endStatement();
     }
   }
 

@@ -156,6 +156,8 @@ describe("advisory/counted-once: a statement that is retried after a concurrent 
     { text: update("pg_advisory_unlock"), before: 2, after: 1 },
     { text: inFunction("pg_try_advisory_lock"), before: 0, after: 1 },
     { text: inFunction("pg_advisory_unlock"), before: 1, after: 0 },
+    { text: `explain analyze ${update("pg_try_advisory_lock")}`, before: 0, after: 1 },
+    { text: `explain analyze ${update("pg_advisory_unlock")}`, before: 2, after: 1 },
   ])("changes the count from $before to $after: $text", async ({ text, before, after }) => {
     const { pass, a, b, starts } = await setUp();
     await b.run(`select pg_advisory_lock(1) from generate_series(1, ${before})`);
@@ -168,6 +170,15 @@ describe("advisory/counted-once: a statement that is retried after a concurrent 
     expect(await a.run("select pg_try_advisory_xact_lock(1)")).toEqual([after === 0 ? "t" : "f"]);
     const unlocked = await b.run("select count(*) from generate_series(1, 3) g where pg_advisory_unlock(g / g)");
     expect(unlocked.at(-1)).toBe(String(after));
+  });
+
+  test("and a DO block that is retried after a serialization failure", async () => {
+    const { a } = await setUp();
+    await a.run("create sequence attempts");
+    const block = `do $$ begin perform pg_advisory_lock(1);
+      if nextval('attempts') < 3 then raise serialization_failure; end if; end $$`;
+    expect(await a.run(block)).toEqual(["DO"]);
+    expect(await a.run("select pg_advisory_unlock(1), pg_advisory_unlock(1)")).toEqual(["t|f"]);
   });
 
   test("keeps its lock between the attempts", async () => {

@@ -30,56 +30,63 @@ export async function explainQuery(
   const block = session.begin();
   block.isUsed = true;
   const { placement } = session.services;
-  for (const attempts = new Attempts(); ; ) {
-    let statement: SqlStatement | undefined;
-    let options = requested;
-    try {
-      const catalog = await setup.current(block);
-      const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
-      const context = {
-        ...setup.context(block, catalog, given.parameterTypes),
-        changes,
-        hasParameters,
-        variables,
-        onHiddenRows: () => void (options = { ...options, hidesRows: true }),
-      };
-      const execution = setup.execution(block, catalog, given.parameters);
-      if ("SelectStmt" in query) {
-        ({ statement } = execution);
-        const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
-        if (options.isAnalyzed && isWriting) checkWritable(session, block, "SELECT FOR UPDATE");
-        const lines = await explain(
-          { operator, placements: placementsOf(reads, catalog, placement) },
+  const { advisoryLocks } = session;
+  advisoryLocks.beginStatement();
+  try {
+    for (const attempts = new Attempts(); ; ) {
+      let statement: SqlStatement | undefined;
+      let options = requested;
+      try {
+        const catalog = await setup.current(block);
+        const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
+        const context = {
+          ...setup.context(block, catalog, given.parameterTypes),
+          changes,
+          hasParameters,
+          variables,
+          onHiddenRows: () => void (options = { ...options, hidesRows: true }),
+        };
+        const execution = setup.execution(block, catalog, given.parameters);
+        if ("SelectStmt" in query) {
+          ({ statement } = execution);
+          const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
+          if (options.isAnalyzed && isWriting) checkWritable(session, block, "SELECT FOR UPDATE");
+          const lines = await explain(
+            { operator, placements: placementsOf(reads, catalog, placement) },
+            execution,
+            options,
+          );
+          if (options.isAnalyzed && isWriting) await session.runner.finish(execution);
+          return lines;
+        }
+        const plan = planChange({ node: query, text }, context);
+        if (options.isAnalyzed) checkWritable(session, block, plan.verb.split(" ")[0] ?? "");
+        // The planner created it
+        const operator = changeOperator(plan.description.title, plan.description.source as Operator | undefined);
+        const run = async (measured: Execution): Promise<void> => {
+          const from = setup.now();
+          const rows = await session.runner.change(
+            { plan },
+            { ...execution, ...measured, session: execution.session, statement: execution.statement },
+          );
+          const milliseconds = Number(setup.now() - from) / 1_000;
+          measured.measures?.set(operator.info, { rows, loops: 1, milliseconds });
+        };
+        return await explain(
+          { operator, run, placements: placementsOf(plan.reads, catalog, placement) },
           execution,
           options,
         );
-        if (options.isAnalyzed && isWriting) await session.runner.finish(execution);
-        return lines;
+      } catch (error) {
+        if (!attempts.allowsAnother(error, setup.knownCatalog(block)) || !isRetryable(error, block, false))
+          throw afterWrites(error);
+        statement?.writes.close();
+        await statement?.writes.undo(); // sql-session/safe-retry
+        advisoryLocks.undoAttempt();
       }
-      const plan = planChange({ node: query, text }, context);
-      if (options.isAnalyzed) checkWritable(session, block, plan.verb.split(" ")[0] ?? "");
-      // The planner created it
-      const operator = changeOperator(plan.description.title, plan.description.source as Operator | undefined);
-      const run = async (measured: Execution): Promise<void> => {
-        const from = setup.now();
-        const rows = await session.runner.change(
-          { plan },
-          { ...execution, ...measured, session: execution.session, statement: execution.statement },
-        );
-        const milliseconds = Number(setup.now() - from) / 1_000;
-        measured.measures?.set(operator.info, { rows, loops: 1, milliseconds });
-      };
-      return await explain(
-        { operator, run, placements: placementsOf(plan.reads, catalog, placement) },
-        execution,
-        options,
-      );
-    } catch (error) {
-      if (!attempts.allowsAnother(error, setup.knownCatalog(block)) || !isRetryable(error, block, false))
-        throw afterWrites(error);
-      statement?.writes.close();
-      await statement?.writes.undo(); // sql-session/safe-retry
     }
+  } finally {
+    advisoryLocks.endStatement();
   }
 }
 
