@@ -40,4 +40,6 @@ export function undoNestedEffects(execution: SessionExecution): void {
   const { filesBefore: files, notificationsBefore: notifications } = execution;
   if (block.state.files !== files) block.state = { ...block.state, files }; // sql-files/with-commit
   if (block.state.notifications !== notifications) block.state = { ...block.state, notifications };
+  const { settingsBefore: settings } = execution;
+  if (block.state.settings !== settings) block.state = { ...block.state, settings };
 }

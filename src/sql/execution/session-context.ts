@@ -280,6 +280,7 @@ export interface SessionExecution extends ChangeExecution {
   readonly sagaWritesBefore: DeferredWrites | undefined;
   readonly filesBefore: TransactionBlock["state"]["files"];
   readonly notificationsBefore: TransactionBlock["state"]["notifications"];
+  readonly settingsBefore: TransactionBlock["state"]["settings"];
   /** Defaults to the node's sequences. */
   readonly sequences?: Sequences;
   /** It only evaluates expressions of a routine, so it has no writes and is not retried. */

@@ -303,6 +303,7 @@ export class StatementSetup {
       sagaWritesBefore: block.state.sagaWrites,
       filesBefore: block.state.files,
       notificationsBefore: block.state.notifications,
+      settingsBefore: block.state.settings,
     };
   }
 

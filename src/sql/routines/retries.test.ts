@@ -84,6 +84,17 @@ describe("routines/effects-once, routines/notices-once", () => {
     expect(client.received.notifications.map(({ payload }) => payload)).toEqual(["2"]);
   });
 
+  test("a statement that calls set_config itself keeps only the settings of its last attempt", async () => {
+    const { server, other, client } = await setUp();
+    const running = client.start(`set session_replication_role = replica;
+      with counted as materialized (select set_config('my.count', (current_setting('my.count')::int + 1)::text, false))
+      update t set n = n + 1 from counted where id = 2`);
+    await server.cluster.pass(50);
+    await other.run("commit");
+    await server.until(running);
+    expect(await client.run("show my.count")).toEqual(["1"]);
+  });
+
   test("a statement that fails sends its notices before the error", async () => {
     const { client, messages } = await setUp();
     expect(await client.run("update t set parent = 7 where id = 1")).toEqual([expect.stringMatching(/^23503/)]);
