@@ -15,6 +15,8 @@ test.each([
   ["select '\\'; commit", "COMMIT"],
   ["select größe$a$ from t; commit; select $a$", "COMMIT"],
   ["create function f() returns int begin atomic select case when true then 1 end; end; commit", "COMMIT"],
+  ["create view v as select begin, atomic from t; end", "END"],
+  ["create function f(begin atomic) returns int return 1; rollback and chain", "ROLLBACK"],
 ])("transactionControlIn() finds the command in %j", (script, command) => {
   expect(transactionControlIn(script)).toBe(command);
 });
@@ -31,6 +33,7 @@ test.each([
   "select 1 -- ; commit",
   "select 1 /* /* */ ; commit */",
   "create function f() returns int\nbegin atomic select 1; end",
+  "create or replace procedure p() begin atomic select 1; select 2; end;",
   "select '; commit",
 ])("transactionControlIn() finds nothing in %j", (script) => {
   expect(transactionControlIn(script)).toBeUndefined();

@@ -9,6 +9,7 @@ const DOLLAR_QUOTE = /\$(?:[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$/y;
 const LINE_COMMENT = /--[^\n\r]*/y;
 /** A string continues after white space that contains a line break. */
 const CONTINUATION = /'[ \t\f\v]*(?:--[^\n\r]*)?[\n\r](?:[ \t\n\r\f\v]|--[^\n\r]*[\n\r])*'/y;
+const ROUTINE = /^CREATE (?:OR REPLACE )?(?:FUNCTION|PROCEDURE)\b/;
 const CONTROL = /^(?:BEGIN|START TRANSACTION|COMMIT|END|ABORT|PREPARE TRANSACTION|ROLLBACK(?!(?: \w+)? TO\b))\b/;
 
 /** Returns the first such command, as in `COMMIT`. `ROLLBACK TO SAVEPOINT` is none. */
@@ -18,14 +19,16 @@ export function transactionControlIn(script: string): string | undefined {
   let previous = "";
   let isInBody = false; // of `BEGIN ATOMIC …; END`, whose last statement is an END
   for (const token of tokensOf(script)) {
-    isInBody ||= first[0] === "CREATE" && previous === "BEGIN" && token === "ATOMIC";
-    if (isInBody && token === "END" && (previous === ";" || previous === "ATOMIC")) isInBody = false;
+    isInBody ||= previous === "BEGIN" && token === "ATOMIC" && ROUTINE.test(first.join(" "));
+    const endsBody = isInBody && token === "END" && (previous === ";" || previous === "ATOMIC");
     previous = token;
-    if (token === ";" && !isInBody) {
+    if (endsBody) isInBody = false;
+    else if (token === ";") {
+      // A body has no other transaction control, and the two words may have been names.
       const control = CONTROL.exec(first.join(" "))?.[0];
       if (control !== undefined) return control;
       first = [];
-    } else if (first.length < 3) first.push(token);
+    } else if (first.length < 4) first.push(token);
   }
   return undefined;
 }

@@ -3,6 +3,7 @@
  * Source  the documentation of node-postgres: "pg.Pool" and "pg.Client".
  */
 import type { Resource } from "../../tm/resource.ts";
+import { tokensOf } from "../../tm/transaction-control.ts";
 import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
 import {
@@ -149,7 +150,8 @@ class PgConnection<Client> implements Connection<Client> {
     }
     const withoutCallback = args.filter((arg) => arg !== callback);
     if (config.callback !== undefined) withoutCallback[0] = { ...config, callback: undefined };
-    const result = rejection === undefined ? this.#observed(guard, withoutCallback) : Promise.reject(rejection);
+    const result =
+      rejection === undefined ? this.#observed(guard, config.text, withoutCallback) : Promise.reject(rejection);
     if (callback === undefined) return result;
     result.then(
       (value) => process.nextTick(callback, null, value),
@@ -158,13 +160,14 @@ class PgConnection<Client> implements Connection<Client> {
     return undefined;
   }
 
-  async #observed(guard: BranchGuard, args: readonly unknown[]): Promise<PgResults> {
+  async #observed(guard: BranchGuard, script: unknown, args: readonly unknown[]): Promise<PgResults> {
     guard.running++;
     try {
       const results = (await this.#client.query(...args)) as PgResults;
       for (const { command, rowCount } of listOf(results)) guard.observe(command, rowCount ?? 0);
       // The check of the text misses a ROLLBACK that is hidden with `standard_conforming_strings = off`.
-      if (!guard.isClosed && this.#client.getTransactionStatus?.() === "I") guard.escaped();
+      const hasEnded = listOf(results).some(({ command }) => isHiddenRollback(command, script));
+      if (!guard.isClosed && (hasEnded || this.#client.getTransactionStatus?.() === "I")) guard.escaped();
       return results;
     } finally {
       guard.running--;
@@ -191,5 +194,9 @@ interface QueryConfig {
   readonly submit?: unknown;
   readonly callback?: unknown;
 }
+
+/** The status misses it if a new transaction follows. The tag alone may be that of ROLLBACK TO SAVEPOINT. */
+const isHiddenRollback = (command: string, script: unknown): boolean =>
+  command === "ROLLBACK" && typeof script === "string" && ![...tokensOf(script)].includes("ROLLBACK");
 
 const listOf = (results: PgResults): readonly PgResult[] => ("command" in results ? [results] : results);

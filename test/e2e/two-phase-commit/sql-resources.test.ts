@@ -303,11 +303,11 @@ function postgresOnly(): void {
     expect(await resource.rollback(holder, call)).toBe("rolled-back");
   });
 
-  test("a COMMIT that is hidden from the check of the text is a heuristic outcome", async () => {
+  test.each(["commit", "rollback and chain", "rollback; begin"])("a hidden %s is a heuristic outcome", async (end) => {
     await using resource = await direct(banks.postgres.url);
     const { xid, client } = await depositIn(resource);
     await client.query("set local standard_conforming_strings = off");
-    await client.query("select '\\''; commit; select ''");
+    await client.query(`select '\\''; ${end}; select ''`);
     await expect(resource.prepare(xid, call)).rejects.toThrow("the transaction manager begins and ends it");
     expect(await resource.rollback(xid, call)).toBe("unknown");
   });
