@@ -58,6 +58,35 @@ test("job-storage/atomic-publish a job reads files and rows of a cluster, and wr
   }
 }, 180_000); // three jobs, each with processes of its own
 
+test("a job does not start where its folder could not be renamed", async () => {
+  await using node = await start({ memory: true });
+  const { files } = node;
+  await files.createBucket("books");
+  await files.write("books/in", "a b a\n");
+  await files.setQuota("books/limited/", { bytes: 1_000 });
+  await files.createBucket("locked");
+  await files.enableObjectLock("locked", null);
+  await files.write("locked/in", "a b a\n");
+  await files.createBucket("versioned");
+  const body = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+  expect((await fetch(`http://${node.address}/versioned?versioning`, { method: "PUT", body })).status).toBe(200);
+  await files.write("versioned/out/part-00000", "old");
+  await files.remove("versioned/out/", { recursive: true });
+
+  const chain = fileURLToPath(new URL("./testing/chain-job.ts", import.meta.url));
+  const onEvent = vi.fn<() => void>();
+  const options = { input: "books/in", endpoints: [node.address], executors: 1, onEvent };
+  const run = (output: string) => runJobFile(chain, { ...options, output });
+  await expect(run("versioned/out")).rejects.toThrow("versioned/out/ has older versions");
+  await expect(run("books/limited")).rejects.toThrow("books/limited/ has a quota");
+  await expect(run("locked/out")).rejects.toThrow("the bucket locked has object lock");
+  await expect(
+    runJobFile(chain, { ...options, input: "locked/in", output: 'keyspace:["count"]', where: "nodes" }),
+  ).rejects.toThrow("the bucket locked has object lock, so the nodes cannot");
+  expect(onEvent).not.toHaveBeenCalled();
+  expect(await run("versioned/ou")).toMatchObject({ output: "versioned/ou" });
+}, 180_000); // five jobs, each with processes of its own
+
 test("a job reads SQL tables, all in one snapshot, whatever happens to them meanwhile", async () => {
   const folder = await mkdtemp(join(tmpdir(), "althing-table-job-"));
   const node = await start({ memory: true });

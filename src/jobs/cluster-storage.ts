@@ -75,6 +75,20 @@ export class ClusterStorage implements JobStorage {
     return false;
   }
 
+  /** A user with permissions on only a prefix cannot read the settings of its bucket. The rename then reports them. */
+  async renameProblem(path: string): Promise<string | undefined> {
+    const [bucket = ""] = path.split("/");
+    const folder = folderOf(path);
+    const [lock, usage, quotas] = await Promise.all([
+      this.#files.objectLock(bucket).catch(ignoreDenied),
+      this.#files.usage(folder).catch(ignoreDenied),
+      this.#files.folderQuotas(folder).catch(ignoreDenied),
+    ]);
+    if (lock?.enabled === true) return `the bucket ${bucket} has object lock`;
+    if ((usage?.files ?? 0) > 0) return `${folder} has older versions of deleted files`;
+    return quotas?.[0] === undefined ? undefined : `${quotas[0].path} has a quota`;
+  }
+
   async put(localFile: string, path: string): Promise<void> {
     await this.#files.write(path, await openAsBlob(localFile));
   }
@@ -94,6 +108,10 @@ export class ClusterStorage implements JobStorage {
   close(): void {
     this.#files.close();
   }
+}
+
+function ignoreDenied(error: unknown): undefined {
+  if (!hasCode(error, "ACCESS_DENIED")) throw error;
 }
 
 const folderOf = (path: string): string => (path.endsWith("/") ? path : `${path}/`);

@@ -90,13 +90,24 @@ export async function outputLocation(
   return output;
 }
 
-/** Fails with ALREADY_EXISTS if the output exists. */
+/** Fails with ALREADY_EXISTS if the output exists, and with REQUEST_INVALID if it could not be published. */
 export async function checkFree(storages: Storages, output: StorageLocation): Promise<void> {
-  if (await (await storages.at(output.type)).exists(output.path))
+  const storage = await storages.at(output.type);
+  if (await storage.exists(output.path))
     throw new AlthingError(
       "ALREADY_EXISTS",
       `Cannot write ${output.path}: it exists, and a job replaces nothing; remove it, or name another output`,
     );
+  const problem = await storage.renameProblem?.(output.path);
+  if (problem !== undefined)
+    throw invalid(`Cannot write ${output.path}: ${problem}, so no folder can be renamed to it; name another output`);
 }
+
+/** The bucket of the first input that is in one. Other machines stage rows and output for S3 there. */
+export const stagingBucketOf = (inputs: JobInputs): string | undefined =>
+  inputs
+    .flat(2)
+    .find((location) => location?.type === "cluster")
+    ?.path.split("/")[0];
 
 const invalid = (message: string): AlthingError => new AlthingError("REQUEST_INVALID", message);

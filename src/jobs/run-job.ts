@@ -47,6 +47,7 @@ import {
   lastAsRows,
   outputLocation,
   sinkLocation,
+  stagingBucketOf,
 } from "./job-locations.ts";
 import type { JobResult, RunJobOptions, SubmitOptions } from "./job-options.ts";
 import { deliverHere } from "./local-delivery.ts";
@@ -381,13 +382,18 @@ class JobRun {
     if ("unshippable" in packed) return runLocally(packed.unshippable);
     if ((s3?.accessKey ?? s3?.sessionToken) !== undefined && this.#options.sendKey !== true)
       return runLocally("it uses s3://, and the nodes get the key for that only with --send-key");
-    if (isStaged(output) && !inputs.flat(2).some((location) => location?.type === "cluster"))
-      return runLocally("neither input nor output is in a bucket, where the nodes could store intermediate files");
+    const storage = await this.#storages.at("cluster");
+    if (isStaged(output)) {
+      const bucket = stagingBucketOf(inputs);
+      if (bucket === undefined)
+        return runLocally("neither input nor output is in a bucket, where the nodes could store intermediate files");
+      const problem = await storage.renameProblem?.(`${bucket}/${STAGING}`);
+      if (problem !== undefined) return runLocally(`${problem}, so the nodes cannot store intermediate files there`);
+    }
     const { followJob, submitJob } = await import("./cluster/submitted-job.ts");
     const jobs = await this.#jobs();
     if (!(await jobs.areJobsRun()))
       return runLocally("no node runs jobs; start them with --job-slots, or an embedded node with jobSlots");
-    const storage = await this.#storages.at("cluster");
     const job = await submitJob(
       jobs,
       storage,

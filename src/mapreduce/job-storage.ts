@@ -44,6 +44,8 @@ export interface JobStorage {
   resolve?(path: string): Promise<string>;
   /** Whether a file or a non-empty folder exists. */
   exists(path: string): Promise<boolean>;
+  /** Why `renameFolder` would fail for a target that does not exist, if that is known. */
+  renameProblem?(path: string): Promise<string | undefined>;
   /** Durably copies or moves a local file to the path. */
   put(localFile: string, path: string): Promise<void>;
   renameFile(from: string, to: string): Promise<void>;

@@ -13,7 +13,7 @@ import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
 import type { SinkLocation } from "../../mapreduce/output-sink.ts";
-import { isStaged, type JobInputs } from "../job-locations.ts";
+import { isStaged, type JobInputs, stagingBucketOf } from "../job-locations.ts";
 import type { JobResult, JobRunEvent, SubmitOptions } from "../job-options.ts";
 import { hashOf } from "../shipped-program.ts";
 import type { JobClient } from "./job-client.ts";
@@ -64,13 +64,8 @@ export async function submitJob(
   const { params = {}, partitions, splitMb, memoryMb = 512, maxAttempts, taskTimeoutMs } = options;
   const { priority = 1, compress = false, pointer, queue, network = false } = options;
   const { id = randomBytes(6).toString("hex") } = options;
-  const bucket =
-    inputs
-      .flat(2)
-      .find((location) => location?.type === "cluster")
-      ?.path.split("/")[0] ?? "";
   const staging = isStaged(output)
-    ? `${bucket}/.althing-job-${id}`
+    ? `${stagingBucketOf(inputs) ?? ""}/.althing-job-${id}`
     : output.path.replace(/[^/]*$/, `.althing-job-${id}`);
   const header: JobHeader = {
     id,
