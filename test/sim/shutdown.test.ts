@@ -78,6 +78,17 @@ test("handover/no-return: nodes that shut down together do not wait for each oth
   });
 });
 
+test("handover/no-return: a node that is already closing declines, and does not fail the handover", async () => {
+  const faults = [{ type: "crash", node: 3, mode: "process", atMs: 6_000, downMs: 500 }] as const;
+  await story({ faults }, async (client, until) => {
+    await splitAndGather(client, [], 1);
+    await at(client, 3, ({ keyspace }) => keyspace.close());
+    await drain(client, 1);
+    expect(await leader(client)).toBe(2);
+    await until(6_000);
+  });
+});
+
 test("handover/locks-first: a transfer that fails is repeated", async () => {
   const faults = [2, 3].map((node) => ({ type: "stalled-disk", node, atMs: 4_000, forMs: 1_500 }) as const);
   await story({ faults }, async (client, until) => {
