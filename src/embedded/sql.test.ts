@@ -124,6 +124,22 @@ test("sql.pg() calls toPostgres(), as pg does", async () => {
   expect(rows).toEqual([{ text: "(1,2)" }]);
 });
 
+const callback = (): void => undefined;
+
+test.each<[string, (client: pg.Client) => unknown]>([
+  ["a callback", (client) => client.query("select 1", callback)],
+  ["a callback after the values", (client) => client.query("select $1::int", [1], callback)],
+  ["a callback in the query", (client) => client.query({ text: "select 1", callback } as pg.QueryConfig)],
+  ["a callback of connect", (client) => client.connect(callback)],
+  ["a callback of end", (client) => client.end(callback)],
+  ["a cursor", (client) => client.query({ submit: callback })],
+])("pg-adapter/throws-early: sql.pg() rejects %s", async (_, call) => {
+  await node.sql.transaction(async (sql) => {
+    expect(() => call(sql.pg<pg.Client>())).toThrow("Cannot use sql.pg()");
+    expect((await sql.pg().query("select 1 as n")).rows).toEqual([{ n: 1 }]);
+  });
+});
+
 /** Runs `work` in a transaction on an empty table. Returns the error's message, or else the committed ids. */
 async function outcomeOf(work: (sql: Sql, add: (sql: Sql, id: number) => Promise<unknown>) => Promise<unknown>) {
   await node.sql.exec("create table if not exists ids (id int); delete from ids");

@@ -6,6 +6,8 @@
  * pg-adapter/one-at-a-time. A second BEGIN is rejected: its COMMIT or ROLLBACK could act on the other's savepoint.
  * pg-adapter/own-statements. A library's transaction has the statements of the client that ran its BEGIN. If its
  *     ROLLBACK also undoes another statement, the outer transaction fails (sql-block/no-silent-undo).
+ * pg-adapter/throws-early. A call with a callback or a cursor throws synchronously. Its caller ignores the returned
+ *     promise, so it would wait forever, and a rejection would end the process.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { PgAdapter, PgQuery, PgResult, SqlParameter } from "../../database/sql-api.ts";
@@ -39,9 +41,15 @@ export class TransactionAsPgPool implements PgAdapter {
     this.#run = run;
   }
 
-  async query(query: string | PgQuery, given?: readonly unknown[]): Promise<PgResult> {
+  query(query: string | PgQuery, given?: readonly unknown[], callback?: unknown): Promise<PgResult> {
+    const config = typeof query === "string" ? {} : query;
+    if ("submit" in config) throw invalid("it has no cursors and streams; use DECLARE");
+    rejectCallbacks(given, callback, "callback" in config ? config.callback : undefined);
+    return this.#query(query, given);
+  }
+
+  async #query(query: string | PgQuery, given?: readonly unknown[]): Promise<PgResult> {
     const { text, values = [], rowMode, types }: PgQuery = typeof query === "string" ? { text: query } : query;
-    if (typeof query !== "string" && "submit" in query) throw invalid("it has no cursors and streams; use DECLARE");
     if (PREPARE.test(text)) throw invalid("its transaction stays open, so it cannot be prepared");
     const [, verb, modes] = CONTROL.exec(text) ?? [];
     if (verb !== undefined) return await this.#control(verb.toUpperCase(), modes);
@@ -90,7 +98,8 @@ export class TransactionAsPgPool implements PgAdapter {
     return response;
   }
 
-  connect(): Promise<PgAdapter> {
+  connect(callback?: unknown): Promise<PgAdapter> {
+    rejectCallbacks(callback);
     return Promise.resolve(new TransactionAsPgPool(this.#block, this.#run));
   }
 
@@ -99,12 +108,18 @@ export class TransactionAsPgPool implements PgAdapter {
     return;
   }
 
-  end(): Promise<void> {
+  end(callback?: unknown): Promise<void> {
+    rejectCallbacks(callback);
     return Promise.resolve();
   }
 }
 
 const invalid = (reason: string): AlthingError => new AlthingError("REQUEST_INVALID", `Cannot use sql.pg(): ${reason}`);
+
+/** pg-adapter/throws-early */
+function rejectCallbacks(...candidates: readonly unknown[]): void {
+  if (candidates.some((it) => typeof it === "function")) throw invalid("it takes no callbacks; await its promises");
+}
 
 /** `pg` reads a timestamp without a time zone as local time, so it writes dates in local time too. */
 function asPgWrites(value: unknown): SqlParameter {
