@@ -39,7 +39,10 @@ export interface ConstraintResult {
 export async function addConstraint(ddl: DdlContext, table: Table, node: ConstraintNode): Promise<ConstraintResult> {
   await ddl.pace(namingWork(table.constraints));
   const given = node.conname;
-  if (given !== undefined && table.constraints.some(({ name }) => name === given)) {
+  // `addKey` reports a taken index name as 42P07, which idempotent migrations catch as `duplicate_table`.
+  const hasNewIndex = ["CONSTR_PRIMARY", "CONSTR_UNIQUE"].includes(node.contype ?? "") && node.indexname === undefined;
+  const isIndexTaken = hasNewIndex && table.indexes.some(({ name }) => name === given);
+  if (given !== undefined && !isIndexTaken && table.constraints.some(({ name }) => name === given)) {
     throw ddl.error("42710", `constraint "${given}" for relation "${table.name}" already exists`);
   }
   if (node.is_no_inherit === true) throw notSupported("NO INHERIT");
