@@ -128,6 +128,11 @@ export class TabletMap {
     return this.#locations.length > 0;
   }
 
+  /** True if some tablet has no replica but the one on this node. */
+  hasOnlyReplica(node: NodeId): boolean {
+    return this.descriptors.some(({ replicas }) => replicas.length === 1 && replicas[0] === node);
+  }
+
   /** In key order. */
   get descriptors(): readonly TabletDescriptor[] {
     this.#descriptors ??= this.#locations.map(({ descriptor }) => descriptor);

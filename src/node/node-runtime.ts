@@ -10,7 +10,7 @@ import { Scope } from "../base/scope.ts";
 import { supportedVersions } from "../config/cluster-version.ts";
 import type { Limits } from "../config/limits.ts";
 import { checkNodeConfig, type NodeConfig } from "../config/node-config.ts";
-import { type Configuration, decodeConfiguration, incomingVoters } from "../consensus/contract/configuration.ts";
+import { type Configuration, decodeConfiguration, hasOnlyState } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import { withVoterLimit } from "../consensus/contract/learners.ts";
 import { type LogRecord, RecordKind } from "../consensus/contract/record.ts";
@@ -45,6 +45,7 @@ type OpenGroup = Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange
 
 /** The use of a data directory. Neither use can read the data of the other. */
 export type DirectoryUse = "cluster-node" | "program-group";
+type Use = { readonly holds: DirectoryUse; readonly hasOnlyReplica: (() => Promise<boolean>) | undefined };
 
 export class NodeRuntime {
   readonly ports: Ports;
@@ -125,12 +126,20 @@ export class NodeRuntime {
     parts.peers.onUnknown = (group, from) => this.host.unknownFrame(group, from);
   }
 
-  /** Fails with CONFIG_INVALID, the errors of `openDataDirectory`, ADDRESS_IN_USE, DISK_FULL, DISK_FAILED. */
-  static async open(ports: Ports, config: NodeConfig, holds: DirectoryUse = "cluster-node"): Promise<NodeRuntime> {
+  /**
+   * `hasOnlyReplica` is called if the log is lost, before anything is deleted.
+   * Fails with CONFIG_INVALID, the errors of `openDataDirectory`, ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
+   */
+  static async open(
+    ports: Ports,
+    config: NodeConfig,
+    holds: DirectoryUse = "cluster-node",
+    hasOnlyReplica?: () => Promise<boolean>,
+  ): Promise<NodeRuntime> {
     checkNodeConfig(config);
     const scope = new Scope();
     try {
-      return await NodeRuntime.#openIn(scope, ports, config, holds);
+      return await NodeRuntime.#openIn(scope, ports, config, { holds, hasOnlyReplica });
     } catch (error) {
       // A disk that cannot open a file cannot close one either; the first error is more informative.
       await scope.close().catch(() => undefined);
@@ -138,7 +147,8 @@ export class NodeRuntime {
     }
   }
 
-  static async #openIn(scope: Scope, ports: Ports, config: NodeConfig, holds: DirectoryUse): Promise<NodeRuntime> {
+  static async #openIn(scope: Scope, ports: Ports, config: NodeConfig, use: Use): Promise<NodeRuntime> {
+    const { holds, hasOnlyReplica } = use;
     const supported = { ...supportedVersions, max: config.clusterVersionMax ?? supportedVersions.max };
     const owner: Owner = {
       nodeId: config.id,
@@ -159,10 +169,11 @@ export class NodeRuntime {
     if (loss !== undefined) {
       const alone = isAlone(recovery, config, identity); // reads records, so the log must be open
       await wal.close();
-      if (alone) {
+      if (alone || (await hasOnlyReplica?.()) === true) {
+        const copy = alone ? "there is no other copy" : "it has the only replica of a tablet";
         throw new AlthingError(
           "GROUP_DAMAGED",
-          `Cannot open the node: ${loss}, and there is no other copy; nothing was changed, restore from a backup`,
+          `Cannot open the node: ${loss}, and ${copy}; nothing was changed, restore from a backup`,
         );
       }
       // Durable before anything is deleted: if a crash follows, what is left has no vote.
@@ -461,7 +472,7 @@ const hasConfiguration = (kind: RecordKind): boolean =>
 const mayBeAlone = ({ initialMembers }: NodeConfig, { isLastVoter }: Identity): boolean =>
   isLastVoter === true || initialMembers?.length === 1;
 
-/** True if there is no other voter. A damaged log may have lost the configuration that removed the others. */
+/** True if no other voter has the state. A damaged log may have lost the configuration that removed the others. */
 function isAlone(recovery: WalRecovery, config: NodeConfig, identity: Identity): boolean {
   let newest: Configuration | undefined;
   for (const record of recovery.groups.get(META_GROUP) ?? []) {
@@ -469,8 +480,7 @@ function isAlone(recovery: WalRecovery, config: NodeConfig, identity: Identity):
     if (record.body.length > 0) newest = decodeConfiguration(record.body);
   }
   if (newest === undefined || identity.isLastVoter === true) return mayBeAlone(config, identity);
-  const voters = incomingVoters(newest);
-  return voters.length === 1 && voters[0] === config.id;
+  return hasOnlyState(newest, nodeId(config.id));
 }
 
 /** A number for the cluster's name: 48 bits of FNV-1a. It keeps nodes of different clusters apart and is no secret. */

@@ -9,7 +9,7 @@ import { JoinTokens } from "../access/join-tokens.ts";
 import { type EntranceSettings, NodeAccess } from "../access/node-access.ts";
 import type { Users } from "../access/users.ts";
 import { type AlthingError, hasCode } from "../base/errors.ts";
-import { type Incarnation, META_GROUP, type NodeId } from "../base/ids.ts";
+import { type Incarnation, META_GROUP, type NodeId, nodeId as nodeIdOf } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import type { AutoCompaction, NodeConfig } from "../config/node-config.ts";
 import type { Member } from "../consensus/contract/configuration.ts";
@@ -23,6 +23,7 @@ import type { MasterKeys } from "../fs/encryption/keyring.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
 import { PeerCalls } from "../group/peers/node-calls.ts";
+import { TabletMap } from "../keyspace/tablet-map.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
@@ -145,7 +146,8 @@ export class AlthingNode {
     const tasks = new TaskRegistry();
     const ports = { ...hostPorts, tasks };
     await using scope = new Scope();
-    const runtime = scope.own(await NodeRuntime.open(ports, config));
+    const isIrreplaceable = (): Promise<boolean> => hasOnlyReplica(ports, engines, config);
+    const runtime = scope.own(await NodeRuntime.open(ports, config, "cluster-node", isIrreplaceable));
     const audit = scope.own(new NodeAudit(ports, config.limits));
     runtime.peers.onDenied = (reason, address) => {
       const event = { category: "login", action: "peer.login", outcome: "failure", user: undefined } as const;
@@ -370,6 +372,21 @@ async function openMeta(
       if (!hasCode(error, "DATA_CORRUPT") || attempt > 1) throw error;
       await discard(error);
     }
+  }
+}
+
+/** According to the meta group's last checkpoint, because the log is lost. False if that is lost, too. */
+async function hasOnlyReplica(ports: Ports, engines: EngineOpener, config: NodeConfig): Promise<boolean> {
+  if (config.acceptor === true || (await readDamageMarker(ports.disk, META_DIRECTORY)) !== undefined) return false;
+  await using scope = new Scope();
+  try {
+    const engine = scope.own(await engines.open(ENGINE_DIRECTORY));
+    const store = new Store({ engine, kernels: ports.kernels, clock: ports.clock });
+    await store.durable.load();
+    return TabletMap.from(store.directory).hasOnlyReplica(nodeIdOf(config.id));
+  } catch (error) {
+    if (!hasCode(error, "DATA_CORRUPT")) throw error;
+    return false;
   }
 }
 

@@ -4,18 +4,22 @@ import type { Client } from "../access/authenticator.ts";
 import { NODE } from "../access/principal.ts";
 import { assert } from "../base/assert.ts";
 import { fromUtf8 } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
 import { logIndex, nodeId } from "../base/ids.ts";
 import { type ConsensusEngine, consensusEngines } from "../config/node-config.ts";
 import { markLeaving } from "../coordination/leaving-members.ts";
 import { MemberAddRequest, MemberRemoveRequest } from "../coordination/messages.ts";
 import { REMOVED_GRACE_MS } from "../group/peers/removed-nodes.ts";
+import { AppendMachine } from "../sim/testing/append-machine.ts";
 import { FakeDisk, FakeNetwork, fakePorts, fakeRandom } from "../sim/testing/fake-ports.ts";
 import { configOf } from "../sim/testing/group-scenario.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import type { EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { AlthingNode } from "./node.ts";
+import { openReplicatedNode } from "./replicated-node.ts";
 import { readSmallFile } from "./small-files.ts";
+import { TABLET_ENGINE_DIRECTORY } from "./tablets/tablet-engine.ts";
 
 class Cluster {
   readonly clock = new ManualClock();
@@ -85,6 +89,27 @@ class Cluster {
     return () => [...files.keys()].filter((path) => !path.startsWith("wal/"));
   }
 
+  /** The next attempt to open the tablets' engine finds it damaged. */
+  damageTablets(id: number): void {
+    const engines = this.#sites.get(id)?.engines;
+    assert(engines !== undefined, "the node has run", { id });
+    const open = engines.open.bind(engines);
+    engines.open = async (directory) => {
+      if (directory !== TABLET_ENGINE_DIRECTORY) return await open(directory);
+      engines.open = open;
+      throw new AlthingError("DATA_CORRUPT", "a value fails its checksum");
+    };
+  }
+
+  /** Writes a row, and moves its tablet to these nodes. */
+  async placeRow(replicas: readonly number[]): Promise<void> {
+    const { keyspace } = this.node(1);
+    assert(keyspace !== undefined, "node 1 is no acceptor");
+    await this.until(keyspace.database.put("key", "value"));
+    for (const { tablet } of keyspace.descriptors) await this.until(keyspace.admin.move(tablet, replicas.map(nodeId)));
+    await this.clock.advance(5_000);
+  }
+
   async stored(id: number): Promise<readonly number[]> {
     const disk = this.#sites.get(id)?.disk ?? new FakeDisk();
     const json = fromUtf8((await readSmallFile(disk, "identity", 10_000)) ?? new Uint8Array(0));
@@ -143,6 +168,57 @@ describe.each(consensusEngines)("on %s", (consensus) => {
     cluster.deleteLog(1);
     await expect(cluster.start(1)).resolves.toBeUndefined();
   });
+
+  test("tablet-engine/damaged the only replica of a tablet is kept if its engine or its log is damaged", async () => {
+    const cluster = await Cluster.open(consensus);
+    await cluster.placeRow([2]);
+    await cluster.stop(2);
+    cluster.damageTablets(2);
+    await expect(cluster.start(2)).rejects.toThrow("there is no other copy of the store");
+    await cluster.start(2);
+    expect(await cluster.until(cluster.node(1).keyspace?.database.get("key"))).toBe("value");
+    await cluster.stop(2);
+    const files = cluster.deleteLog(2);
+    const before = files();
+    await expect(cluster.start(2)).rejects.toThrow("it has the only replica of a tablet; nothing was changed");
+    expect(files()).toEqual(before);
+  });
+
+  test("tablet-engine/damaged a node that has lost its log starts if the only replica is elsewhere", async () => {
+    const cluster = await Cluster.open(consensus);
+    await cluster.placeRow([2]);
+    await cluster.stop(3);
+    cluster.deleteLog(3);
+    await expect(cluster.start(3)).resolves.toBeUndefined();
+  });
+});
+
+test("removal-recorder/last-voter an acceptor is no other copy", async () => {
+  const cluster = await Cluster.open("paxos", [3]);
+  await cluster.remove(2, 1);
+  await cluster.stop(1);
+  cluster.deleteLog(1);
+  await expect(cluster.start(1)).rejects.toThrow("there is no other copy; nothing was changed");
+});
+
+test("removal-recorder/last-voter also applies to the group of an application", async () => {
+  const cluster = await Cluster.open("raft");
+  const { clock } = cluster;
+  const [network, disk] = [new FakeNetwork(), new FakeDisk()];
+  const peers = [1, 2].map((id) => ({ id, address: `n${id}:1` }));
+  const start = (id: number, own: FakeDisk) => {
+    own.spaceBytes = 1e12;
+    const ports = fakePorts({ clock, network, disk: own, random: fakeRandom(id) });
+    const machine = new AppendMachine();
+    return cluster.until(openReplicatedNode(ports, { id, dir: "", peers, machine }, { consensus: "raft" }));
+  };
+  const [first, second] = [await start(1, disk), await start(2, new FakeDisk())];
+  await clock.advance(2_000);
+  await cluster.until(first.removeMember(2));
+  await clock.advance(2_000);
+  await cluster.until(Promise.all([first.close(), second.close()]));
+  for (const path of [...disk.files.keys()]) if (path.startsWith("wal/")) disk.files.delete(path);
+  await expect(start(1, disk)).rejects.toThrow("there is no other copy; nothing was changed");
 });
 
 test("removal-recorder/only-when-committed a removal that fails excludes no node", async () => {

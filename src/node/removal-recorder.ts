@@ -9,9 +9,10 @@
  *     and is not older than one that had it. Until then the removal may fail, or be undone by the next leader.
  * removal-recorder/last-voter. The identity file also records that the cluster has shrunk to this node. If it then
  *     finds its log or its store damaged, it does not delete them in order to fetch a copy that no node has.
+ *     Acceptors do not count, because they have no state to send.
  */
 import type { LogIndex, NodeId } from "../base/ids.ts";
-import { hasOneVoter, isVoter } from "../consensus/contract/configuration.ts";
+import { hasOnlyState, isJoint } from "../consensus/contract/configuration.ts";
 import type { Directory } from "../coordination/directory.ts";
 import { leavingMembers } from "../coordination/leaving-members.ts";
 import type { GroupHandle } from "../group/handle.ts";
@@ -25,7 +26,7 @@ const POLL_MS = 100;
 export interface RemovalSources {
   readonly runtime: NodeRuntime;
   readonly group: Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange">;
-  /** Empty on an acceptor. */
+  /** Empty on an acceptor, and in the group of an application. */
   readonly directory: Pick<Directory, "list" | "onChange">;
 }
 
@@ -61,7 +62,7 @@ export class RemovalRecorder {
   get #hasLastVoterChanged(): boolean {
     const { runtime, group } = this.#sources;
     const { configuration } = group.status();
-    const isLast = hasOneVoter(configuration) && isVoter(configuration, runtime.nodeId);
+    const isLast = !isJoint(configuration) && hasOnlyState(configuration, runtime.nodeId);
     return isLast ? !runtime.mayBeAlone : runtime.identity.isLastVoter === true;
   }
 

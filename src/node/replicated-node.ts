@@ -16,6 +16,7 @@ import { bootstrapMember } from "./bootstrap.ts";
 import { checkedGroup } from "./checked-group.ts";
 import { checkedMachine } from "./checked-machine.ts";
 import { NodeRuntime } from "./node-runtime.ts";
+import { RemovalRecorder } from "./removal-recorder.ts";
 
 export interface PeerOptions {
   /** Starts at 1. No two running nodes may have the same, even if one of them was removed. */
@@ -171,7 +172,10 @@ export async function openReplicatedNode<Result, Query, QueryResult>(
           machine: checkedMachine(options.machine),
           ...(core === undefined ? {} : { core }),
         });
+    const directory = { list: () => [], onChange: () => () => undefined };
+    const recorder = new RemovalRecorder({ runtime, group, directory }); // removal-recorder/last-voter
     return new ReplicatedNode(group, runtime.failed, async () => {
+      await recorder.close();
       await group.close();
       await runtime.close();
     });

@@ -118,6 +118,12 @@ export function mayLead(configuration: Configuration, id: NodeId): boolean {
   return isVoter(configuration, id) && !isAcceptor(configuration, id);
 }
 
+/** True if this node is the only voter that stores the state. Any other voters are acceptors. */
+export function hasOnlyState(configuration: Configuration, id: NodeId): boolean {
+  const others = incomingVoters(configuration).filter((voter) => voter !== id);
+  return mayLead(configuration, id) && !others.some((voter) => mayLead(configuration, voter));
+}
+
 /** The verified quorum system of a non-joint configuration, or the reason why it has no safe one. */
 export function configurationQuorums(configuration: Configuration): QuorumVerdict {
   const { members, quorums = { type: "majority" } } = configuration;

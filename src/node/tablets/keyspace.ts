@@ -554,6 +554,8 @@ export class Keyspace {
       const voters = group.members.filter(({ role }) => role === "voter");
       return voters.length === 1 && voters[0]?.id === group.nodeId;
     });
-    return isAlone || this.#options.runtime.mayBeAlone;
+    const { mayBeAlone, nodeId } = this.#options.runtime;
+    // No replica is open yet while the engine is checked at the start.
+    return isAlone || mayBeAlone || this.#map.hasOnlyReplica(nodeId);
   }
 }
