@@ -150,7 +150,7 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
     });
 
     it("seeks to an event, copies the permalink, and starts new runs", async () => {
-      const page = await open("#raft?at=2400&commands=1000-request-write,1700-stop-1");
+      const page = await open("#raft?at=2460&commands=1000-request-write,1700-stop-1");
       await expect.poll(() => page.locator(".clock").innerText(), WAIT).toBe("2.40 s");
       await page.getByRole("listitem").filter({ hasText: "You crashed node 1" }).locator(".time").click();
       await expect.poll(() => page.locator(".clock").innerText(), WAIT).toBe("1.70 s");
@@ -187,8 +187,8 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
         const page = await browser.newPage({ colorScheme });
         complaints.push(complaintsOf(page));
         await page.addInitScript(BARE_BROWSER);
-        await page.goto(`${home}#raft?at=2400&commands=1000-request-write,1700-stop-1`);
-        await says(page, /Node 3 timed out waiting for the leader/);
+        await page.goto(`${home}#raft?at=2460&commands=1000-request-write,1700-stop-1`);
+        await says(page, /Node 2 timed out waiting for the leader/);
         expect(await faintTexts(page)).toEqual([]);
         await page.close();
       },
@@ -226,8 +226,8 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
 
     if (process.env["ALTHING_SCREENSHOTS"] === "1") {
       it("takes the screenshot for the guide", async () => {
-        const page = await open("#raft?at=2400&commands=1000-request-write,1700-stop-1");
-        await says(page, /Node 3 timed out waiting for the leader/);
+        const page = await open("#raft?at=2460&commands=1000-request-write,1700-stop-1");
+        await says(page, /Node 2 timed out waiting for the leader/);
         await page.screenshot({ path: join(root, "docs/images/laboratory.png") });
       });
     }
