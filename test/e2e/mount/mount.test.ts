@@ -73,26 +73,6 @@ describeWithNeeds("althing mount", needs, () => {
     expect(await files.text("data/uploaded/ü.txt")).toBe("hello world\n");
   });
 
-  if (isLong) {
-    it("starts one run of a subscribed saga when the last writer closes a file", async () => {
-      const seen: string[] = [];
-      const on = { bucket: "data", prefix: "inbox/" };
-      const record = saga("record", { on }, async (ctx, { type, cause, key, size }: FileEvent) => {
-        await ctx.step("record", () => void seen.push(`${type} ${cause} ${key} ${size}`));
-      });
-      await using client = await connect(cluster.endpoints);
-      await using _ = await openEngine(client, { sagas: [record] });
-      await a.sh(`mkdir inbox; exec 3> inbox/ü.txt 4>> inbox/ü.txt
-        printf one >&3; sync inbox/ü.txt; exec 3>&-
-        printf two >&4; exec 4>&-`);
-      await expect.poll(() => seen, { timeout: 60_000 }).not.toEqual([]);
-      await b.sh("cat inbox/ü.txt; rm inbox/ü.txt");
-      // The runs of one file are ordered, so an event for a write or a read would come before the deletion.
-      await expect.poll(() => seen.at(-1), { timeout: 60_000 }).toMatch(/^deleted/);
-      expect(seen).toEqual(["created close inbox/ü.txt 6", "deleted delete inbox/ü.txt 6"]);
-    });
-  }
-
   it("shows at open what another mount has closed, even with the same size and time", async () => {
     const script = `for i in 1 2 3; do
       echo "v$i" | dd of=c2o conv=notrunc status=none; touch -d @1000 c2o; cat "$B/c2o"
@@ -211,6 +191,27 @@ describeWithNeeds("althing mount", needs, () => {
     expect(await b.sh("ls many | sort -u | wc -l; ls -f many | wc -l")).toBe("1100\n1102\n");
     await expect.poll(() => b.metric("inodes")).toBeLessThan(200);
   });
+
+  // After the test that counts requests: in a bucket with a subscriber, each close sends one more.
+  if (isLong) {
+    it("starts one run of a subscribed saga when the last writer closes a file", async () => {
+      const seen: string[] = [];
+      const on = { bucket: "data", prefix: "inbox/" };
+      const record = saga("record", { on }, async (ctx, { type, cause, key, size }: FileEvent) => {
+        await ctx.step("record", () => void seen.push(`${type} ${cause} ${key} ${size}`));
+      });
+      await using client = await connect(cluster.endpoints);
+      await using _ = await openEngine(client, { sagas: [record] });
+      await a.sh(`mkdir inbox; exec 3> inbox/ü.txt 4>> inbox/ü.txt
+        printf one >&3; sync inbox/ü.txt; exec 3>&-
+        printf two >&4; exec 4>&-`);
+      await expect.poll(() => seen, { timeout: 60_000 }).not.toEqual([]);
+      await b.sh("cat inbox/ü.txt; rm inbox/ü.txt");
+      // The runs of one file are ordered, so an event for a write or a read would come before the deletion.
+      await expect.poll(() => seen.at(-1), { timeout: 60_000 }).toMatch(/^deleted/);
+      expect(seen).toEqual(["created close inbox/ü.txt 6", "deleted delete inbox/ü.txt 6"]);
+    });
+  }
 
   it("enforces modes for other users, and admits them only with --allow-other", async () => {
     await a.sh("echo public > public; echo secret > secret; chmod 600 secret");
