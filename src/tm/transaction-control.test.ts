@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { transactionControlIn } from "./transaction-control.ts";
+import { hasEndedTransaction, transactionControlIn } from "./transaction-control.ts";
 
 test.each([
   ["commit", "COMMIT"],
@@ -17,6 +17,10 @@ test.each([
   ["create function f() returns int begin atomic select case when true then 1 end; end; commit", "COMMIT"],
   ["create view v as select begin, atomic from t; end", "END"],
   ["create function f(begin atomic) returns int return 1; rollback and chain", "ROLLBACK"],
+  ["create function f(begin atomic) returns int return 1; end", "END"],
+  ["create function f() returns table (begin atomic) as '' language sql; end", "END"],
+  ["create function begin.atomic() returns int return 1; end", "END"],
+  ["create function f() returns int set search_path = begin, atomic return 1; end", "END"],
 ])("transactionControlIn() finds the command in %j", (script, command) => {
   expect(transactionControlIn(script)).toBe(command);
 });
@@ -34,7 +38,17 @@ test.each([
   "select 1 /* /* */ ; commit */",
   "create function f() returns int\nbegin atomic select 1; end",
   "create or replace procedure p() begin atomic select 1; select 2; end;",
+  "create procedure p(begin atomic) begin atomic end",
+  "create function f(atomic int) returns int begin atomic select case when true then atomic end; end",
   "select '; commit",
 ])("transactionControlIn() finds nothing in %j", (script) => {
   expect(transactionControlIn(script)).toBeUndefined();
+});
+
+test("hasEndedTransaction() tells a hidden ROLLBACK from a ROLLBACK TO SAVEPOINT in the same script", () => {
+  const client = { getTransactionStatus: () => "T" };
+  const [select, rollback] = [{ command: "SELECT" }, { command: "ROLLBACK" }];
+  expect(hasEndedTransaction(client, "rollback to a", rollback)).toBe(false);
+  const script = "rollback to a; select '\\''; rollback and chain; select ''";
+  expect(hasEndedTransaction(client, script, [rollback, select, rollback, select])).toBe(true);
 });

@@ -17,14 +17,15 @@ export function transactionControlIn(script: string): string | undefined {
   if (!CANDIDATE.test(script)) return undefined;
   let first: string[] = [];
   let previous = "";
+  let depth = 0; // in parentheses, `begin atomic` is a name and its type
   let isInBody = false; // of `BEGIN ATOMIC …; END`, whose last statement is an END
-  for (const token of tokensOf(script)) {
-    isInBody ||= previous === "BEGIN" && token === "ATOMIC" && ROUTINE.test(first.join(" "));
-    const endsBody = isInBody && token === "END" && (previous === ";" || previous === "ATOMIC");
+  for (const token of lexemesOf(script)) {
+    depth += token === "(" ? 1 : token === ")" ? -1 : 0;
+    const beginsBody = depth === 0 && previous === "BEGIN" && token === "ATOMIC" && ROUTINE.test(first.join(" "));
     previous = token;
-    if (endsBody) isInBody = false;
+    if (beginsBody) [isInBody, first] = [true, []];
+    else if (isInBody && token === "END" && first.length === 0) isInBody = false;
     else if (token === ";") {
-      // A body has no other transaction control, and the two words may have been names.
       const control = CONTROL.exec(first.join(" "))?.[0];
       if (control !== undefined) return control;
       first = [];
@@ -33,10 +34,37 @@ export function transactionControlIn(script: string): string | undefined {
   return undefined;
 }
 
+/** The part of a result of the npm package `pg` that has its command tag. A script has one for each statement. */
+interface Tagged {
+  readonly command?: string;
+}
+
+/**
+ * Whether a script that has succeeded has ended its transaction, although `transactionControlIn` has found nothing.
+ * With `standard_conforming_strings = off`, a backslash can hide a command from it.
+ */
+export function hasEndedTransaction(
+  client: { getTransactionStatus?(): string | null },
+  script: unknown,
+  results: Tagged | readonly Tagged[],
+): boolean {
+  const tags = [results].flat().map(({ command }) => command);
+  if (client.getTransactionStatus?.() === "I" || tags.includes("COMMIT")) return true;
+  // The status misses a ROLLBACK if a new transaction follows. Its tag is also that of ROLLBACK TO SAVEPOINT.
+  const rollbacksIn = (words: readonly unknown[]): number => words.filter((word) => word === "ROLLBACK").length;
+  const count = rollbacksIn(tags);
+  return count > 0 && typeof script === "string" && count > rollbacksIn([...tokensOf(script)]);
+}
+
 /** Yields the words in upper case, and a semicolon after each statement. Skips comments and quoted text. */
 export function* tokensOf(script: string): Generator<string> {
+  for (const token of lexemesOf(script)) if (token === ";" || matchAt(WORD, token, 0) !== undefined) yield token;
+}
+
+/** As `tokensOf`, and also yields each character of punctuation and operators. */
+function* lexemesOf(script: string): Generator<string> {
   for (let at = 0; at < script.length; ) {
-    const character = script[at];
+    const character = script.charAt(at);
     const word = matchAt(WORD, script, at);
     const quote = character === "$" ? matchAt(DOLLAR_QUOTE, script, at) : undefined;
     if (word !== undefined) {
@@ -48,7 +76,7 @@ export function* tokensOf(script: string): Generator<string> {
     else if (script.startsWith("--", at)) at += matchAt(LINE_COMMENT, script, at)?.length ?? 2;
     else if (script.startsWith("/*", at)) at = afterComment(script, at);
     else {
-      if (character === ";") yield ";";
+      if (character > " ") yield character;
       at++;
     }
   }

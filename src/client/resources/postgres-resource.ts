@@ -3,7 +3,7 @@
  * Source  the documentation of node-postgres: "pg.Pool" and "pg.Client".
  */
 import type { Resource } from "../../tm/resource.ts";
-import { tokensOf } from "../../tm/transaction-control.ts";
+import { hasEndedTransaction } from "../../tm/transaction-control.ts";
 import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
 import {
@@ -165,9 +165,7 @@ class PgConnection<Client> implements Connection<Client> {
     try {
       const results = (await this.#client.query(...args)) as PgResults;
       for (const { command, rowCount } of listOf(results)) guard.observe(command, rowCount ?? 0);
-      // The check of the text misses a ROLLBACK that is hidden with `standard_conforming_strings = off`.
-      const hasEnded = listOf(results).some(({ command }) => isHiddenRollback(command, script));
-      if (!guard.isClosed && (hasEnded || this.#client.getTransactionStatus?.() === "I")) guard.escaped();
+      if (!guard.isClosed && hasEndedTransaction(this.#client, script, results)) guard.escaped();
       return results;
     } finally {
       guard.running--;
@@ -194,9 +192,5 @@ interface QueryConfig {
   readonly submit?: unknown;
   readonly callback?: unknown;
 }
-
-/** The status misses it if a new transaction follows. The tag alone may be that of ROLLBACK TO SAVEPOINT. */
-const isHiddenRollback = (command: string, script: unknown): boolean =>
-  command === "ROLLBACK" && typeof script === "string" && ![...tokensOf(script)].includes("ROLLBACK");
 
 const listOf = (results: PgResults): readonly PgResult[] => ("command" in results ? [results] : results);

@@ -177,6 +177,24 @@ whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, 
       },
     );
 
+    it.each(["commit", "rollback", "rollback and chain", "rollback; begin"])(
+      "tm-store/stays-inside: a hidden %s fails the call, and no further statement runs",
+      async (end) => {
+        const store = postgresStore(pool, { table });
+        const xid = newXid();
+        const branch = { state: "active", atMs: 0, calls: "[]" } as const;
+        await store.update(xid, () => Promise.resolve(branch));
+        const escaping = store.update(xid, async (_, db) => {
+          await db.query("set local standard_conforming_strings = off");
+          await db.query(`select '\\''; ${end}; select ''`);
+          await db.query("insert into stock_service.stock values ($1, 1, 1)", [xid]);
+          return branch;
+        });
+        await expect(escaping).rejects.toThrow("use a SAVEPOINT");
+        expect((await pool.query("select from stock_service.stock where item = $1", [xid])).rowCount).toBe(0);
+      },
+    );
+
     it("tm-store/stays-inside: a handler cannot release its connection, or use it afterwards", async () => {
       let kept: PoolClient | undefined;
       await postgresStore(pool, { table }).update(newXid(), async (_, db) => {

@@ -7,11 +7,17 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
-import { transactionControlIn } from "../transaction-control.ts";
+import { hasEndedTransaction, transactionControlIn } from "../transaction-control.ts";
 import type { BranchStore, StoredBranch } from "./branch-store.ts";
 
+interface Result {
+  readonly command?: string;
+  readonly rows: readonly unknown[];
+}
+
 interface Connection {
-  query(text: string, values?: unknown[]): Promise<{ readonly rows: readonly unknown[] }>;
+  query(text: string, values?: unknown[]): Promise<Result>;
+  getTransactionStatus?(): string | null;
   release(isBroken?: boolean): void;
   on?(event: "error", listener: () => void): unknown;
   off?(event: "error", listener: () => void): unknown;
@@ -95,14 +101,21 @@ async function guarded<T>(connection: Connection, work: (db: Connection) => Prom
   let rejection: AlthingError | undefined;
   const rejected = (what: string, why: string): AlthingError =>
     new AlthingError("REQUEST_INVALID", `Cannot run ${what}: ${why}`);
+  const rejectControl = (command: string): void => {
+    rejection ??= rejected(command, "the participant begins and ends the transaction of a handler; use a SAVEPOINT");
+  };
   const query = (...args: Parameters<Connection["query"]>): unknown => {
     const statement = args[0] as Statement;
     const text = typeof statement === "string" ? statement : (statement?.text ?? statement?.cursor?.text);
     const command = typeof text === "string" ? transactionControlIn(text) : undefined;
-    if (command !== undefined)
-      rejection ??= rejected(command, "the participant begins and ends the transaction of a handler; use a SAVEPOINT");
+    if (command !== undefined) rejectControl(command);
     if (rejection !== undefined) throw rejection;
-    return connection.query(...args);
+    const result: unknown = connection.query(...args);
+    if (!(result instanceof Promise)) return result; // the statement has a callback, or is a cursor
+    return result.then((results: Result) => {
+      if (hasEndedTransaction(connection, text, results)) rejectControl("COMMIT or ROLLBACK");
+      return results;
+    });
   };
   // Kysely calls `release` after each statement
   const get = (_: unknown, name: PropertyKey): unknown =>
