@@ -2,7 +2,7 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, symlinkSync,
 import files from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
 import { removeTree } from "./remove-tree.ts";
 
@@ -23,6 +23,13 @@ test("removes directories without permissions, names that are not UTF-8, and lin
   expect(await removeTree(join(folder, "tree"))).toBe(true);
   expect([existsSync(join(folder, "tree")), readdirSync(kept)]).toEqual([false, ["file"]]);
   expect(await removeTree(join(folder, "tree"))).toBe(true);
+});
+
+test("removes a tree of any depth", async () => {
+  const deepest = directoryWithFile(`deep${"/d".repeat(800)}`);
+  for (let path = deepest; path !== folder; path = dirname(path)) chmodSync(path, 0);
+  expect(await removeTree(join(folder, "deep"))).toBe(true);
+  expect(existsSync(join(folder, "deep"))).toBe(false);
 });
 
 test("remove-tree/no-links a directory that becomes a link after it was listed does not lead elsewhere", async () => {
