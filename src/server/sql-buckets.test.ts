@@ -2,7 +2,7 @@
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { gzipSync } from "node:zlib";
+import { gzipSync, zstdCompressSync } from "node:zlib";
 import { type DuckDBConnection, DuckDBInstance } from "@duckdb/node-api";
 import type pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -281,6 +281,15 @@ test("COPY FROM skips the byte order mark of a CSV file, and reads past a line t
   await put("excel.csv", "\ufeffv\r\nä\r\n\\.\r\nb\r\n");
   await sql.query("create table excel (v text); copy excel from 's3://lake/excel.csv'");
   expect(await rowsOf("select string_agg(v, '|' order by v) = '\\.|b|ä' from excel")).toEqual(["(t)"]);
+});
+
+test("COPY FROM skips a byte order mark that spans frames, and loads a file shorter than one", async () => {
+  const frames = [Buffer.of(0xef), Buffer.of(0xbb), Buffer.of(0xbf, 0x61), Buffer.from("\n\ufeffb\n")];
+  await put("marks/1.csv.zst", Buffer.concat(frames.map((frame) => zstdCompressSync(frame))));
+  await put("marks/2.csv", "c");
+  await sql.query("create table marks (v text); copy marks from 's3://lake/marks/' (format csv)");
+  const { rows } = await sql.query('select v from marks order by v collate "C"');
+  expect(rows).toEqual([{ v: "a" }, { v: "c" }, { v: "\ufeffb" }]);
 });
 
 test("COPY FROM loads all files or none, and names the one that fails", async () => {

@@ -113,6 +113,19 @@ const fieldsOf = ({ columns, types }: TableLoader): readonly FileField[] =>
 /** Excel begins CSV files with it. */
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
 
+/** The mark may span chunks, because a compressed frame can end at any byte. */
+async function* withoutByteOrderMark(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+  const head: number[] = [];
+  for await (const chunk of chunks) {
+    const taken = chunk.subarray(0, BYTE_ORDER_MARK.length - head.length);
+    head.push(...taken);
+    const isComplete = taken.length > 0 && head.length === BYTE_ORDER_MARK.length;
+    if (isComplete && head.some((byte, i) => byte !== BYTE_ORDER_MARK[i])) yield Uint8Array.from(head);
+    yield chunk.subarray(taken.length);
+  }
+  if (head.length < BYTE_ORDER_MARK.length) yield Uint8Array.from(head);
+}
+
 async function loadFiles(load: Load, files: Files): Promise<void> {
   const { loader, format, isStrict } = load;
   const label = `COPY ${loader.table.name}`;
@@ -135,12 +148,10 @@ async function loadFiles(load: Load, files: Files): Promise<void> {
     const ofFiles = { ...load, format: { ...format, hasNoEndMarker: format.isCsv } };
     for (const file of found) {
       const input = textInput(ofFiles, `${label}, ${urlOf(file)}`);
-      let isFirst = format.isCsv;
-      for await (const chunk of files.buckets.contents(file)) {
+      const chunks = files.buckets.contents(file);
+      for await (const chunk of format.isCsv ? withoutByteOrderMark(chunks) : chunks) {
         if (chunk.length === 0) await files.pause();
-        const start = isFirst && BYTE_ORDER_MARK.every((byte, i) => chunk[i] === byte) ? BYTE_ORDER_MARK.length : 0;
-        isFirst &&= chunk.length === 0;
-        for (let at = start; at < chunk.length; at += LINES_BYTES) {
+        for (let at = 0; at < chunk.length; at += LINES_BYTES) {
           await input.write(new Uint8Array(chunk.subarray(at, at + LINES_BYTES))); // the chunk is reused
           await files.pause();
         }
