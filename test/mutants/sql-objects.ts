@@ -100,7 +100,7 @@ export const sqlObjectMutants: readonly Mutant[] = [
     invariant: "routines/effects-once",
     test: retries,
     edits: [{ file: "src/sql/execution/nested-effects.ts", find: "block.state = state;", replace: "" }],
-    why: "a retried statement sends the notifications of both attempts",
+    why: "a retried statement fires the deferred triggers of both attempts",
   },
   {
     name: "exception-keeps-writes",

@@ -19,7 +19,7 @@ export const sqlSagaMutants: readonly Mutant[] = [
   ),
   mutant(
     ["restarted-statement-starts-twice", "sql-sagas/retry-discards", functions],
-    ["src/sql/execution/nested-effects.ts", "  discardSagaWrites(execution);\n", ""],
+    ["src/sql/execution/statement-attempts.ts", '"sagaWrites", ', ""],
     "a statement that restarts at READ COMMITTED starts a run in each attempt",
   ),
   mutant(

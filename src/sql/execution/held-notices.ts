@@ -35,7 +35,7 @@ export class HeldNotices {
     this.#session = session;
   }
 
-  /** Call before an attempt of a statement, and `release` after it. undefined: it holds nothing. */
+  /** Call before the first attempt of a statement, and `release` after the last. undefined: it holds nothing. */
   hold(statement: Node): number | undefined {
     if (this.#holders === 0 && !mayChangeOrLock(statement)) return undefined;
     this.#holders++;

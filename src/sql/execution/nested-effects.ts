@@ -10,10 +10,11 @@
  * Without routines/effects-once, the second attempt would log row 1 again.
  */
 import { sendWrites } from "../dml/large-writes.ts";
-import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise } from "../maybe-promise.ts";
+import { RowChanged } from "../query/query-plan.ts";
 import type { BlockState } from "../state/transaction-block.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
-import { discardSagaWrites } from "./saga-writes.ts";
+import { CatalogOutdated } from "./checked-statement.ts";
 import type { SessionExecution } from "./session-context.ts";
 
 const statesBefore = new WeakMap<SqlStatement, BlockState>();
@@ -28,18 +29,15 @@ export function beforeNestedStatement(caller: SessionExecution): MaybePromise<vo
   return andThen(statement.markStart(), send);
 }
 
-/** routines/effects-once. The statement's writes are undone separately. */
-export function undoNestedEffects(execution: SessionExecution): void {
-  const { statement, block, owner } = execution;
+/** Frees a failed attempt's writes. Before a retry, undoes them (sql-session/safe-retry, routines/effects-once). */
+export function* discardExecution({ statement, block, owner }: SessionExecution, error: unknown): Coroutine<void> {
+  statement.writes.close();
+  if (!(error instanceof RowChanged || error instanceof CatalogOutdated)) return;
+  yield* awaited(statement.writes.undo());
   const state = statesBefore.get(statement);
   if (state !== undefined) {
     block.state = state;
     owner.advisoryLocks.unpin(state.advisoryPins ?? 0);
   }
-  discardSagaWrites(execution);
-  const { filesBefore: files, notificationsBefore: notifications } = execution;
-  if (block.state.files !== files) block.state = { ...block.state, files }; // sql-files/with-commit
-  if (block.state.notifications !== notifications) block.state = { ...block.state, notifications };
-  const { settingsBefore: settings } = execution;
-  if (block.state.settings !== settings) block.state = { ...block.state, settings };
+  if (error instanceof RowChanged) statement.abandon();
 }

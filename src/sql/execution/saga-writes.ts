@@ -68,11 +68,6 @@ export function sagaCallOf({ owner, block }: SessionExecution): SagaCall {
   };
 }
 
-/** sql-sagas/retry-discards */
-export function discardSagaWrites({ block, sagaWritesBefore }: SessionExecution): void {
-  if (block.state.sagaWrites !== sagaWritesBefore) block.state = { ...block.state, sagaWrites: sagaWritesBefore };
-}
-
 /** sql-sagas/with-commit, sql-sagas/short-locks. Resolves with the function to call after the commit. */
 export async function applySagaWrites(session: SessionContext, block: TransactionBlock): Promise<() => void> {
   const rows = new TransactionRows(block.transaction);

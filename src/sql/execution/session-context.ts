@@ -30,7 +30,6 @@ import type { Sequences, SequenceValues } from "../services/sequence-values.ts";
 import type { SqlError } from "../sql-error.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { CursorRows } from "../state/cursor-rows.ts";
-import type { DeferredWrites } from "../state/deferred-writes.ts";
 import type { Portal, Prepared, StatementRun } from "../state/portal.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import type { PastSnapshot, TransactionBlock } from "../state/transaction-block.ts";
@@ -276,11 +275,6 @@ export interface SessionExecution extends ChangeExecution {
   readonly owner: SessionContext;
   readonly block: TransactionBlock;
   readonly catalog: Catalog;
-  /** `block.state.sagaWrites` when the statement began. */
-  readonly sagaWritesBefore: DeferredWrites | undefined;
-  readonly filesBefore: TransactionBlock["state"]["files"];
-  readonly notificationsBefore: TransactionBlock["state"]["notifications"];
-  readonly settingsBefore: TransactionBlock["state"]["settings"];
   /** Defaults to the node's sequences. */
   readonly sequences?: Sequences;
   /** It only evaluates expressions of a routine, so it has no writes and is not retried. */

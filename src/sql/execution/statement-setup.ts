@@ -300,10 +300,6 @@ export class StatementSetup {
       catalog,
       statement,
       checked,
-      sagaWritesBefore: block.state.sagaWrites,
-      filesBefore: block.state.files,
-      notificationsBefore: block.state.notifications,
-      settingsBefore: block.state.settings,
     };
   }
 

@@ -11,8 +11,9 @@ import { isDdl, nameOfDdl } from "../ddl/run-ddl.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { isPlannable, type PlannedStatement, planStatement } from "../execution/planned-statement.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
+import { StatementAttempts } from "../execution/statement-attempts.ts";
 import { checkStatement } from "../execution/statement-permissions.ts";
-import { Attempts, afterWrites, isRetryable } from "../execution/statement-setup.ts";
+import { afterWrites, isRetryable } from "../execution/statement-setup.ts";
 import { awaited, type Coroutine } from "../maybe-promise.ts";
 import type { RoutineVariables } from "../query/bind/binding.ts";
 import { stepsSpent, workSince } from "../query/bound/planning-steps.ts";
@@ -189,11 +190,9 @@ export class StatementSite {
     const { runner } = stack.session;
     block.isUsed = true;
     let catalog = runner.setup.knownCatalog(block) ?? frame.scope.catalog;
-    const { advisoryLocks } = stack.session;
-    advisoryLocks.beginStatement();
+    const attempts = new StatementAttempts(stack.session, this.source.statement.node, block);
     try {
-      for (const attempts = new Attempts(); ; ) {
-        const mark = runner.notices.hold(this.source.statement.node);
+      for (;;) {
         try {
           const planned = yield* this.#plannedWithCurrent(frame, catalog);
           const isQuery = planned.type === "query" && !planned.plan.isWriting;
@@ -204,18 +203,14 @@ export class StatementSite {
           if (isLazy) yield* awaited(execution.statement.timestamp());
           return started(planned.plan, execution);
         } catch (error) {
-          if (!isRetryable(error, block, false) || !attempts.allowsAnother(error, runner.setup.knownCatalog(block)))
-            throw afterWrites(error);
-          runner.notices.discard(mark);
-          advisoryLocks.undoAttempt();
+          if (!isRetryable(error, block, false)) throw afterWrites(error);
+          attempts.prepareRetry(error, block, runner.setup.knownCatalog(block));
           if (error instanceof CatalogOutdated) catalog = yield* awaited(runner.setup.current(block));
           stack.session.check();
-        } finally {
-          runner.notices.release(mark);
         }
       }
     } finally {
-      advisoryLocks.endStatement();
+      attempts.end();
     }
   }
 

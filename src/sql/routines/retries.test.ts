@@ -52,6 +52,7 @@ describe("routines/effects-once, routines/notices-once", () => {
     "do $$ begin update t set n = n + 1; end $$",
     "do $$ begin update t set n = n + 1; exception when others then null; end $$",
     "update parent set id = 2",
+    "explain analyze update t set n = n + 1",
   ])("after a concurrent update: %s", async (sql) => {
     const { server, other, client, expectOnce } = await setUp();
     const running = client.start(sql);
@@ -93,6 +94,30 @@ describe("routines/effects-once, routines/notices-once", () => {
     await other.run("commit");
     await server.until(running);
     expect(await client.run("show my.count")).toEqual(["1"]);
+  });
+
+  test.each(["", "explain analyze "])("%sselect for update has the effects of its last attempt", async (prefix) => {
+    const { server, other, client, messages } = await setUp();
+    await other.run("commit");
+    await client.run(`create function report() returns trigger language plpgsql as $$
+        begin raise notice 'deferred %', new.what; return null; end $$;
+      create constraint trigger d after insert on log initially deferred for each row execute function report();
+      create function logged(what text) returns text language plpgsql as $$
+        begin insert into log values (what); raise notice 'logged %', what; return what; end $$`);
+    await other.run("begin; update t set n = 20 where id = 2");
+    const running = client.start(`${prefix}with called as materialized (
+        select pg_notify('changes', nextval('calls')::text),
+          set_config('my.count', (current_setting('my.count')::int + 1)::text, false), logged(currval('calls')::text))
+      select from called, t where id = 2 for update of t`);
+    await server.cluster.pass(50);
+    await other.run("commit");
+    await server.until(running);
+    await server.cluster.pass(500);
+    expect({
+      rows: await client.run("select what from log; show my.count"),
+      notifications: client.received.notifications.map(({ payload }) => payload),
+      notices: messages(),
+    }).toEqual({ rows: ["2", "1"], notifications: ["2"], notices: ["logged 2", "deferred 2"] });
   });
 
   test("a statement that fails sends its notices before the error", async () => {

@@ -14,7 +14,8 @@ import type { ChangeWork } from "../dml/change-work.ts";
 import type { ActiveRelations } from "../execution/active-tables.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import type { RunOptions, SessionContext, SessionExecution, SessionRoutines } from "../execution/session-context.ts";
-import { Attempts, afterWrites, isRetryable } from "../execution/statement-setup.ts";
+import { StatementAttempts } from "../execution/statement-attempts.ts";
+import { afterWrites, isRetryable } from "../execution/statement-setup.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding, type RoutineVariables } from "../query/bind/binding.ts";
@@ -140,11 +141,10 @@ export class RoutineRunner implements SessionRoutines {
     const { session } = stack;
     const [mayEndTransaction, ended] = [!session.isInBlock, stack.transactionsEnded];
     const isSingle = options.mayCommit && session.begin().isUntouched;
-    const { advisoryLocks } = session;
-    advisoryLocks.beginStatement();
+    let block = session.begin();
+    const attempts = new StatementAttempts(session, statement.node, block);
     try {
-      for (const attempts = new Attempts(); ; ) {
-        const block = session.begin();
+      for (; ; block = session.begin()) {
         block.isUsed = true;
         try {
           const run = await this.#runOnce(statement, options, mayEndTransaction);
@@ -153,14 +153,14 @@ export class RoutineRunner implements SessionRoutines {
         } catch (error) {
           const mayRetry =
             isSingle && stack.transactionsEnded === ended && isRetryable(afterWrites(error), block, true);
-          if (!mayRetry || !attempts.allowsAnother(error, undefined)) throw afterWrites(error);
-          advisoryLocks.undoAttempt();
+          if (!mayRetry) throw afterWrites(error);
+          attempts.prepareRetry(error, block, undefined);
           session.rollBack();
           session.check();
         }
       }
     } finally {
-      advisoryLocks.endStatement();
+      attempts.end();
     }
   }
 

@@ -30,7 +30,7 @@ import { ConstraintChecks } from "../execution/constraint-checks.ts";
 import { mayReadFiles, withFileColumns } from "../execution/file-columns.ts";
 import { publishFiles } from "../execution/file-functions.ts";
 import { HeldNotices } from "../execution/held-notices.ts";
-import { undoNestedEffects } from "../execution/nested-effects.ts";
+import { discardExecution } from "../execution/nested-effects.ts";
 import { DescribedPlan, PlanCache } from "../execution/plan-cache.ts";
 import {
   hasSameColumns,
@@ -42,6 +42,7 @@ import {
 } from "../execution/planned-statement.ts";
 import { applySagaWrites } from "../execution/saga-writes.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "../execution/session-context.ts";
+import { StatementAttempts } from "../execution/statement-attempts.ts";
 import { checkStatement, checkWritable } from "../execution/statement-permissions.ts";
 import { hasSameTypes, StatementPlans } from "../execution/statement-plans.ts";
 import { Attempts, afterWrites, isRetryable, StatementSetup } from "../execution/statement-setup.ts";
@@ -196,14 +197,12 @@ export class StatementRunner implements StatementServices {
     definition?: Definition,
   ): Coroutine<StatementRun> {
     const session = this.session;
-    const { advisoryLocks } = session;
-    advisoryLocks.beginStatement();
+    let block = session.begin();
+    const attempts = new StatementAttempts(session, statement.node, block);
     try {
-      for (const attempts = new Attempts(); ; ) {
-        const block = session.begin();
+      for (; ; block = session.begin()) {
         block.isUsed = true;
         let run: StatementRun | undefined;
-        const mark = this.notices.hold(statement.node);
         try {
           run = isPlannable(statement.node)
             ? yield* this.#runOnce(statement, options, block, isSingleStatement)
@@ -213,23 +212,16 @@ export class StatementRunner implements StatementServices {
           return run;
         } catch (error) {
           if (run?.type === "rows") yield* awaited(run.rows.close());
-          if (
-            !attempts.allowsAnother(error, this.setup.knownCatalog(block)) ||
-            !isRetryable(error, block, isSingleStatement)
-          )
-            throw afterWrites(error);
-          this.notices.discard(mark);
-          advisoryLocks.undoAttempt();
+          if (!isRetryable(error, block, isSingleStatement)) throw afterWrites(error);
+          attempts.prepareRetry(error, block, this.setup.knownCatalog(block));
           if (error instanceof CatalogOutdated) yield* awaited(this.setup.current(block));
           else if (!(error instanceof RowChanged)) session.rollBack();
           this.#followerReads.catchUp(); // a stale snapshot may be older than the catalog
           session.check();
-        } finally {
-          this.notices.release(mark);
         }
       }
     } finally {
-      advisoryLocks.endStatement();
+      attempts.end();
     }
   }
 
@@ -444,7 +436,8 @@ export class StatementRunner implements StatementServices {
       yield* awaited(all.flush());
       yield* awaited(this.finish(execution));
     } catch (error) {
-      yield* discard(execution, all, error);
+      yield* awaited(all.close());
+      yield* discardExecution(execution, error);
       throw error;
     }
     return all.toRun(columns, "SELECT");
@@ -472,7 +465,8 @@ export class StatementRunner implements StatementServices {
       if (finished !== undefined) yield* awaited(finished);
       return { rows, count };
     } catch (error) {
-      yield* discard(execution, rows, error);
+      yield* awaited(rows.close());
+      yield* discardExecution(execution, error);
       if (isRunning && mayBeSpurious(error)) yield* recheckCatalog(execution);
       throw error;
     }
@@ -557,36 +551,32 @@ export class StatementRunner implements StatementServices {
     const [statement] = parseStatements(sql);
     assert(statement !== undefined, "an inner statement is not empty");
     let catalog = known;
-    const { advisoryLocks } = this.session;
-    advisoryLocks.beginStatement();
+    const attempts = new StatementAttempts(this.session, statement.node, block);
     try {
-      for (const attempts = new Attempts(); ; ) {
+      for (;;) {
         const context = { ...this.setup.context(block, catalog, types), authority: undefined };
         const planned = planStatement(statement, 0, context, this.session.services.plans);
         const latest = isLatest ? block.transaction.statement(isLatest) : undefined;
         const execution = this.setup.execution(block, catalog, parameters, latest);
         const forgetTriggers = this.constraints.markAction(execution.work);
         const rows = new BufferedRows(execution);
-        const mark = this.notices.hold(statement.node);
         try {
           if (planned.type === "change") return (await runCoroutine(this.#change(planned.plan, execution))).rows.rows;
           assert(planned.type === "query", "an inner statement reads or changes rows");
           await runCoroutine(rows.collect(planned.plan.run(execution)));
           return rows.rows;
         } catch (error) {
-          if (planned.type === "query") await runCoroutine(discard(execution, rows, error));
-          if (!attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
+          if (planned.type === "query")
+            await andThen(rows.close(), () => runCoroutine(discardExecution(execution, error)));
+          const mayReread = error instanceof RowChanged && (block.level === "read-committed" || isLatest);
+          if (!mayReread && !(error instanceof CatalogOutdated)) throw error;
+          attempts.prepareRetry(error, block, this.setup.knownCatalog(block));
           if (error instanceof CatalogOutdated) catalog = await this.setup.current(block);
-          else if (!(error instanceof RowChanged) || (block.level !== "read-committed" && !isLatest)) throw error;
-          this.notices.discard(mark);
-          advisoryLocks.undoAttempt();
           forgetTriggers();
-        } finally {
-          this.notices.release(mark);
         }
       }
     } finally {
-      advisoryLocks.endStatement();
+      attempts.end();
     }
   }
 }
@@ -601,16 +591,6 @@ function descriptionOf(planned: PlannedStatement, usesCachedCatalog: boolean): S
   return usesCachedCatalog ? { parameterTypes, columns, usesCachedCatalog } : { parameterTypes, columns };
 }
 
-/** Frees what a failed statement holds. If it may be retried, also undoes its writes (sql-session/safe-retry). */
-function* discard(execution: SessionExecution, rows: BufferedRows, error: unknown): Coroutine<void> {
-  const { statement } = execution;
-  yield* awaited(rows.close());
-  statement.writes.close();
-  if (error instanceof RowChanged || error instanceof CatalogOutdated) yield* awaited(statement.writes.undo());
-  if (error instanceof RowChanged || error instanceof CatalogOutdated) undoNestedEffects(execution);
-  if (error instanceof RowChanged) statement.abandon();
-}
-
 /** sql-session/verified-plan */
 const isUnverified = (plan: { readonly usesCatalog: boolean }, { checked }: SessionExecution): boolean =>
   plan.usesCatalog && !checked.mayWrite;
@@ -620,12 +600,10 @@ const mayBeSpurious = (error: unknown): boolean => error instanceof SqlError && 
 
 /** Fails with CatalogOutdated, after which the statement may be retried. */
 function* recheckCatalog(execution: SessionExecution): Coroutine<void> {
-  const { checked, statement } = execution;
   try {
-    yield* awaited(checked.check());
+    yield* awaited(execution.checked.check());
   } catch (error) {
-    if (error instanceof CatalogOutdated) yield* awaited(statement.writes.undo());
-    if (error instanceof CatalogOutdated) undoNestedEffects(execution);
+    if (error instanceof CatalogOutdated) yield* discardExecution(execution, error);
     throw error;
   }
 }

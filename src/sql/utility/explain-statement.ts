@@ -5,16 +5,18 @@ import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { changesInWith, isChange, planChange } from "../dml/plan-change.ts";
-import type { BoundParameters, SessionContext } from "../execution/session-context.ts";
+import { discardExecution } from "../execution/nested-effects.ts";
+import type { BoundParameters, SessionContext, SessionExecution } from "../execution/session-context.ts";
+import { StatementAttempts } from "../execution/statement-attempts.ts";
 import { checkWritable } from "../execution/statement-permissions.ts";
-import { Attempts, afterWrites, isRetryable } from "../execution/statement-setup.ts";
+import { afterWrites, isRetryable } from "../execution/statement-setup.ts";
+import { runCoroutine } from "../maybe-promise.ts";
 import { changeOperator, type ExplainOptions, explain, type TablePlacement } from "../query/explain.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { Execution } from "../query/query-plan.ts";
 import type { Operator } from "../query/run/operator.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { tableRange } from "../storage/row-keys.ts";
-import type { SqlStatement } from "../storage/sql-statement.ts";
 import { as } from "../syntax/node-tag.ts";
 import { booleanOption, optionText } from "../syntax/option-value.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -30,11 +32,10 @@ export async function explainQuery(
   const block = session.begin();
   block.isUsed = true;
   const { placement } = session.services;
-  const { advisoryLocks } = session;
-  advisoryLocks.beginStatement();
+  const attempts = new StatementAttempts(session, query, block);
   try {
-    for (const attempts = new Attempts(); ; ) {
-      let statement: SqlStatement | undefined;
+    for (;;) {
+      let queryExecution: SessionExecution | undefined; // `runner.change` undoes a failed change itself
       let options = requested;
       try {
         const catalog = await setup.current(block);
@@ -48,7 +49,7 @@ export async function explainQuery(
         };
         const execution = setup.execution(block, catalog, given.parameters);
         if ("SelectStmt" in query) {
-          ({ statement } = execution);
+          queryExecution = execution;
           const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
           if (options.isAnalyzed && isWriting) checkWritable(session, block, "SELECT FOR UPDATE");
           const lines = await explain(
@@ -78,15 +79,13 @@ export async function explainQuery(
           options,
         );
       } catch (error) {
-        if (!attempts.allowsAnother(error, setup.knownCatalog(block)) || !isRetryable(error, block, false))
-          throw afterWrites(error);
-        statement?.writes.close();
-        await statement?.writes.undo(); // sql-session/safe-retry
-        advisoryLocks.undoAttempt();
+        if (!isRetryable(error, block, false)) throw afterWrites(error);
+        if (queryExecution !== undefined) await runCoroutine(discardExecution(queryExecution, error));
+        attempts.prepareRetry(error, block, setup.knownCatalog(block));
       }
     }
   } finally {
-    advisoryLocks.endStatement();
+    attempts.end();
   }
 }
 

@@ -1,0 +1,42 @@
+/**
+ * Undoes the side effects of a statement's failed attempt in its session: advisory/counted-once, routines/notices-once,
+ * and the changes that wait for the commit. Queries, DML, DDL, DO, CALL and EXPLAIN all retry through it.
+ * Leaves  which errors are retried to the caller, and the statement's rows to `nested-effects.ts`.
+ */
+import type { Node } from "@pgsql/types";
+import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { BlockState, TransactionBlock } from "../state/transaction-block.ts";
+import type { SessionContext } from "./session-context.ts";
+import { Attempts, afterWrites } from "./statement-setup.ts";
+
+/** routines/effects-once, sql-sagas/retry-discards, sql-files/with-commit */
+const RESTORED = ["notifications", "settings", "sagaWrites", "files"] as const;
+
+export class StatementAttempts {
+  readonly #session: SessionContext;
+  readonly #before: BlockState;
+  readonly #noticeMark: number | undefined;
+  #failed: Attempts | undefined;
+
+  /** Create it before the first attempt, and call `end` after the last. */
+  constructor(session: SessionContext, statement: Node, block: TransactionBlock) {
+    this.#session = session;
+    this.#before = block.state;
+    this.#noticeMark = session.runner.notices.hold(statement);
+    session.advisoryLocks.beginStatement();
+  }
+
+  /** Undoes the attempt that failed with `error`. Throws instead if `Attempts` does not allow another. */
+  prepareRetry(error: unknown, block: TransactionBlock, catalog: CatalogVersion | undefined): void {
+    if (!(this.#failed ??= new Attempts()).allowsAnother(error, catalog)) throw afterWrites(error);
+    this.#session.runner.notices.discard(this.#noticeMark);
+    this.#session.advisoryLocks.undoAttempt();
+    for (const part of RESTORED)
+      if (block.state[part] !== this.#before[part]) block.state = { ...block.state, [part]: this.#before[part] };
+  }
+
+  end(): void {
+    this.#session.runner.notices.release(this.#noticeMark);
+    this.#session.advisoryLocks.endStatement();
+  }
+}
