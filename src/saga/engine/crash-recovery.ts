@@ -22,8 +22,9 @@ import type { Entry } from "../entry.ts";
 import type { RunState } from "../journal.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { quote } from "../run/divergence.ts";
-import { LINGER_MS, type LiveRun, TIMED_OUT } from "../run/live-run.ts";
+import type { LiveRun } from "../run/live-run.ts";
 import { RunRecord } from "../run/run-record.ts";
+import { LINGER_MS, TIMED_OUT } from "../run/step-attempts.ts";
 
 const ALONE = 4;
 const OVERLAPPED = 5;

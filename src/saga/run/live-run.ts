@@ -1,26 +1,23 @@
 /**
  * A run in this process: drives the run machine and connects it to the program's promises.
- * Owns    attempts and their timeouts, timers, and executing effects in order.
- * Leaves  every decision to `run-machine.ts`, the order of outcomes to `settlements.ts`, and durability to `RunHost`.
+ * Owns    timers, and executing effects in order.
+ * Leaves  every decision to `run-machine.ts`, attempts to `step-attempts.ts`, the order of outcomes to
+ *         `settlements.ts`, and durability to `RunHost`.
  *
  * saga-run/serialize-first. An entry is serialized before the program receives the result in it. So mutating that
  *     object cannot change the journal.
  * saga-run/no-reentry. User code runs in a later microtask, never in the middle of an event.
- * saga-run/undo-after-replay. A compensation begins only when the function has received the recorded outcomes. So it
- *     sees the same variables as in the first execution.
  */
-import { assert } from "../../base/assert.ts";
-import { AlthingError } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Attributes } from "../attributes.ts";
 import { checkDepth, originOf } from "../chain-depth.ts";
 import type { Attempt } from "../context.ts";
 import type { Placement } from "../engine/queue-slots.ts";
 import { type Entry, encodeEntry, type JsonValue } from "../entry.ts";
-import { cut, errorOf, type Failure, failureOfAttempt, failureOfProgram, UsageError } from "../failure.ts";
+import { cut, errorOf, type Failure, failureOfProgram, UsageError } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
 import {
@@ -35,7 +32,7 @@ import {
 import { hasEnded, isSuspended } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
 import { type AnySaga, checkedInput } from "../saga.ts";
-import { type OpenSpan, RunTrace } from "../tracing.ts";
+import { RunTrace } from "../tracing.ts";
 import type { StoredUpdate } from "../updates.ts";
 import { isLock, lockNameOf } from "./announcement.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
@@ -43,15 +40,14 @@ import { type ChildRuns, childTimesOf } from "./child-runs.ts";
 import type { SqlTarget } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
 import { JobSteps } from "./job-step.ts";
-import { LazyAbort } from "./lazy-abort.ts";
 import type { CallOutcome } from "./outcome.ts";
 import { BranchScope, type ProgramHost, type StepWork } from "./program.ts";
 import { type Publication, type Published, Publisher } from "./publisher.ts";
 import { RunActivity } from "./run-activity.ts";
 import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from "./run-events.ts";
 import { RunMachine } from "./run-machine.ts";
-import type { RunServices } from "./run-services.ts";
 import { type Settle, Settlements } from "./settlements.ts";
+import { type AttemptHost, type Running, StepAttempts } from "./step-attempts.ts";
 import { INPUT_PATH, inputSource } from "./unchecked-input.ts";
 
 /** The journal changes caused by one event. They are written atomically. */
@@ -67,27 +63,21 @@ export interface RunChange {
   readonly written?: () => void;
 }
 
-export interface RunHost {
+export interface RunHost extends AttemptHost {
   /** The id of the worker. Absent in a replay that executes no step. */
   readonly id?: string;
-  readonly clock: Clock;
   readonly random: Random;
   /** The size limit of an input or result, in characters. */
   readonly payloadMax: number;
-  readonly services: RunServices;
   readonly children: ChildRuns;
   /** Accepts the change synchronously, and calls `written` when it is durable. */
   append(run: LiveRun, change: RunChange): void;
-  /** Resolves when this process certainly owns the run, and lets it begin an attempt. It may never resolve. */
-  mayBegin(run: string): Promise<void>;
   once(
     run: string,
     path: string,
     work: (tx: DatabaseTransaction<JsonCompatible>) => unknown,
     signal: AbortSignal,
   ): Promise<unknown>;
-  /** Called when an attempt starts, and when it has ended but is not recorded yet. */
-  attempting(at: "begin" | "end", timeoutMs: number): void;
   /** `run` has written a checkpoint, and `next` continues from it. */
   restarted(run: LiveRun, next: LiveRun): void;
   /** The run has ended or is parked, and that is durable. */
@@ -120,21 +110,6 @@ interface PendingCall {
   readonly isImmediate?: boolean;
 }
 
-export interface Running {
-  readonly controller: LazyAbort;
-  /** It only waits for a child or a lock, and executes no code of the program. */
-  readonly isWait: boolean;
-  /** The timeout timer. Undefined until the attempt starts. */
-  timer: Timer | undefined;
-  /** Monotonic time until which its code is assumed to execute. A timeout does not stop that code. */
-  activeUntilMs: number;
-}
-
-/** The beginning of the reason that the journal records for an attempt that timed out. */
-export const TIMED_OUT = "no response within";
-/** How long an attempt that has timed out and has not returned still counts as active. It may never return. */
-export const LINGER_MS = 60_000;
-
 /** A replay without a call for this long has diverged. The long limit applies unless it waits for the engine. */
 const STALL_MS = 1_000;
 const STALL_MS_WHILE_BUSY = 15_000;
@@ -155,8 +130,7 @@ export class LiveRun implements ProgramHost {
   readonly #publisher: Publisher;
   readonly #trace: RunTrace | undefined;
   readonly #calls = new Map<string, PendingCall>();
-  readonly #attempts = new Map<string, Running>();
-  #timedOut: readonly Running[] | undefined;
+  readonly #attempts: StepAttempts;
   /** With the wall times at which they fire. */
   readonly #timers = new Map<Timer, number>();
   readonly #patches = new Map<string, boolean>();
@@ -195,6 +169,7 @@ export class LiveRun implements ProgramHost {
     this.#settlements = new Settlements(host.clock, this.#machine.outcomes);
     this.#publisher = new Publisher(start.entries ?? [], start.attributes);
     this.#trace = host.services.tracing && new RunTrace(host.services.tracing, start);
+    this.#attempts = new StepAttempts(host, this, this.#settlements, this.#trace);
     // The run may end before the replay reaches its locks. The locks of its children belong to it too.
     this.#hasLocks =
       before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? isLock(entry.path)));
@@ -251,23 +226,23 @@ export class LiveRun implements ProgramHost {
 
   /** Attempts of actions and compensations that execute, or are about to. */
   attempts(): readonly Readonly<Running>[] {
-    return [...this.#attempts.values()].filter(({ isWait }) => !isWait);
+    return [...this.#attempts.running.values()].filter(({ isWait }) => !isWait);
   }
 
   /** Attempts that have timed out, and whose code may still be executing. */
   lingering(): readonly Readonly<Running>[] {
-    return this.#timedOut?.filter(({ activeUntilMs }) => activeUntilMs > this.#host.clock.monotonicMs()) ?? [];
+    return this.#attempts.lingering();
   }
 
   /** Undefined unless the run only waits, and everything that it has done is durable. */
   waiting(): RunWaits | undefined {
     if (this.status === undefined || this.activity.holds > 0 || this.#durable < this.#recorded) return undefined;
-    if (this.#machine.waitsWith !== this.#attempts.size || !this.#settlements.isIdle) return undefined;
+    if (this.#machine.waitsWith !== this.#attempts.running.size || !this.#settlements.isIdle) return undefined;
     const { operations } = this.#machine.record;
     // saga-http/keeps-location
     for (const path of this.#polling ?? []) if (operations.get(path)?.work.type === "waiting") return undefined;
     const confirmations: RunWaits["confirmations"][number][] = [];
-    for (const [path, { isWait, timer, controller }] of this.#attempts) {
+    for (const [path, { isWait, timer, controller }] of this.#attempts.running) {
       const confirm = this.#calls.get(path)?.work?.confirm;
       if (!isWait || timer === undefined || controller.isAborted || confirm === undefined) return undefined;
       confirmations.push(() => confirm(path));
@@ -310,16 +285,7 @@ export class LiveRun implements ProgramHost {
     this.#isDropped = true;
     for (const timer of this.#timers.keys()) timer.cancel();
     this.#stallTimer?.cancel();
-    for (const { controller, timer } of this.#attempts.values()) {
-      timer?.cancel();
-      controller.abort(
-        new AlthingError(
-          "SESSION_EXPIRED",
-          "Cannot continue the attempt: its run is parked, or another process owns it",
-        ),
-      );
-    }
-    this.#attempts.clear();
+    this.#attempts.drop();
     this.#calls.clear();
   }
 
@@ -530,18 +496,14 @@ export class LiveRun implements ProgramHost {
       case "drop":
       case "status":
         return;
-      case "attempt": {
-        const { path, number } = effect;
-        void this.#attempt(path, stepKey(this.#start, path), number, true, (attempt, work) => work.action(attempt));
+      case "attempt":
+        this.#attempt(effect);
         return;
-      }
       case "undo":
         this.#undo(effect);
         return;
       case "stop":
-        this.#attempts
-          .get(effect.path)
-          ?.controller.abort(errorOf({ type: "cancelled", message: "Cannot continue: it was cancelled" }));
+        this.#attempts.stop(effect.path);
         return;
       case "withdraw":
         if (effect.request === "lock") void this.#withdrawLock(effect.path);
@@ -593,8 +555,14 @@ export class LiveRun implements ProgramHost {
     else this.#settlements.add(path, outcome, call.settle);
   }
 
+  #attempt({ path, number }: Extract<RunEffect, { readonly type: "attempt" }>): void {
+    const [work, key] = [this.#calls.get(path)?.work, stepKey(this.#start, path)];
+    void this.#attempts.start(path, work, key, number, true, (attempt, step) => step.action(attempt));
+  }
+
   #undo({ path, number, data, reason }: Extract<RunEffect, { readonly type: "undo" }>): void {
-    void this.#attempt(path, stepKey(this.#start, path) + UNDO_SUFFIX, number, false, (attempt, { compensate }) =>
+    const [work, key] = [this.#calls.get(path)?.work, stepKey(this.#start, path) + UNDO_SUFFIX];
+    void this.#attempts.start(path, work, key, number, false, (attempt, { compensate }) =>
       compensate?.(attempt, { input: decodePayload(this.#input), output: decodePayload(data), reason }),
     );
   }
@@ -621,63 +589,6 @@ export class LiveRun implements ProgramHost {
       this.dispatch({ type: "withdrawn", path, outcome });
     } catch (error) {
       this.park(`the job of the step ${quote(path)} cannot be cancelled: ${failureOfProgram(error).message}`);
-    }
-  }
-
-  /** Always reports the end of the attempt, even if it never started, because the machine waits for it. */
-  async #attempt(
-    path: string,
-    key: string,
-    number: number,
-    isAction: boolean,
-    act: (attempt: Attempt, work: StepWork) => unknown,
-  ): Promise<void> {
-    const work = this.#calls.get(path)?.work;
-    assert(work !== undefined, "the work of a step stays until its last attempt has begun", { path });
-    const controller = new LazyAbort();
-    const isWait = isAction && work.isWait;
-    const running: Running = { controller, isWait, timer: undefined, activeUntilMs: Number.POSITIVE_INFINITY };
-    let span: OpenSpan | undefined;
-    const end = (event: RunEvent, activeUntilMs = Number.NEGATIVE_INFINITY): void => {
-      // A wait that another execution continues has not failed
-      span?.end(event.type === "threw" && !(isWait && this.#isDropped) ? event.failure : undefined);
-      running.activeUntilMs = activeUntilMs;
-      if (this.#attempts.get(path) !== running) return; // it had timed out
-      this.#host.attempting("end", 0);
-      running.timer?.cancel();
-      this.#attempts.delete(path);
-      this.dispatch(event);
-    };
-    this.#attempts.set(path, running);
-    try {
-      if (!isAction && !this.#settlements.isIdle) await this.#settlements.whenIdle(); // saga-run/undo-after-replay
-      await this.#host.mayBegin(this.run); // saga-run/no-reentry too: it resolves later
-      controller.throwIfAborted();
-      this.#host.attempting("begin", running.isWait ? 0 : work.timeoutMs);
-      if (this.#isDropped) return;
-      // Only now, so that waiting for the journal does not use up the step's attempts.
-      running.timer = this.#host.clock.timer(work.timeoutMs, () => {
-        const message = `${TIMED_OUT} ${work.timeoutMs} ms`;
-        controller.abort(new AlthingError("TIMEOUT", `Cannot continue the attempt: ${message}`));
-        this.#timedOut = [...this.lingering(), running];
-        const activeUntilMs = this.#host.clock.monotonicMs() + LINGER_MS;
-        const delay = isAction && !work.countsTimeouts ? { afterMs: 0 } : {};
-        end({ type: "threw", path, failure: { type: "transient", message, ...delay } }, activeUntilMs);
-      });
-      const attempt = {
-        key,
-        number,
-        get signal(): AbortSignal {
-          return controller.signal;
-        },
-      };
-      const { attempts } = this.#host.services;
-      span = this.#trace?.attempt(path, number, isAction); // saga-trace/effects-only
-      const traced = (): unknown => (span === undefined ? act(attempt, work) : span.within(() => act(attempt, work)));
-      const value = await (attempts === undefined ? traced() : attempts.within(this.run, traced));
-      end({ type: "succeeded", path, data: isAction ? this.#json("its result", value) : undefined });
-    } catch (error) {
-      end({ type: "threw", path, failure: failureOfAttempt(error), notStarted: running.timer === undefined });
     }
   }
 

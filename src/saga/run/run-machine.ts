@@ -1,7 +1,7 @@
 /**
  * One run of a saga, as a step machine: events go in, effects come out. It uses no promises, clock or database.
  * Owns    which operation may start, what is compensated and in which order, and when the run ends.
- * Leaves  the program to `program.ts`, attempts and timers to `live-run.ts`, durability to the journal.
+ * Leaves  the program to `program.ts`, executing effects to `live-run.ts`, durability to the journal.
  * Source  Garcia-Molina & Salem 1987 (Sagas): T1 … Tj, Cj … C1. Mohan et al. 1992 (ARIES), section 5.1, for undo.
  *
  * saga/write-ahead. An attempt starts only after the entry that announces it is durable. So anything that may have
