@@ -2,10 +2,12 @@
  * Migrates access keys to another cluster, with a backup or with the data directory of a last survivor. The new cluster
  * has a different secret, so the keys' secrets are re-encrypted. That requires the old cluster's secret. Without it the
  * keys stay listed but do not work (secret-box/needs-cluster-secret).
+ *
+ * migrate-keys/same-serial. A key retains its nonce, and therefore its serial (`StoredUsers.keySerial`). An unfinished
+ *     job runs as the key that submitted it, and would otherwise fail as if that key had been replaced.
  */
 import type { Directory, DirectoryUpdate } from "../coordination/directory.ts";
 import type { Kernels } from "../ports/kernels.ts";
-import type { Random } from "../ports/random.ts";
 import { SecretBox } from "./secret-box.ts";
 import { ACCESS_KEY_PREFIX, decodeKey, encodeKey } from "./user-rows.ts";
 
@@ -19,7 +21,7 @@ export interface MigratedKeys {
 export function migrateKeys(
   directory: Pick<Directory, "list">,
   { from, to }: { readonly from: Uint8Array | undefined; readonly to: Uint8Array },
-  { kernels, random }: { readonly kernels: Kernels; readonly random: Random },
+  kernels: Kernels,
 ): MigratedKeys {
   const entries = directory.list(ACCESS_KEY_PREFIX);
   if (from === undefined) return { changes: [], lost: entries.length };
@@ -27,10 +29,8 @@ export function migrateKeys(
   const changes = entries.flatMap(({ name, bytes }) => {
     const { user, sealed } = decodeKey(bytes);
     const owner = { id: name.slice(ACCESS_KEY_PREFIX.length), user };
-    const secret = oldBox.open(sealed, owner);
-    return secret === undefined
-      ? []
-      : [{ name, bytes: encodeKey({ user, sealed: newBox.seal(secret, owner, random) }) }];
+    const resealed = newBox.reseal(sealed, owner, oldBox); // migrate-keys/same-serial
+    return resealed === undefined ? [] : [{ name, bytes: encodeKey({ user, sealed: resealed }) }];
   });
   return { changes, lost: entries.length - changes.length };
 }

@@ -31,11 +31,16 @@ export class SecretBox {
   }
 
   seal(secret: string, owner: SecretOwner, random: Random): Uint8Array {
-    const nonce = random.bytes(NONCE_BYTES);
-    return concatBytes([
-      nonce,
-      this.#kernels.encrypt({ key: this.#key, nonce, context: contextOf(owner) }, utf8(secret)),
-    ]);
+    return this.#seal(secret, owner, random.bytes(NONCE_BYTES));
+  }
+
+  /**
+   * Encrypts a secret of the box `from` for this one, with the same nonce. That is safe, because each nonce is still
+   * used for one secret per cluster secret. Undefined: `from` cannot open it.
+   */
+  reseal(sealed: Uint8Array, owner: SecretOwner, from: SecretBox): Uint8Array | undefined {
+    const secret = from.open(sealed, owner);
+    return secret === undefined ? undefined : this.#seal(secret, owner, sealed.subarray(0, NONCE_BYTES));
   }
 
   /** Undefined: the secret was encrypted with another cluster's secret or for another owner, or is corrupt. */
@@ -45,6 +50,13 @@ export class SecretBox {
     const cipher = { key: this.#key, nonce, context: contextOf(owner) };
     const plain = this.#kernels.decrypt(cipher, sealed.subarray(NONCE_BYTES));
     return plain === undefined ? undefined : fromUtf8(plain);
+  }
+
+  #seal(secret: string, owner: SecretOwner, nonce: Uint8Array): Uint8Array {
+    return concatBytes([
+      nonce,
+      this.#kernels.encrypt({ key: this.#key, nonce, context: contextOf(owner) }, utf8(secret)),
+    ]);
   }
 }
 

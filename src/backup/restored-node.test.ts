@@ -4,6 +4,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { expect, test } from "vitest";
+import { serialOf } from "../access/entry-updates.ts";
 import { SecretBox } from "../access/secret-box.ts";
 import { decodeKey, encodeKey, encodeUser } from "../access/user-rows.ts";
 import { utf8 } from "../base/bytes.ts";
@@ -209,6 +210,7 @@ test("restore/same-state: users come along; their keys work if the old secret is
       expect(first.map((entry) => entry.name)).toEqual(["access-key/of-anna", "user/anna"]);
       const secret = await readClusterSecret(path.join(root, `${name}-1`, "identity"));
       const key = decodeKey(first[0]?.bytes ?? new Uint8Array(0));
+      expect(serialOf(key.sealed), "migrate-keys/same-serial").toBe(serialOf(sealed));
       return [lostKeys, [secret, oldSecret].map((one) => new SecretBox(nodeKernels, one).open(key.sealed, KEY))];
     };
     expect(await restore("known", { oldSecret })).toEqual([0, ["secret-of-anna", undefined]]);

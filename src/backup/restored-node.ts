@@ -17,8 +17,8 @@
  * restore/keeps-removed. The new cluster rejects the nodes that were removed from the old one, unless it has a member
  *     with that id, and does not reuse their ids. Their certificates are still valid if it has the old name and CA.
  * restore/no-stale-tablets. No tablet is declared without its data: only the users remain of the old tablet directory.
- * restore/same-state. All directories start with the same state. Random values, such as those that encrypt access keys,
- *     are generated once.
+ * restore/same-state. All directories start with the same state. Random values, such as the cluster secret, are
+ *     generated once.
  * restore/revision-bump. The new cluster continues at a revision that the old one never reached, and all earlier
  *     revisions count as compacted, as with etcd's `--bump-revision --mark-compacted`.
  *
@@ -27,7 +27,7 @@
  * learn that the old ones are gone. With restore/revision-bump its watch is cancelled as compacted, and it reads all
  * keys again.
  */
-import { type MigratedKeys, migrateKeys } from "../access/migrate-keys.ts";
+import { migrateKeys } from "../access/migrate-keys.ts";
 import { assert } from "../base/assert.ts";
 import { type Incarnation, logIndex, META_GROUP, type NodeId, nodeId, sessionId, term } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
@@ -39,7 +39,6 @@ import type { LogStart } from "../consensus/contract/core.ts";
 import { META_VOTERS_MAX, withVoterLimit } from "../consensus/contract/learners.ts";
 import { chainHash } from "../consensus/contract/record.ts";
 import { startRecord } from "../consensus/contract/start-record.ts";
-import type { Directory } from "../coordination/directory.ts";
 import { leavingMembers, markLeaving } from "../coordination/leaving-members.ts";
 import { AlarmAction, AlarmRequest } from "../coordination/messages.ts";
 import { readSnapshotFile } from "../coordination/snapshot-file.ts";
@@ -150,21 +149,19 @@ export async function createCluster(plan: NewClusterPlan): Promise<Restored> {
   // One reading for all directories
   const wallUs = Math.max(0, Math.floor((created[0]?.ports.clock.wallMs() ?? 0) * 1_000));
   let lacksKeyspace = false;
+  let lostKeys = 0;
   const subscribers = new RestoredSubscribers(plan);
-  let keys: MigratedKeys | undefined;
-  const moveKeys = (directory: Pick<Directory, "list">, ports: Ports): MigratedKeys =>
-    (keys ??= migrateKeys(directory, secrets, ports)); // restore/same-state
   for (const { member, ports, engines, identity } of created) {
     plan.signal?.throwIfAborted();
     plan.onProgress?.(member, 0);
-    const state = await restoreState({ ports, engines }, plan, { start, wallUs, member, moveKeys, subscribers });
-    lacksKeyspace = state.lacksKeyspace;
+    const state = await restoreState({ ports, engines }, plan, { start, wallUs, member, secrets, subscribers });
+    ({ lacksKeyspace, lostKeys } = state);
     await beginLog(ports, identity, metaStart(start));
     const removed = new Map(state.removed.map((id) => [id, FIRST.index]));
     await markJoined(ports.disk, removed.size === 0 ? identity : { ...identity, removed }); // restore/marked-joined
     await ports.disk.syncDirectory("");
   }
-  return { lacksKeyspace, lostKeys: keys?.lost ?? 0, ...subscribers.stopped };
+  return { lacksKeyspace, lostKeys, ...subscribers.stopped };
 }
 
 function configurationOf(members: readonly (InitialMember & { readonly incarnation: Incarnation })[]): Configuration {
@@ -197,7 +194,7 @@ interface RestorePoint {
   readonly start: LogStart;
   readonly wallUs: number;
   readonly member: RestoredMember;
-  readonly moveKeys: (directory: Pick<Directory, "list">, ports: Ports) => MigratedKeys;
+  readonly secrets: { readonly from: Uint8Array | undefined; readonly to: Uint8Array };
   readonly subscribers: RestoredSubscribers;
 }
 
@@ -205,8 +202,8 @@ interface RestorePoint {
 async function restoreState(
   { ports, engines }: DirectorySite,
   plan: NewClusterPlan,
-  { start, wallUs, member, moveKeys, subscribers }: RestorePoint,
-): Promise<Pick<Restored, "lacksKeyspace"> & { readonly removed: readonly NodeId[] }> {
+  { start, wallUs, member, secrets, subscribers }: RestorePoint,
+): Promise<Pick<Restored, "lacksKeyspace" | "lostKeys"> & { readonly removed: readonly NodeId[] }> {
   const { disk, kernels, clock } = ports;
   const { content, keyspace, members, usedIds = 0 } = plan;
   await disk.makeDirectory(META_DIRECTORY);
@@ -225,7 +222,8 @@ async function restoreState(
     point,
     removed.flatMap((id) => markLeaving({ id, listedAt: FIRST.index }).changes),
   );
-  changeAll(store, point, moveKeys(store.directory, ports).changes);
+  const keys = migrateKeys(store.directory, secrets, kernels);
+  changeAll(store, point, keys.changes);
   if (content.rows !== undefined && keyspace !== undefined && keyspace.keys > 0) {
     const { cuts } = keyspace;
     await fillTablets(ports, {
@@ -256,7 +254,7 @@ async function restoreState(
   store.apply(command(CommandTag.timestampsRestored, TimestampsRestored, { wallUs }), point);
   await store.durable.checkpoint(firstCheckpointMeta(store, metaStart(start)));
   await disk.syncDirectory(META_DIRECTORY);
-  return { lacksKeyspace: hadTablets && content.rows === undefined, removed };
+  return { lacksKeyspace: hadTablets && content.rows === undefined, lostKeys: keys.lost, removed };
 }
 
 /** restore/kept-state. The ids of the old members are not reused. */
