@@ -244,7 +244,13 @@ export const accessMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "restore/same-state",
     test: "src/backup/restored-node.test.ts",
-    edits: [{ file: "src/backup/restored-node.ts", find: "(keys ??= migrateKeys(", replace: "(keys = migrateKeys(" }],
+    edits: [
+      {
+        file: "src/access/secret-box.ts",
+        find: "owner, sealed.subarray(0, NONCE_BYTES));",
+        replace: "owner, sealed.subarray(0, NONCE_BYTES).map(() => Math.random() * 256));",
+      },
+    ],
     why: "the replicas of a restored cluster have different states under the same log position",
   },
 ];
