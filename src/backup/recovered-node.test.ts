@@ -346,3 +346,123 @@ test("a single node whose log is damaged is recovered up to the damage, and says
   expect(await etcdRows(again, world)).toEqual(new Map([["key", "value 11;"]]));
   await world.stop(again);
 });
+
+describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (consensus: ConsensusEngine) => {
+  const pathsIn = ({ files }: FakeDisk, directory: string): readonly string[] =>
+    [...files.keys()].filter((path) => path.startsWith(`${directory}/`));
+  const deleteLog = (disk: FakeDisk): void => {
+    for (const path of pathsIn(disk, "wal")) disk.files.delete(path);
+  };
+
+  async function withData(world: World, size: number): Promise<readonly [Site, ...Site[]]> {
+    const ids = Array.from({ length: size }, (_, i) => i + 1);
+    const [one, ...others] = await Promise.all(ids.map((id) => world.start(configOf(id, size, { consensus }))));
+    if (one === undefined) throw new Error("the cluster has nodes");
+    await world.settled(databaseOf(one).put("row", "stored"));
+    await putKey(world, one, "old");
+    await world.clock.advance(1_000);
+    return [one, ...others];
+  }
+
+  const putKey = (world: World, { node }: Site, value: string): Promise<unknown> =>
+    world.settled(node.coordination.kv.put(PutRequest.make({ key: utf8("key"), value: utf8(value) })));
+
+  async function restarted(world: World, sites: readonly Site[]): Promise<readonly Site[]> {
+    const started = await Promise.all(sites.map(({ config, disk }) => world.start(config, disk)));
+    await world.clock.advance(10_000);
+    return started;
+  }
+
+  const stop = (world: World, sites: readonly Site[]): Promise<unknown> =>
+    world.settled(Promise.all(sites.map(({ node }) => node.close())));
+
+  async function recoveredValues(world: World, { config, disk }: Site): Promise<readonly unknown[]> {
+    const result = await recovered(disk);
+    expect(result.lostKeys).toEqual([]);
+    const alone = await world.start(config, result.disk);
+    const values = [(await etcdRows(alone, world)).get("key"), await world.settled(databaseOf(alone).get("row"))];
+    await world.stop(alone);
+    return values;
+  }
+
+  test("retained-state/until-confirmed one node rejoins, and then deletes its old state", async () => {
+    const world = new World(1);
+    const [one, ...others] = await withData(world, 3);
+    await world.stop(one);
+    deleteLog(one.disk);
+    const again = await world.start(one.config, one.disk);
+    expect(pathsIn(one.disk, "retained")).toHaveLength(2);
+    await world.clock.advance(10_000);
+    expect(pathsIn(one.disk, "retained")).toEqual([]);
+    expect(await world.settled(databaseOf(again).get("row"))).toBe("stored");
+    await stop(world, [again, ...others]);
+  });
+
+  test("retained-state/oldest-stays all nodes can be started twice, and are still recovered", async () => {
+    const world = new World(2);
+    const all = await withData(world, 3);
+    await stop(world, all);
+    for (const { disk } of all) deleteLog(disk);
+    for (let starts = 0; starts < 2; starts++) await stop(world, await restarted(world, all));
+    for (const site of all) expect(await recoveredValues(world, site)).toEqual(["old", "stored"]);
+  });
+
+  test("recover/retained-state the rest of a truncated log is recovered too", async () => {
+    const world = new World(3);
+    const all = await withData(world, 3);
+    await putKey(world, all[0], "only in the log");
+    await world.settled(databaseOf(all[0]).put("row", "only in the log"));
+    await world.clock.advance(200);
+    for (const value of ["cut here", "acknowledged later"]) await putKey(world, all[0], value);
+    await world.clock.advance(200);
+    const crashed = all.map((site) => ({ ...site, disk: copyOf(site.disk) }));
+    await stop(world, all);
+    for (const { disk } of crashed) {
+      for (const path of pathsIn(disk, "wal")) {
+        const bytes = Buffer.from(disk.files.get(path) ?? []);
+        const at = bytes.indexOf("cut here");
+        if (at > 0) disk.files.set(path, bytes.subarray(0, at));
+      }
+    }
+    await stop(world, await restarted(world, crashed));
+    for (const site of crashed) {
+      expect(pathsIn(site.disk, "retained/wal")).not.toEqual([]);
+      expect(await recoveredValues(world, site)).toEqual(["only in the log", "only in the log"]);
+    }
+  });
+
+  test("retained-state/until-confirmed a tablet without a leader keeps it, although the node has rejoined", async () => {
+    const world = new World(4);
+    const all = await withData(world, 5);
+    const { keyspace } = all[0].node;
+    if (keyspace === undefined) throw new Error("the keyspace exists");
+    const holders = [nodeId(4), nodeId(5)];
+    for (const { tablet } of keyspace.descriptors) await world.settled(keyspace.admin.move(tablet, holders));
+    await world.clock.advance(5_000);
+    const [intact, harmed] = [all.slice(0, 3), all.slice(3)];
+    await stop(world, harmed);
+    for (const { disk } of harmed) deleteLog(disk);
+    const again = await restarted(world, harmed);
+    await putKey(world, all[0], "new");
+    await world.clock.advance(1_000);
+    await stop(world, [...intact, ...again]);
+    for (const site of harmed) expect(await recoveredValues(world, site)).toEqual(["new", "stored"]);
+  });
+});
+
+test("a single node that has lost its tablets is not ready", async () => {
+  const world = new World(6);
+  const first = await world.start(configOf(1, 1));
+  await world.settled(databaseOf(first).put("row", "stored"));
+  await world.stop(first);
+  const failedChecks = async (): Promise<unknown> => {
+    const site = await world.start(first.config, first.disk);
+    await world.clock.advance(2_000);
+    const failed = site.node.readiness?.checks().flatMap(({ isOk, detail }) => (isOk ? [] : [detail]));
+    await world.stop(site);
+    return failed;
+  };
+  expect(await failedChecks()).toEqual([]);
+  for (const path of [...first.disk.files.keys()]) if (path.startsWith("tablets/")) first.disk.files.delete(path);
+  expect(await failedChecks()).toEqual(["the only copy is missing or damaged for 1 of 1 tablets"]);
+});

@@ -34,18 +34,28 @@ import { bootstrapMember } from "./bootstrap.ts";
 import { type Identity, type Owner, openDataDirectory, renewIncarnation, StoredIdentity } from "./data-directory.ts";
 import { GroupHost } from "./group-host.ts";
 import { FIRST_HOSTED_LOG, GroupRegistry } from "./group-registry.ts";
+import { currentDirectories } from "./retained-state.ts";
 import { VersionFloor } from "./version/version-floor.ts";
 import { requireNotOutdated, Watermarks } from "./watermarks.ts";
 
 const FULL_RETRY_MS = 1_000;
-const WAL_DIRECTORY = "wal";
+const WAL_DIRECTORY = currentDirectories.wal;
+const RETAINED =
+  "the node rejoins, and retains its data until then; if most nodes report this, stop them and run `althing recover`";
 const cores: Readonly<Record<NodeConfig["consensus"], CoreFactory>> = { raft: recoverRaft, paxos: recoverPaxos };
 
 type OpenGroup = Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange" | "applied">;
 
 /** The use of a data directory. Neither use can read the data of the other. */
 export type DirectoryUse = "cluster-node" | "program-group";
-type Use = { readonly holds: DirectoryUse; readonly hasOnlyReplica: (() => Promise<boolean>) | undefined };
+type Use = { readonly holds: DirectoryUse; readonly stores: NodeStores | undefined };
+
+/** The state that a node stores beside its log. Both methods are called only if the log is lost. */
+export interface NodeStores {
+  hasOnlyReplica(): Promise<boolean>;
+  /** As `retainState`. The rest of the log is deleted afterwards. */
+  retain(hasRecords: boolean): Promise<void>;
+}
 
 export class NodeRuntime {
   readonly ports: Ports;
@@ -126,20 +136,17 @@ export class NodeRuntime {
     parts.peers.onUnknown = (group, from) => this.host.unknownFrame(group, from);
   }
 
-  /**
-   * `hasOnlyReplica` is called if the log is lost, before anything is deleted.
-   * Fails with CONFIG_INVALID, the errors of `openDataDirectory`, ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
-   */
+  /** Fails with CONFIG_INVALID, the errors of `openDataDirectory`, ADDRESS_IN_USE, DISK_FULL, DISK_FAILED. */
   static async open(
     ports: Ports,
     config: NodeConfig,
     holds: DirectoryUse = "cluster-node",
-    hasOnlyReplica?: () => Promise<boolean>,
+    stores?: NodeStores,
   ): Promise<NodeRuntime> {
     checkNodeConfig(config);
     const scope = new Scope();
     try {
-      return await NodeRuntime.#openIn(scope, ports, config, { holds, hasOnlyReplica });
+      return await NodeRuntime.#openIn(scope, ports, config, { holds, stores });
     } catch (error) {
       // A disk that cannot open a file cannot close one either; the first error is more informative.
       await scope.close().catch(() => undefined);
@@ -148,7 +155,7 @@ export class NodeRuntime {
   }
 
   static async #openIn(scope: Scope, ports: Ports, config: NodeConfig, use: Use): Promise<NodeRuntime> {
-    const { holds, hasOnlyReplica } = use;
+    const { holds, stores } = use;
     const supported = { ...supportedVersions, max: config.clusterVersionMax ?? supportedVersions.max };
     const owner: Owner = {
       nodeId: config.id,
@@ -169,7 +176,7 @@ export class NodeRuntime {
     if (loss !== undefined) {
       const alone = isAlone(recovery, config, identity); // reads records, so the log must be open
       await wal.close();
-      if (alone || (await hasOnlyReplica?.()) === true) {
+      if (alone || (await stores?.hasOnlyReplica()) === true) {
         const copy = alone ? "there is no other copy" : "it has the only replica of a tablet";
         throw new AlthingError(
           "GROUP_DAMAGED",
@@ -178,7 +185,9 @@ export class NodeRuntime {
       }
       // Durable before anything is deleted: if a crash follows, what is left has no vote.
       identity = await renewIncarnation(ports, identity);
-      ports.observer.observe({ type: "log-lost", level: "warn", node: config.id, why: loss });
+      const why = stores === undefined ? loss : `${loss}; ${RETAINED}`;
+      ports.observer.observe({ type: "log-lost", level: "warn", node: config.id, why });
+      await stores?.retain(!isEmpty(recovery));
       for (const name of await ports.disk.list(WAL_DIRECTORY)) await ports.disk.remove(`${WAL_DIRECTORY}/${name}`);
       ({ wal, recovery } = await openWal(ports, config, identity));
       if (found.loss !== undefined) registry = await GroupRegistry.reset(ports);
@@ -226,11 +235,6 @@ export class NodeRuntime {
       throw error;
     }
     return runtime;
-  }
-
-  /** The node has lost its log. Its other state is deleted, and the groups send it a new one. */
-  get hasLostLog(): boolean {
-    return !this.#hasIntactLog;
   }
 
   get identity(): Identity {
@@ -445,14 +449,15 @@ async function openRegistry(
   return { registry, loss: isBehind ? "its list of groups (the file groups) is missing" : undefined };
 }
 
+const isEmpty = ({ groups, damage }: WalRecovery): boolean => groups.size === 0 && damage.length === 0;
+
 /**
  * The reason why this log can no longer be used, if there is one (data-directory/new-incarnation). Damage that
  * identifies no record may have destroyed a vote or a promise of any term; and if a file was truncated, it is unknown
  * how much was acknowledged.
  */
 function lossOf(recovery: WalRecovery, identity: Identity): string | undefined {
-  const isEmpty = recovery.groups.size === 0 && recovery.damage.length === 0;
-  if (isEmpty)
+  if (isEmpty(recovery))
     return identity.joined ? "it was a member of a cluster, and its log (the directory wal) is missing" : undefined;
   const nameless = recovery.damage.find((damage) => damage.record === undefined);
   return nameless === undefined

@@ -9,13 +9,14 @@ import { JoinTokens } from "../access/join-tokens.ts";
 import { type EntranceSettings, NodeAccess } from "../access/node-access.ts";
 import type { Users } from "../access/users.ts";
 import { type AlthingError, hasCode } from "../base/errors.ts";
-import { type Incarnation, META_GROUP, type NodeId, nodeId as nodeIdOf } from "../base/ids.ts";
+import { type Incarnation, isReplacement, META_GROUP, type NodeId, nodeId as nodeIdOf } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import type { AutoCompaction, NodeConfig } from "../config/node-config.ts";
 import type { Member } from "../consensus/contract/configuration.ts";
 import { META_VOTERS_MAX } from "../consensus/contract/learners.ts";
 import type { AutoCompactionMode } from "../coordination/auto-compaction.ts";
 import { Coordination } from "../coordination/coordination.ts";
+import type { Directory } from "../coordination/directory.ts";
 import { Store, type StoreQuery, type StoreQueryResult } from "../coordination/store/store.ts";
 import type { StoreResult } from "../coordination/store/store-result.ts";
 import { timeBounds } from "../coordination/timestamps/clock-quorum.ts";
@@ -29,11 +30,12 @@ import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
-import { clusterId, NodeRuntime } from "./node-runtime.ts";
+import { clusterId, NodeRuntime, type NodeStores } from "./node-runtime.ts";
 import { Readiness } from "./readiness.ts";
 import { RemovalRecorder } from "./removal-recorder.ts";
 import { Replication } from "./replication/replication.ts";
 import { sampleResources } from "./resource-sampler.ts";
+import { currentDirectories, deleteRetainedState, retainState } from "./retained-state.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
 import { Keyspace, type KeyspaceTuning } from "./tablets/keyspace.ts";
@@ -43,7 +45,7 @@ import { ClusterVersion } from "./version/cluster-version.ts";
 import { VoterController } from "./voters/voter-controller.ts";
 
 const META_DIRECTORY = "meta";
-const ENGINE_DIRECTORY = "meta/engine";
+const ENGINE_DIRECTORY = currentDirectories.meta;
 
 type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult> & { handOver?(): Promise<unknown> };
 
@@ -146,8 +148,7 @@ export class AlthingNode {
     const tasks = new TaskRegistry();
     const ports = { ...hostPorts, tasks };
     await using scope = new Scope();
-    const isIrreplaceable = (): Promise<boolean> => hasOnlyReplica(ports, engines, config);
-    const runtime = scope.own(await NodeRuntime.open(ports, config, "cluster-node", isIrreplaceable));
+    const runtime = scope.own(await NodeRuntime.open(ports, config, "cluster-node", storesOf(ports, engines, config)));
     const audit = scope.own(new NodeAudit(ports, config.limits));
     runtime.peers.onDenied = (reason, address) => {
       const event = { category: "login", action: "peer.login", outcome: "failure", user: undefined } as const;
@@ -227,7 +228,10 @@ export class AlthingNode {
           replicationReport: () => replication?.report(),
         }),
       );
-      replication = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
+      const surveyor = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
+      replication = surveyor;
+      if (isReplacement(runtime.identity.incarnation))
+        scope.own(deleteRetainedState(ports, engines, () => hasAllLeaders(group, directory, surveyor)));
       readiness = scope.own(readinessOf(runtime, group, opened, files));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
     }
@@ -358,7 +362,6 @@ async function openMeta(
     let engine: Engine | undefined;
     try {
       await ports.disk.makeDirectory(META_DIRECTORY);
-      if (runtime.hasLostLog && attempt === 1) await engines.discard(ENGINE_DIRECTORY);
       engine = await engines.open(ENGINE_DIRECTORY);
       const store = new Store({ engine, kernels: ports.kernels, clock: ports.clock, observer: ports.observer });
       const group = await runtime.openGroup(META_GROUP, {
@@ -375,9 +378,25 @@ async function openMeta(
   }
 }
 
+/** Undefined on an acceptor. */
+function storesOf(ports: Ports, engines: EngineOpener, config: NodeConfig): NodeStores | undefined {
+  if (config.acceptor === true) return undefined;
+  return {
+    hasOnlyReplica: () => hasOnlyReplica(ports, engines, config),
+    retain: (hasRecords) => retainState(ports.disk, engines, hasRecords),
+  };
+}
+
+/** retained-state/until-confirmed */
+async function hasAllLeaders(meta: MetaGroup, directory: Directory, replication: Replication): Promise<boolean> {
+  if (meta.leader === undefined || meta.applied === 0) return false;
+  await directory.refresh(); // an old map may lack tablets
+  return (await replication.report()).tablets.unavailable === 0;
+}
+
 /** According to the meta group's last checkpoint, because the log is lost. False if that is lost, too. */
 async function hasOnlyReplica(ports: Ports, engines: EngineOpener, config: NodeConfig): Promise<boolean> {
-  if (config.acceptor === true || (await readDamageMarker(ports.disk, META_DIRECTORY)) !== undefined) return false;
+  if ((await readDamageMarker(ports.disk, META_DIRECTORY)) !== undefined) return false;
   await using scope = new Scope();
   try {
     const engine = scope.own(await engines.open(ENGINE_DIRECTORY));
@@ -397,6 +416,7 @@ function readinessOf({ ports, peers }: NodeRuntime, meta: MetaGroup, keyspace: K
     nodes: () => files.placement.allNodes,
     isReachable: (node) => node === meta.nodeId || peers.isConnected(node),
     tablets: () => keyspace.descriptors,
+    damagedReplicas: () => [...keyspace.replicas].filter(({ group }) => group.status().damaged).length,
     copiesNeeded: () => files.placement.copiesNeeded,
   });
 }

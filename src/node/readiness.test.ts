@@ -22,6 +22,7 @@ function rig(placements: readonly (readonly number[])[]) {
       state.tabletVisits++;
       return tablets;
     },
+    damagedReplicas: () => 0,
     copiesNeeded: () => 2,
   });
   const failed = (): readonly string[] => readiness.checks().flatMap(({ name, isOk }) => (isOk ? [] : [name]));

@@ -8,7 +8,8 @@
  * readiness/partial-loss-stays-ready. A few unavailable tablets make no node unready: they are unavailable
  *     through every node, and a load balancer without backends would take all other tablets away too.
  * readiness/bounded-cost. `checks` never waits. It starts at most one read per `REFRESH_MS`, and visits the tablets at
- *     most as often, and only while a node is unreachable. Without probes, a healthy node does nothing.
+ *     most as often, and only while a node is unreachable or this is the only one. Without probes, a healthy node does
+ *     nothing.
  */
 import type { NodeId } from "../base/ids.ts";
 import { majority } from "../consensus/quorum/quorum.ts";
@@ -29,6 +30,8 @@ export interface ReadinessSources {
   readonly nodes: () => readonly NodeId[];
   readonly isReachable: (node: NodeId) => boolean;
   readonly tablets: () => readonly { readonly replicas: readonly NodeId[] }[];
+  /** The number of this node's replicas that have lost acknowledged data. */
+  readonly damagedReplicas: () => number;
   /** The number of nodes that must store a blob before its write is acknowledged. */
   readonly copiesNeeded: () => number;
 }
@@ -61,7 +64,7 @@ export class Readiness {
     const files = `a file must be written to ${needed} nodes, and only ${reachable} can be reached`;
     return [
       check("oracle", this.#readFailure),
-      reachable === all.length ? check("tablets", undefined) : this.#checkTablets(),
+      reachable === all.length && all.length !== 1 ? check("tablets", undefined) : this.#checkTablets(all.length === 1),
       check("files", reachable < needed ? files : undefined),
     ];
   }
@@ -90,14 +93,17 @@ export class Readiness {
     });
   }
 
-  /** readiness/partial-loss-stays-ready */
-  #checkTablets(): ReadinessCheck {
-    const { clock, tablets, isReachable } = this.#sources;
+  /** readiness/partial-loss-stays-ready. `isAlone`: no other node can repair a replica. */
+  #checkTablets(isAlone: boolean): ReadinessCheck {
+    const { clock, tablets, isReachable, damagedReplicas } = this.#sources;
     const nowMs = clock.monotonicMs();
     if (this.#tablets !== undefined && nowMs < this.#tablets.untilMs) return this.#tablets.check;
     const all = tablets();
-    const lost = all.filter(({ replicas }) => replicas.filter(isReachable).length < majority(replicas.length)).length;
-    const detail = `a majority of the replicas is unreachable for ${lost} of ${all.length} tablets`;
+    const cutOff = all.filter(({ replicas }) => replicas.filter(isReachable).length < majority(replicas.length)).length;
+    const damaged = isAlone ? damagedReplicas() : 0;
+    const lost = Math.max(cutOff, damaged);
+    const why = damaged > cutOff ? "the only copy is missing or damaged" : "a majority of the replicas is unreachable";
+    const detail = `${why} for ${lost} of ${all.length} tablets`;
     const result = { name: "tablets", isOk: 2 * lost <= all.length, ...(lost === 0 ? {} : { detail }) };
     this.#tablets = { check: result, untilMs: nowMs + REFRESH_MS };
     return result;

@@ -38,6 +38,10 @@ class RottingOpener implements EngineOpener {
     return engine;
   }
 
+  move(from: string, to: string): Promise<void> {
+    return this.#inner.move(from, to);
+  }
+
   async discard(directory: string): Promise<void> {
     this.discarded++;
     await this.#inner.discard(directory);

@@ -30,6 +30,7 @@ export function withReaders(
 ): EngineOpener {
   return {
     discard: (directory) => inner.discard(directory),
+    move: (from, to) => inner.move(from, to),
     open: async (directory) => {
       const engine = await inner.open(directory);
       const { clock, random, kernels } = ports;

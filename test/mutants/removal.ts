@@ -28,6 +28,28 @@ export const removalMutants: readonly Mutant[] = [
     why: "a restarted member admits removed nodes until it has caught up",
   },
   {
+    name: "retained-state-deleted-at-rejoin",
+    engine: "unit",
+    invariant: "retained-state/until-confirmed",
+    test: "src/backup/recovered-node.test.ts",
+    edits: [{ file: "src/node/node.ts", find: ".tablets.unavailable === 0;", replace: ".tablets.unavailable >= 0;" }],
+    why: "the last copies of a tablet are deleted because the meta group has a leader",
+  },
+  {
+    name: "retained-state-replaced-at-restart",
+    engine: "unit",
+    invariant: "retained-state/oldest-stays",
+    test: "src/backup/recovered-node.test.ts",
+    edits: [
+      {
+        file: "src/node/retained-state.ts",
+        find: "if (await hasFiles(disk, to)) await engines.discard(from);",
+        replace: "if (from === to) await engines.discard(from);",
+      },
+    ],
+    why: "the second start replaces the last copy with an empty one",
+  },
+  {
     name: "removal-notice-from-anyone",
     engine: "unit",
     invariant: "handshake/certified-id",

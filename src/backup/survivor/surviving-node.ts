@@ -8,7 +8,10 @@
  *     repair of a torn log tail, which every start performs.
  * recover/tail-in-memory. It is unknown whether the last entries of a log were committed. They are applied in memory
  *     only, because the node may still have to rejoin its old cluster if the other nodes return.
+ * recover/retained-state. A node that has lost its log may have two states (`node/retained-state.ts`). A group is read
+ *     from the retained one unless a leader has sent the node a newer one.
  */
+import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type LogIndex, logIndex, META_GROUP, nodeId, term } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
@@ -29,6 +32,7 @@ import { TabletMap } from "../../keyspace/tablet-map.ts";
 import { TabletStore } from "../../keyspace/tablet-store.ts";
 import { type Identity, openStoppedDirectory } from "../../node/data-directory.ts";
 import { GroupRegistry, NO_PROMISES } from "../../node/group-registry.ts";
+import { currentDirectories, hasFiles, retainedDirectories, type StateDirectories } from "../../node/retained-state.ts";
 import { readDamageMarker } from "../../node/store-damage.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { EngineOpener } from "../../storage/engine/engine.ts";
@@ -38,11 +42,6 @@ import { TabletMachine } from "../../txn/tablet/tablet-machine.ts";
 import { noChildren } from "../first-checkpoint-meta.ts";
 import { SurvivingKeyspace, type SurvivingState } from "./surviving-keyspace.ts";
 import { SurvivingTablet } from "./surviving-tablet.ts";
-
-/** The subdirectories in which a node stores its log and its engines. */
-const WAL_DIRECTORY = "wal";
-const META_DIRECTORY = "meta";
-const TABLETS_DIRECTORY = "tablets";
 
 const readers: Readonly<Record<ConsensusEngine, SurvivingLogReader>> = {
   raft: survivingRaftLog,
@@ -91,33 +90,31 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
   scope.own(directory.lock);
   const { identity } = directory;
   requireData(identity);
-  for (const name of [META_DIRECTORY, TABLETS_DIRECTORY]) {
+  for (const name of ["meta", "tablets"]) {
     const mark = await readDamageMarker(ports.disk, name);
     if (mark !== undefined) throw mark.damage;
   }
   const registry = await GroupRegistry.open(ports);
-  const { wal, recovery } = await Wal.open(ports, {
-    directory: WAL_DIRECTORY,
-    salt: identity.walSalt,
-    segmentBytes: nodeDefaults.walSegmentBytes,
-    diskReserveBytes: 0,
-  });
-  scope.own(wal);
-  const node = { kernels: ports.kernels, identity, recovery };
-  const metaEngine = scope.own(await engines.open(`${META_DIRECTORY}/engine`));
-  const store = new Store({ engine: metaEngine, kernels: ports.kernels, clock: ports.clock });
-  const meta = await readGroup(node, store, { group: META_GROUP, log: META_GROUP, range: undefined });
-  if (store.damage !== undefined) throw store.damage;
+  const sources = [await openSource(scope, { ports, engines, identity }, currentDirectories)];
+  const { meta: oldMeta, tablets: oldTablets } = retainedDirectories;
+  if ((await hasFiles(ports.disk, oldMeta)) || (await hasFiles(ports.disk, oldTablets)))
+    sources.push(await openSource(scope, { ports, engines, identity }, retainedDirectories));
+  const source = sources.find(({ meta: { log } }) => log.committed > 0) ?? sources.at(-1); // recover/retained-state
+  assert(source !== undefined, "there is a source");
+  const { store, meta } = source;
   const groups = [meta.found];
   const tablets: SurvivingState[] = [];
-  let { usedBytes } = metaEngine.size();
-  if ((await ports.disk.list(TABLETS_DIRECTORY)).length > 0) {
-    const engine = scope.own(await engines.open(`${TABLETS_DIRECTORY}/engine`));
+  let { usedBytes } = source;
+  for (const { node, tabletsDirectory } of sources) {
+    if (!(await hasFiles(ports.disk, tabletsDirectory))) continue;
+    const engine = scope.own(await engines.open(tabletsDirectory));
     usedBytes += engine.size().usedBytes;
     const share = new SharedEngine(engine);
+    const newer = new Set(tablets.map(({ tablet }) => tablet));
     for (const { tablet } of share.tablets()) {
       const replica = registry.replica(tablet);
       if (replica?.type === "destroyed") continue; // only its rows are left
+      if (newer.has(tablet)) continue; // recover/retained-state
       const options = { tablet, range: EVERY_KEY, sharedEngine: share, kernels: ports.kernels, clock: ports.clock };
       const surviving = new SurvivingTablet(new TabletStore(options));
       const machine = new TabletMachine({ store: surviving, children: noChildren });
@@ -128,6 +125,7 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
       tablets.push({ tablet, state: surviving.store });
     }
   }
+  groups.sort((a, b) => a.group - b.group);
   const keyspace = new SurvivingKeyspace(tablets);
   const { members } = meta.log.configuration;
   const self = members.find(({ id }) => id === identity.nodeId);
@@ -135,6 +133,43 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
   const lostKeys = hasKeyspace ? keyspace.missing : [];
   const opened = scope.move();
   return { identity, members, self, store, keyspace, lostKeys, groups, usedBytes, close: () => opened.close() };
+}
+
+interface LogSource extends Pick<Ports, "kernels"> {
+  readonly identity: Identity;
+  readonly recovery: WalRecovery;
+  /** It was written under an earlier incarnation. */
+  readonly isRetained: boolean;
+}
+
+interface Source {
+  readonly node: LogSource;
+  readonly store: Store;
+  readonly meta: { readonly found: SurvivingGroup; readonly log: SurvivingLog };
+  /** Of the meta group's engine. */
+  readonly usedBytes: number;
+  readonly tabletsDirectory: string;
+}
+
+/** Opens a log, and reads the meta group. */
+async function openSource(
+  scope: Scope,
+  { ports, engines, identity }: { readonly ports: Ports; readonly engines: EngineOpener; readonly identity: Identity },
+  directories: StateDirectories,
+): Promise<Source> {
+  const { wal, recovery } = await Wal.open(ports, {
+    directory: directories.wal,
+    salt: identity.walSalt,
+    segmentBytes: nodeDefaults.walSegmentBytes,
+    diskReserveBytes: 0,
+  });
+  scope.own(wal);
+  const node = { kernels: ports.kernels, identity, recovery, isRetained: directories === retainedDirectories };
+  const engine = scope.own(await engines.open(directories.meta));
+  const store = new Store({ engine, kernels: ports.kernels, clock: ports.clock });
+  const meta = await readGroup(node, store, { group: META_GROUP, log: META_GROUP, range: undefined });
+  if (store.damage !== undefined) throw store.damage;
+  return { node, store, meta, usedBytes: engine.size().usedBytes, tabletsDirectory: directories.tablets };
 }
 
 interface GroupSource {
@@ -146,7 +181,7 @@ interface GroupSource {
 
 /** Loads the last checkpoint into the state machine, and applies the log entries after it. */
 async function readGroup<Result, Query, Response>(
-  { kernels, identity, recovery }: Pick<Ports, "kernels"> & { identity: Identity; recovery: WalRecovery },
+  { kernels, identity, recovery, isRetained }: LogSource,
   machine: StateMachine<Result, Query, Response>,
   { group, log: from, range }: GroupSource,
 ): Promise<{ readonly found: SurvivingGroup; readonly log: SurvivingLog }> {
@@ -161,7 +196,7 @@ async function readGroup<Result, Query, Response>(
   const log = readers[consensus](recovered, (bytes) => kernels.crc32(bytes));
   for (const entry of log.entries) replica.apply(entry);
   const member = findMember(log.configuration, nodeId(id));
-  const isBound = member?.incarnation === 0 || member?.incarnation === incarnation;
+  const isBound = isRetained || member?.incarnation === 0 || member?.incarnation === incarnation;
   const isLogLost = joined && recovery.groups.size === 0;
   const found: SurvivingGroup = {
     group,

@@ -13,7 +13,8 @@
  * lmdb/reader-slots. Snapshots use at most half of LMDB's reader table. The engine itself needs a new slot in it after
  *     each write, and a client that reads slowly may keep snapshots open for long.
  */
-import { mkdirSync, rmSync, statSync } from "node:fs";
+import { mkdirSync, statSync } from "node:fs";
+import { rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
@@ -63,9 +64,16 @@ export function lmdbOpener(dataDirectory: string, options: LmdbOptions = {}): En
     open: (directory) => LmdbEngine.open(join(dataDirectory, directory), options),
     discard: async (directory) => {
       try {
-        rmSync(join(dataDirectory, directory), { recursive: true, force: true });
+        await rm(join(dataDirectory, directory), { recursive: true, force: true });
       } catch (error) {
         throw diskError(`remove ${directory}`, error);
+      }
+    },
+    move: async (from, to) => {
+      try {
+        await rename(join(dataDirectory, from), join(dataDirectory, to));
+      } catch (error) {
+        throw diskError(`rename ${from} to ${to}`, error);
       }
     },
   };

@@ -171,7 +171,6 @@ export class Keyspace {
     });
     const engine = new TabletEngine(ports, {
       engines,
-      hasLostLog: runtime.hasLostLog,
       isAlone: () => this.#holdsOnlyCopy(),
       hasSpaceForDeleted: (bytes) => this.#space.hasSpaceForDeleted(bytes),
       isSpaceLow: () => this.#space.isLow,

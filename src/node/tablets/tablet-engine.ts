@@ -13,6 +13,7 @@ import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Engine, EngineOpener } from "../../storage/engine/engine.ts";
 import { ReaderPool } from "../../storage/engine/reader-pool.ts";
+import { currentDirectories } from "../retained-state.ts";
 import {
   DamageHandler,
   type DamageSource,
@@ -22,12 +23,10 @@ import {
 } from "../store-damage.ts";
 
 const DIRECTORY = "tablets";
-export const TABLET_ENGINE_DIRECTORY = "tablets/engine";
+export const TABLET_ENGINE_DIRECTORY: string = currentDirectories.tablets;
 
 export interface TabletEngineOptions {
   readonly engines: EngineOpener;
-  /** The node has lost its log, so its state is older than what it acknowledged (data-directory/new-incarnation). */
-  readonly hasLostLog: boolean;
   /** This node has the only replica of some tablet. */
   readonly isAlone: () => boolean;
   readonly hasSpaceForDeleted: (bytes: number) => boolean;
@@ -93,7 +92,7 @@ export class TabletEngine implements DamageSource {
 
   async #open(): Promise<SharedEngine> {
     const { disk, observer } = this.#ports;
-    const { engines, hasLostLog, isAlone, hasSpaceForDeleted, isSpaceLow, fail } = this.#options;
+    const { engines, isAlone, hasSpaceForDeleted, isSpaceLow, fail } = this.#options;
     await disk.makeDirectory(DIRECTORY);
     await disk.syncDirectory("");
     const discard = async (damage: AlthingError, wasAlone: boolean): Promise<void> => {
@@ -106,7 +105,6 @@ export class TabletEngine implements DamageSource {
       await discard(marked.damage, marked.wasAlone);
       await removeDamageMarker(disk, DIRECTORY);
     }
-    if (hasLostLog) await engines.discard(TABLET_ENGINE_DIRECTORY);
     for (let attempt = 1; ; attempt++) {
       let engine: Engine | undefined;
       try {

@@ -84,4 +84,6 @@ export interface EngineOpener {
   open(directory: string): Promise<Engine>;
   /** Removes an engine that is not open, so that it can be rebuilt from another node. */
   discard(directory: string): Promise<void>;
+  /** Moves an engine that is not open. `to` has none, and its parent exists. The caller syncs both parents. */
+  move(from: string, to: string): Promise<void>;
 }

@@ -47,6 +47,15 @@ export function memoryEngineOpener(ports: EnginePorts): EngineOpener {
       }
       await ports.disk.syncDirectory(directory);
     },
+    move: async (from, to) => {
+      const { disk } = ports;
+      await disk.makeDirectory(to);
+      await disk.syncDirectory(to.split("/").slice(0, -1).join("/"));
+      const names = await disk.list(from);
+      if (names.includes(NEXT_NAME)) await disk.remove(`${from}/${NEXT_NAME}`);
+      if (names.includes(LOG_NAME)) await disk.rename(`${from}/${LOG_NAME}`, `${to}/${LOG_NAME}`);
+      await disk.syncDirectory(to);
+    },
   };
 }
 

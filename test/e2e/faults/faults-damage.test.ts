@@ -4,7 +4,7 @@
  * continue without data that it acknowledged. The same faults at every byte, without processes:
  * `src/storage/wal/wal-corruption.test.ts`.
  */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
@@ -77,6 +77,7 @@ describe("damage on one node of three", () => {
     flipRecord(recordWith(dataOf(victim), `value-of-000050-`), "header");
     await comesBack();
     expect(victim.process.logTail(1_000)).toContain('"event":"log-lost"');
+    await expect.poll(() => existsSync(join(dataOf(victim), "retained")), { timeout: 20_000 }).toBe(false);
   });
 
   it("the last entry, and several consecutive records", async () => {

@@ -308,4 +308,18 @@ export const engineCases: readonly EngineCase[] = [
         await other.close();
       }),
   },
+  {
+    name: "has its rows in the new directory after move, and none in the old one",
+    run: (opener) =>
+      withEngine(opener, async (engine, directory) => {
+        await engine.write([put("a", "1")]);
+        await engine.close();
+        await opener.move(directory, `${directory}-moved`);
+        const [left, moved] = [await opener.open(directory), await opener.open(`${directory}-moved`)];
+        sameRows(left.range(ALL), [], "nothing is left");
+        sameRows(moved.range(ALL), [[utf8("a"), utf8("1")]], "the moved rows");
+        await left.close();
+        await moved.close();
+      }),
+  },
 ];
