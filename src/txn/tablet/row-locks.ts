@@ -72,6 +72,7 @@ type Locked = Extract<TabletResponse, { readonly type: "locked" }>;
 type RejectionReason = Extract<TabletResponse, { readonly type: "lock-rejected" }>["why"];
 
 const NOT_DONE: TabletResponse = { type: "done" };
+const NO_HEARTBEATS: TabletResponse = { type: "unavailable", why: "the transaction has sent no heartbeats" };
 /** Number of checks for holders without heartbeats per `lockTtlMs`. */
 const CHECKS_PER_TTL = 6;
 /** Ticks come at least every half second while locks are held. */
@@ -362,9 +363,15 @@ export class RowLocks {
     this.#waiting.clear();
   }
 
-  /** Releases the locks of an unresponsive transaction and rejects its waiting requests. What it has prepared stays. */
+  /**
+   * Releases the locks of an unresponsive transaction. What it has prepared stays. Its waiting requests have not timed
+   * out, so a gateway that was only paused sends them again, as after a change of the leader.
+   */
   #releaseExpired(transaction: TransactionId): void {
-    for (const { id } of this.#table.waitingOf(transaction)) this.#reject(id, "timeout");
+    for (const { id } of this.#table.waitingOf(transaction)) {
+      if (this.#waiting.has(id)) this.#port.respond(id, NO_HEARTBEATS);
+      this.cancel(id);
+    }
     this.free(transaction);
   }
 

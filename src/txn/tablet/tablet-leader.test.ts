@@ -373,6 +373,22 @@ describe("TabletLeader: locks", () => {
     expect(rig.response(onLiving)).toBeUndefined();
   });
 
+  test("a waiting request of an unresponsive gateway leaves the queue, and may be retried", () => {
+    const rig = new TabletRig({ limits: { lockTtlMs: 3_000 } });
+    const [holder, paused] = [rig.begin(), rig.begin()];
+    rig.locked(holder, "k");
+    const waiting = rig.lock(paused, "k", "update", 60_000);
+    for (let passed = 0; passed < 4_000; passed += 500) {
+      rig.nowMs += 500;
+      rig.call({ type: "heartbeat", transaction: holder, anchor: utf8("k") });
+      rig.step({ type: "tick", nowMs: rig.nowMs });
+    }
+    expect(rig.response(waiting)).toMatchObject({ type: "unavailable" });
+    const retried = rig.lock(paused, "k", "update", 60_000);
+    rig.call({ type: "unlock", transaction: holder, keys: keys("k") });
+    expect(rig.response(retried)).toMatchObject({ type: "locked" });
+  });
+
   test("locks are not released for a silence in which the process of the leader stood still", () => {
     const rig = new TabletRig({ limits: { lockTtlMs: 3_000 } });
     const [living, next] = [rig.begin(), rig.begin()];
