@@ -38,13 +38,8 @@ export interface ConstraintResult {
 /** Adds a constraint other than EXCLUDE to a table descriptor. The caller handles the existing rows. */
 export async function addConstraint(ddl: DdlContext, table: Table, node: ConstraintNode): Promise<ConstraintResult> {
   await ddl.pace(namingWork(table.constraints));
-  const given = node.conname;
-  // `addKey` reports a taken index name as 42P07, which idempotent migrations catch as `duplicate_table`.
-  const hasNewIndex = ["CONSTR_PRIMARY", "CONSTR_UNIQUE"].includes(node.contype ?? "") && node.indexname === undefined;
-  const isIndexTaken = hasNewIndex && table.indexes.some(({ name }) => name === given);
-  if (given !== undefined && !isIndexTaken && table.constraints.some(({ name }) => name === given)) {
-    throw ddl.error("42710", `constraint "${given}" for relation "${table.name}" already exists`);
-  }
+  const isKey = node.contype === "CONSTR_PRIMARY" || node.contype === "CONSTR_UNIQUE"; // see `checkKeyName`
+  if (node.conname !== undefined && !isKey) checkConstraintName(ddl, table, node.conname);
   if (node.is_no_inherit === true) throw notSupported("NO INHERIT");
   if (node.without_overlaps === true || node.fk_with_period === true || node.pk_with_period === true)
     throw notSupported("a key over a period");
@@ -78,7 +73,19 @@ export function columnOf(ddl: DdlContext, table: Table, name: string, message?: 
   throw ddl.error("42703", message ?? `column "${name}" of relation "${table.name}" does not exist`);
 }
 
-function isConstraintTaken(ddl: DdlContext, table: Table): (name: string) => boolean {
+export function checkConstraintName(ddl: DdlContext, table: Table, name: string): void {
+  if (table.constraints.some((constraint) => constraint.name === name))
+    throw ddl.error("42710", `constraint "${name}" for relation "${table.name}" already exists`);
+}
+
+/** The name of the key's index is checked first, because idempotent migrations catch 42P07 as `duplicate_table`. */
+function checkKeyName(ddl: DdlContext, table: Table, name: string, adopted?: Index): void {
+  if (name !== adopted?.name && isNameTaken(ddl, table, name))
+    throw ddl.error("42P07", `relation "${name}" already exists`);
+  checkConstraintName(ddl, table, name);
+}
+
+export function isConstraintTaken(ddl: DdlContext, table: Table): (name: string) => boolean {
   const names = new Set(table.constraints.map(({ name }) => name));
   return (name) => names.has(name) || isNameTaken(ddl, table, name);
 }
@@ -114,13 +121,13 @@ async function addKey(ddl: DdlContext, table: Table, node: ConstraintNode): Prom
   }
   const included = namesOf(node.including).map((name) => columnOf(ddl, table, name).number);
   for (const column of columns) checkIndexable(ddl, column.type);
-  const isTaken = (candidate: string): boolean => isNameTaken(ddl, table, candidate);
+  const isTaken = isConstraintTaken(ddl, table);
   const name =
     node.conname ??
     (isPrimary
       ? uniqueName(table.name, "", "pkey", isTaken)
       : uniqueName(table.name, columnNames([...names, ...namesOf(node.including)]), "key", isTaken));
-  if (isTaken(name)) throw ddl.error("42P07", `relation "${name}" already exists`);
+  checkKeyName(ddl, table, name);
   checkTablespace(node.indexspace);
   const index: Index = {
     ...withParameters("btree", node.options),
@@ -173,6 +180,7 @@ async function adoptIndex(
     throw ddl.error("42809", message, node.location);
   }
   const name = node.conname ?? found.name;
+  checkKeyName(ddl, table, name, found);
   const needsRebuild = node.deferrable === true; // deferrable entries have different keys
   if (needsRebuild && isReferenced(ddl, table, found))
     throw notSupported("a deferrable key over an index that a foreign key uses");

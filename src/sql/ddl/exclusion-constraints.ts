@@ -6,6 +6,7 @@ import type { Constraint as ConstraintNode, IndexStmt, Node } from "@pgsql/types
 import type { Constraint, Table } from "../catalog/relation.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { ConstraintResult } from "./constraints.ts";
+import { checkConstraintName } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { checkExclusionOperators } from "./index-methods.ts";
 import { defineIndex } from "./indexes.ts";
@@ -30,8 +31,7 @@ export async function addExclusion(ddl: DdlContext, table: Table, node: Constrai
   };
   const operators = pairs.map(([, operator]) => namesOf(as(operator, "List")?.items).at(-1) ?? "");
   const index = await defineIndex(ddl, table, statement, "public", operators);
-  if (table.constraints.some(({ name }) => name === index.name))
-    throw ddl.error("42710", `constraint "${index.name}" for relation "${table.name}" already exists`);
+  checkConstraintName(ddl, table, index.name);
   checkExclusionOperators(ddl, index);
   const constraint: Constraint = {
     oid: ddl.change.newOid(),

@@ -10,7 +10,7 @@ import type { AccessMethod, Index, IndexPart, Oid, Table } from "../catalog/rela
 import { notSupported } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { requireType } from "../values/sql-type.ts";
-import { columnOf, isNameTaken } from "./constraints.ts";
+import { columnOf, isConstraintTaken, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { checkFeatures, classOfElement, methodOf, noticeIfUnused } from "./index-methods.ts";
 import { columnNameOf, columnNames, distinctNames, namingWork, uniqueName } from "./object-names.ts";
@@ -101,7 +101,7 @@ export async function defineIndex(
   });
   checkTablespace(statement.tableSpace);
   const names = [...elements, ...others].map(({ name, expr }) => name ?? columnNameOf(expr));
-  const isTaken = (candidate: string): boolean => isNameTaken(ddl, table, candidate);
+  const isTaken = hasExclusion ? isConstraintTaken(ddl, table) : (name: string) => isNameTaken(ddl, table, name);
   return {
     oid: ddl.change.newOid(),
     name: named ?? uniqueName(table.name, columnNames(distinctNames(names)), hasExclusion ? "excl" : "idx", isTaken),

@@ -9,7 +9,7 @@ import type { Column, Constraint, Index, Sequence, StoredExpression, Table } fro
 import { SqlError } from "../sql-error.ts";
 import { as, firstTarget } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import { isNameTaken } from "./constraints.ts";
+import { isConstraintTaken, isNameTaken } from "./constraints.ts";
 import { type DdlContext, nameOfRange } from "./ddl-context.ts";
 import { withStatisticsLike } from "./extended-statistics.ts";
 import { columnNameOf, columnNames, distinctNames, uniqueName } from "./object-names.ts";
@@ -143,10 +143,11 @@ export async function copyIndex(
   );
   const middle = old.isPrimary ? "" : columnNames(distinctNames([...parts, ...old.included.map(nameOf)]));
   const label = old.isPrimary ? "pkey" : key === undefined ? "idx" : key.type === "exclusion" ? "excl" : "key";
+  const isTaken = key === undefined ? (name: string) => isNameTaken(ddl, table, name) : isConstraintTaken(ddl, table);
   const index: Index = {
     ...old,
     oid: change.newOid(),
-    name: uniqueName(table.name, middle, label, (name) => isNameTaken(ddl, table, name)),
+    name: uniqueName(table.name, middle, label, isTaken),
     storage: await change.newStorage(),
     key: old.key.map((part) =>
       part.expression === undefined

@@ -13,7 +13,7 @@ import { notSupported } from "../sql-error.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
 import { renameAttribute } from "./alter-composite.ts";
 import { isSystemColumn } from "./column-definitions.ts";
-import { columnOf } from "./constraints.ts";
+import { checkConstraintName, columnOf } from "./constraints.ts";
 import { checkSchemaName, type DdlContext } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
 import { extensionWithType, memberError } from "./extension-members.ts";
@@ -88,8 +88,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       if (constraint.type === "check") renameInheritedCheck(ddl, table, constraint, name);
       const index = "index" in constraint ? constraint.index : 0;
       if (index !== 0) checkFree(ddl, table.schema, name);
-      if (table.constraints.some((other) => other.name === name))
-        throw ddl.error("42710", `constraint "${name}" for relation "${table.name}" already exists`);
+      checkConstraintName(ddl, table, name);
       change.put({
         ...table,
         constraints: table.constraints.map((it) => (it.oid === constraint.oid ? { ...it, name } : it)),
@@ -127,8 +126,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
 function renameInheritedCheck(ddl: DdlContext, table: Table, check: Constraint, name: string): void {
   if (check.inheritedFrom !== undefined) throw ddl.error("42P16", `cannot rename inherited constraint "${check.name}"`);
   for (const child of descendantsOf(ddl.change.catalog, table)) {
-    if (child.constraints.some((it) => it.name === name))
-      throw ddl.error("42710", `constraint "${name}" for relation "${child.name}" already exists`);
+    checkConstraintName(ddl, child, name);
     ddl.change.put({
       ...child,
       constraints: child.constraints.map((it) => (it.name === check.name ? { ...it, name } : it)),
@@ -146,6 +144,7 @@ function renameIndex(ddl: DdlContext, range: RenameStmt["relation"], name: strin
   if (found === undefined) return false;
   const { table, index } = found;
   checkFree(ddl, table.schema, name);
+  if (table.constraints.some((it) => "index" in it && it.index === index.oid)) checkConstraintName(ddl, table, name);
   const before = ddl.change.catalog;
   ddl.change.put({
     ...table,
