@@ -78,7 +78,10 @@ export function hasSameColumns(
   b: readonly ResultColumn[] | undefined,
 ): boolean {
   if (a === b || a === undefined || b === undefined) return a === b;
-  return a.length === b.length && a.every(({ name, type }, i) => name === b[i]?.name && type.oid === b[i].type.oid);
+  return (
+    a.length === b.length &&
+    a.every(({ name, type, typmod }, i) => name === b[i]?.name && type.oid === b[i].type.oid && typmod === b[i].typmod)
+  );
 }
 
 export const resultTypeChanged = (): SqlError =>
