@@ -13,6 +13,7 @@ import type { EncryptionKey } from "../encryption/encrypted-contents.ts";
 import { copyFile, keyForPath, keyForUpload, withKey } from "../encryption/encrypted-writes.ts";
 import {
   type AppendOptions,
+  type BucketIdentity,
   type NewObject,
   type ObjectAttributes,
   type ObjectInfo,
@@ -21,6 +22,7 @@ import {
   type QuotaLimits,
   type ReadConditions,
 } from "../objects/object-store.ts";
+import { pinBucket } from "../objects/pinned-bucket.ts";
 import { checkAttributes } from "./attribute-checks.ts";
 import { erasureOf } from "./bucket-erasure.ts";
 import { bucketAndPrefix, fileName } from "./file-path.ts";
@@ -73,13 +75,21 @@ interface NewContent {
 export class StoredFiles implements FileService {
   readonly #store: ObjectStore;
   readonly #kernels: Kernels;
+  readonly #pageFiles: number;
   readonly #handlers: Handlers;
 
   /** `pageFiles`: for tests. */
   constructor(store: ObjectStore, kernels: Kernels, pageFiles: number = PAGE_FILES) {
     this.#store = store;
     this.#kernels = kernels;
+    this.#pageFiles = pageFiles;
     this.#handlers = handlersOf(store, kernels, pageFiles);
+  }
+
+  /** The service for one request (pinned-bucket/same-bucket). */
+  pinnedTo(buckets: readonly BucketIdentity[]): StoredFiles {
+    if (buckets.length === 0) return this;
+    return new StoredFiles(buckets.reduce(pinBucket, this.#store), this.#kernels, this.#pageFiles);
   }
 
   call<Name extends FileCallName>(

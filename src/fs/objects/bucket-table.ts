@@ -68,12 +68,15 @@ export function decodeBucket(bytes: Uint8Array): BucketRow {
 const infoOfBucket = (name: string, { createdMs, owner, settings: { erasure } }: BucketRow): BucketInfo =>
   erasure === undefined ? { name, createdMs, owner } : { name, createdMs, owner, erasure };
 
-/** Fails with NOT_FOUND. */
-export async function bucketIn(reader: RowReader | TransactionRows, name: string): Promise<BucketRow> {
+/** Fails with NOT_FOUND, also if `id` is given and the bucket has another one (pinned-bucket/same-bucket). */
+export async function bucketIn(reader: RowReader | TransactionRows, name: string, id?: string): Promise<BucketRow> {
   const row = await reader.get(bucketKey(name));
   if (row === undefined)
     throw new ObjectStoreError("no-such-bucket", `Cannot use the bucket ${name}: it does not exist`);
-  return decodeBucket(row);
+  const bucket = decodeBucket(row);
+  if (id === undefined || id === bucket.id) return bucket;
+  const why = "it was deleted and created again after the request was authorized; nothing was changed";
+  throw new ObjectStoreError("no-such-bucket", `Cannot use the bucket ${name}: ${why}; send the request again`);
 }
 
 /** True if the bucket `name` is the former staging bucket. Fails with ALREADY_EXISTS if it is another one. */

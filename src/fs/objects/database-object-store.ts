@@ -391,14 +391,14 @@ class DatabaseObjectStore implements OpenObjectStore {
     return this.#buckets.list();
   }
 
-  async bucket(name: string): Promise<BucketInfo & { readonly settings: BucketSettings }> {
-    const { createdMs, owner, settings } = await this.#buckets.get(name);
-    return { name, createdMs, owner, settings };
+  async bucket(name: string): ReturnType<ObjectStore["bucket"]> {
+    const { id, createdMs, owner, settings } = await this.#buckets.get(name);
+    return { name, id, createdMs, owner, settings };
   }
 
-  async changeBucket(name: string, change: (settings: BucketSettings) => BucketSettings): Promise<void> {
+  async changeBucket(name: string, change: (settings: BucketSettings) => BucketSettings, id?: string): Promise<void> {
     await this.#changeBuckets(name, async (rows) => {
-      const row = await bucketIn(rows, name);
+      const row = await bucketIn(rows, name, id);
       const settings = change(row.settings);
       if (settings.versioning === "never" && row.settings.versioning !== "never") {
         const why = "the bucket has had versions; suspend them instead";
@@ -453,7 +453,8 @@ class DatabaseObjectStore implements OpenObjectStore {
       objects: [name],
       run: (rows, loaded) => {
         // Most reads are of the newest version, which is already loaded.
-        const stored = outside === undefined && versionId === undefined ? loaded?.get(name) : undefined;
+        const isLoaded = outside === undefined && versionId === undefined && name.bucketId === undefined;
+        const stored = isLoaded ? loaded?.get(name) : undefined;
         const newest = stored === undefined ? undefined : decodeObject(stored);
         if (newest?.isDeleteMarker === false) return this.#objectOf(rows, name, newest, conditions);
         return sourceIn(rows, name)

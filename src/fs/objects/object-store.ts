@@ -109,6 +109,12 @@ export interface BucketInfo {
   readonly erasure?: ErasureLayout;
 }
 
+export interface BucketIdentity {
+  readonly name: string;
+  /** A bucket that is created again with the same name has another id. */
+  readonly id: string;
+}
+
 export interface BucketSettings {
   readonly versioning: "never" | "enabled" | "suspended";
   readonly tags: Readonly<Record<string, string>>;
@@ -200,6 +206,8 @@ export interface LifecycleRule {
 
 export interface ObjectName {
   readonly bucket: string;
+  /** pinned-bucket/same-bucket: a bucket with another id counts as missing. */
+  readonly bucketId?: string | undefined;
   readonly key: string;
 }
 
@@ -384,8 +392,9 @@ export interface ObjectStore {
   deleteBucket(name: string): Promise<void>;
   listBuckets(): Promise<readonly BucketInfo[]>;
   /** Cached for at most a second, so each request can call it. Changes through this node are visible immediately. */
-  bucket(name: string): Promise<BucketInfo & { readonly settings: BucketSettings }>;
-  changeBucket(name: string, change: (settings: BucketSettings) => BucketSettings): Promise<void>;
+  bucket(name: string): Promise<BucketInfo & BucketIdentity & { readonly settings: BucketSettings }>;
+  /** `id`: as `ObjectName.bucketId`. */
+  changeBucket(name: string, change: (settings: BucketSettings) => BucketSettings, id?: string): Promise<void>;
 
   /** Makes the object visible, in one transaction. */
   put(object: NewObject): Promise<WriteResult>;

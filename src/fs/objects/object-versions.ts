@@ -577,8 +577,8 @@ export function numberOf(versionId: string | null, newest: ObjectRow): number | 
 }
 
 /** Resolves an object for a change. Fails with `no-such-bucket` and `read-only`. */
-export async function targetIn(reader: RowReader, { bucket, key }: ObjectName): Promise<Target> {
-  const row = await bucketIn(reader, bucket);
+export async function targetIn(reader: RowReader, { bucket, bucketId, key }: ObjectName): Promise<Target> {
+  const row = await bucketIn(reader, bucket, bucketId);
   if (snapshotAt(row, key) === undefined) return { bucket: row, key };
   throw new ObjectStoreError(
     "read-only",

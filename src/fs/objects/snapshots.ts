@@ -54,8 +54,8 @@ export const snapshotsOf = ({ id, snapshots = [], snapshotNumber: last = 0 }: Bu
   last === 0 ? undefined : { space: [...RETAINED, id], last, all: snapshots };
 
 /** Resolves an object for a read. Fails with `no-such-bucket`. */
-export async function sourceIn(reader: RowReader, { bucket, key }: ObjectName): Promise<Source> {
-  const row = await bucketIn(reader, bucket);
+export async function sourceIn(reader: RowReader, { bucket, bucketId, key }: ObjectName): Promise<Source> {
+  const row = await bucketIn(reader, bucket, bucketId);
   const snapshot = snapshotAt(row, key);
   return snapshot === undefined
     ? { bucket: row, key }

@@ -121,7 +121,7 @@ export class Uploads {
       objects: [],
       keys: [bucketKey(name.bucket)],
       run: async ({ rows }) => {
-        const { id: bucket, settings } = await bucketIn(rows, name.bucket);
+        const { id: bucket, settings } = await bucketIn(rows, name.bucket, name.bucketId);
         if (lock !== undefined) requireObjectLock(settings, name.key);
         rows.noteAbsent(uploadKey(uploadId));
         rows.put(uploadKey(uploadId), encode({ ...about, bucket, key: name.key, startedMs, attributes, lock }));
@@ -456,7 +456,7 @@ export class Uploads {
   }
 
   async #find(reader: RowReader, upload: UploadName): Promise<UploadRow> {
-    const { id } = await bucketIn(reader, upload.bucket);
+    const { id } = await bucketIn(reader, upload.bucket, upload.bucketId);
     const stored = await reader.get(uploadKey(upload.uploadId));
     const row = stored === undefined ? undefined : decodeUpload(stored);
     if (row?.bucket === id && row.key === upload.key) return row;

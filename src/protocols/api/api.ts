@@ -23,7 +23,7 @@ import type { OpenTransactions } from "../../database/remote/open-transactions.t
 import type { TransactionCalls } from "../../database/transaction-calls.ts";
 import { TransactionRunner } from "../../database/transaction-runner.ts";
 import { DEPTH_MAX } from "../../database/value-codec.ts";
-import type { FileService } from "../../fs/files/file-service.ts";
+import type { StoredFiles } from "../../fs/files/stored-files.ts";
 import { removedError } from "../../group/group-errors.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
@@ -64,7 +64,7 @@ export interface ApiOptions {
   readonly keyspace: KeyspaceSource;
   readonly http: HttpAccess;
   /** Default: the node serves no files. */
-  readonly files?: { readonly service: FileService; readonly guard: FileGuard } | undefined;
+  readonly files?: { readonly service: StoredFiles; readonly guard: FileGuard } | undefined;
   /** Default: the API does not list background tasks. */
   readonly tasks?: TaskRegistry | undefined;
   /** Default: the node has no SQL. */

@@ -70,8 +70,8 @@ export class FileContents {
     const { headers } = request;
     if (method === "DELETE") {
       rejectOthers(url, request, { parameters: [], hasConditions: false });
-      await this.#guard.checkTransfer(response, ["s3:DeleteObject", path]);
-      await this.#files.call("remove", { paths: [path] });
+      const { admitting } = await this.#guard.checkTransfer(response, ["s3:DeleteObject", path]);
+      await this.#files.pinnedTo(admitting).call("remove", { paths: [path] });
       respondJson(response, 200, "{}\n");
       return;
     }
@@ -161,7 +161,7 @@ export class FileContents {
   /** file-http/backpressure */
   async #write(url: RequestUrl, request: IncomingMessage, response: ServerResponse, body: HttpBody): Promise<void> {
     const target = targetOf(url, request);
-    const principal = await this.#guard.checkTransfer(response, ["s3:PutObject", target.path]);
+    const { principal, admitting } = await this.#guard.checkTransfer(response, ["s3:PutObject", target.path]);
     const authorizeLink = async (key: string): Promise<void> => {
       const { bucket } = bucketAndPrefix("write", target.path);
       if (await this.#guard.allows(request, principal, [["s3:PutObject", `${bucket}/${key}`]])) return;
@@ -182,7 +182,8 @@ export class FileContents {
       },
     };
     try {
-      const written = await this.#files.receive(target, chunksOf(body, target.path), { md5, digest, authorizeLink });
+      const files = this.#files.pinnedTo(admitting);
+      const written = await files.receive(target, chunksOf(body, target.path), { md5, digest, authorizeLink });
       respondJson(response, 200, `${JSON.stringify(written)}\n`);
     } finally {
       digests.abandon();

@@ -14,12 +14,13 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
-import type { ObjectStore } from "../../fs/objects/object-store.ts";
+import type { BucketIdentity, ObjectStore } from "../../fs/objects/object-store.ts";
 import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { securityOf } from "../connection-security.ts";
 import type { HttpAccess, Requirement } from "../http/http-access.ts";
 import {
   type Access,
+  hasOwnPermission,
   isAllowed,
   isAllowedInTurn,
   isBucketVisible,
@@ -105,6 +106,10 @@ export const accessesOf: Accesses = {
   "abort-upload": ({ path }) => [["s3:AbortMultipartUpload", path]],
 };
 
+/** The buckets whose policy or ACL allows what the caller's own permissions do not (pinned-bucket/same-bucket). */
+type Admitting = readonly BucketIdentity[];
+type OnAdmitted = (bucket: BucketIdentity) => void;
+
 export class FileGuard {
   readonly objects: ObjectStore;
   readonly #http: HttpAccess;
@@ -115,7 +120,10 @@ export class FileGuard {
   }
 
   /** For an upload or download, which is aborted if its permission is revoked. Fails as `check` and `authorize` do. */
-  async checkTransfer(response: ServerResponse, fileAccess: FileAccess): Promise<Principal> {
+  async checkTransfer(
+    response: ServerResponse,
+    fileAccess: FileAccess,
+  ): Promise<{ readonly principal: Principal; readonly admitting: Admitting }> {
     const [action, path] = fileAccess;
     const { permission } = s3Actions[action];
     const principal = await this.#http.authorize(
@@ -124,16 +132,19 @@ export class FileGuard {
       `${permission} ${path}`,
       permission === "read" ? path : undefined,
     );
-    await this.check(response.req, principal, [fileAccess]);
+    const admitting = await this.check(response.req, principal, [fileAccess]);
     const { bucket: name, key: prefix } = bucketAndPrefix("use", path);
     const used: Requirement = [permission, { type: "bucket", name, prefix }];
     this.#http.abortOnRevocation(response, principal, [used]);
-    return principal;
+    return { principal, admitting };
   }
 
   /** file-guard/authorize-first. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
-  async check(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<void> {
-    await this.checkAny(request, principal, [accesses]);
+  async check(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<Admitting> {
+    const admitting = new Map<string, BucketIdentity>();
+    const deny = await this.#denialOf(request, principal, accesses, (bucket) => admitting.set(bucket.id, bucket));
+    if (deny !== undefined) throw deny();
+    return [...admitting.values()];
   }
 
   /** Like `check`, but one of the choices suffices. The error and the audit log name the last one. */
@@ -172,7 +183,12 @@ export class FileGuard {
     return this.#http.proxies.clientOf(remoteAddress, request.headers, isEncrypted);
   }
 
-  #denialOf(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<Denial> {
+  #denialOf(
+    request: IncomingMessage,
+    principal: Principal,
+    accesses: readonly FileAccess[],
+    onAdmitted?: OnAdmitted,
+  ): Promise<Denial> {
     const sender = (): Sender => {
       const { referer, "user-agent": agent } = request.headers;
       return {
@@ -185,7 +201,7 @@ export class FileGuard {
         },
       };
     };
-    return fileDenial(this.#http.access, this.objects, principal, sender, accesses);
+    return fileDenial(this.#http.access, this.objects, principal, sender, accesses, onAdmitted);
   }
 
   /** A token for the download of this one file. Fails as `check` does, and with ACCESS_DENIED for a guest. */
@@ -230,6 +246,7 @@ export async function fileDenial(
   principal: Principal,
   sender: () => Sender,
   accesses: readonly FileAccess[],
+  onAdmitted?: OnAdmitted,
 ): Promise<Denial> {
   if (hasAllFiles(authorizer, principal)) return undefined;
   const context: RequestContext = { ...sender(), caller: s3CallerOf(authorizer, principal), nowMs: Date.now() };
@@ -237,11 +254,15 @@ export async function fileDenial(
   for (const [action, path, { isPrefix, versionId, ifVersioned, delimiter, maxKeys } = {}] of accesses) {
     const { bucket, key } = bucketAndPrefix("use", path);
     const { on, permission } = s3Actions[action];
-    const settings = on === "service" ? undefined : (await objects.bucket(bucket)).settings;
+    const found = on === "service" ? undefined : await objects.bucket(bucket);
+    const settings = found?.settings;
     if (ifVersioned === true && settings?.versioning === "never") continue;
     const listing = permission === "list" ? { prefix: key, delimiter, maxKeys } : undefined;
     const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
-    if (await decide(objects, context, access, settings)) continue;
+    if (await decide(objects, context, access, settings)) {
+      if (found !== undefined && !hasOwnPermission(context.caller, access)) onAdmitted?.(found);
+      continue;
+    }
     const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: access.key }];
     const cause = authorizer.allow(principal, ...missing) ? "the bucket's policy denies it" : missing;
     return () => authorizer.denial(principal, `${permission} ${path} (${action})`, cause);

@@ -2,7 +2,8 @@
 
 import * as v from "valibot";
 import { LOGIN_TTL_MS } from "../../access/authenticator.ts";
-import type { FileCallName, FileCalls, FileService } from "../../fs/files/file-service.ts";
+import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
+import type { StoredFiles } from "../../fs/files/stored-files.ts";
 import { isOrigin } from "../../fs/files/traced-service.ts";
 import { MONITOR } from "../http/http-access.ts";
 import { fields, flag, integer, none, oneOf, parseRequest, type Schema, text } from "./fields.ts";
@@ -78,16 +79,16 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
 
 const linkFields = fields({ ...path, ttlMs: integer(1, LOGIN_TTL_MS) });
 
-export function fileRoutes(files: FileService, guard: FileGuard): readonly ApiRoute[] {
+export function fileRoutes(files: StoredFiles, guard: FileGuard): readonly ApiRoute[] {
   const route = <Name extends FileCallName>(name: Name): ApiRoute => ({
     method: "POST",
     path: `files/${name}`,
     rule: name === "health" ? MONITOR : "handler",
     carriesData: name === "remove" || name === "complete-upload",
-    handle: async ({ input, signal, request, principal }) => {
+    handle: async ({ input, request, principal }) => {
       const parsed = parseRequest(requests[name], input, `serve files/${name}`);
-      await guard.check(request, principal, accessesOf[name](parsed));
-      const result = await files.call(name, parsed, { signal });
+      const admitting = await guard.check(request, principal, accessesOf[name](parsed));
+      const result = await files.pinnedTo(admitting).call(name, parsed);
       return "buckets" in result ? { buckets: guard.visibleBuckets(principal, result.buckets) } : result;
     },
   });

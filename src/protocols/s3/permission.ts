@@ -110,6 +110,14 @@ export function isAllowed(
   return access.isPrefix !== true && infoOf(store, access).then((info) => decide(info?.tags));
 }
 
+/** Whether the caller's own permissions cover the access. Unlike a policy or an ACL, they outlive a bucket. */
+export function hasOwnPermission({ access: authorizer, principal }: S3Caller, access: Access): boolean {
+  const { bucket, key, versionId, listing } = access;
+  const action = versionId === undefined ? access.action : (s3Actions[access.action].version ?? access.action);
+  const resource = { type: "bucket", name: bucket, prefix: listing?.prefix ?? key } as const;
+  return authorizer.allow(principal, s3Actions[action].permission, resource);
+}
+
 const SLICE_MS = 5;
 let sliceEndMs = 0;
 let nextSlice: Promise<void> | undefined;

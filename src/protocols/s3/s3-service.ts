@@ -26,7 +26,8 @@
 
 import type { Authenticator } from "../../access/authenticator.ts";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
-import type { BucketInfo, BucketSettings } from "../../fs/objects/object-store.ts";
+import type { BucketIdentity, BucketInfo, BucketSettings } from "../../fs/objects/object-store.ts";
+import { pinBucket } from "../../fs/objects/pinned-bucket.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { whenCaughtUp } from "../aws/key-authentication.ts";
 import { S3Error } from "../aws/s3-error.ts";
@@ -45,7 +46,14 @@ import { isMissing, s3Failure } from "./failure.ts";
 import { FormBody } from "./form-body.ts";
 import { bypassesGovernance } from "./lock-operations.ts";
 import { operationOf, type S3Operation } from "./operations.ts";
-import { type Access, isAllowed, isAllowedInTurn, isWithinSession, testsDeclaredValues } from "./permission.ts";
+import {
+  type Access,
+  hasOwnPermission,
+  isAllowed,
+  isAllowedInTurn,
+  isWithinSession,
+  testsDeclaredValues,
+} from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
 import { accessesOf, audited, creations, declaredValues } from "./request-access.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
@@ -196,21 +204,23 @@ export class S3Service {
     const bucket = operation.name === "CreateBucket" ? undefined : await this.#options.store.bucket(request.bucket);
     checkOwner(bucket, request.headers["x-amz-expected-bucket-owner"]);
     const settings = bucket?.settings;
-    if (operation.name === "DeleteObjects") return this.#deleteObjects(request, operation, settings);
+    if (operation.name === "DeleteObjects") return this.#deleteObjects(request, operation, bucket);
     if (operation.name === "PostObject") return this.#postObject(request, operation, bucket);
     if (testsDeclaredValues(request.bucket, settings)) request = await this.#withDeclaredValues(request, operation);
     const judged = inheritsEncryption(operation.name, settings)
       ? await withUploadEncryption(this.#options, request)
       : request;
-    for (const access of accessesOf(operation, request, settings)) {
+    const accesses = accessesOf(operation, request, settings);
+    for (const access of accesses) {
       const authorizing = this.#authorize(judged, access, settings);
       if (authorizing !== undefined)
         await authorizing.catch((error: unknown) => this.#explainDenial(request, access, settings, error));
     }
-    if (operation.header === "x-amz-copy-source") await this.#authorizeSource(request);
+    let context = pinned(this.#options, request.caller, accesses, bucket);
+    if (operation.header === "x-amz-copy-source") context = await this.#authorizeSource(context, request);
     if (creations.includes(operation.name)) request = this.#withAcl(request, bucket);
     const run = (): Promise<S3Response> =>
-      runnerOf(operation)(this.#options, revocableRequest(request, s3Actions[operation.action].permission), settings);
+      runnerOf(operation)(context, revocableRequest(request, s3Actions[operation.action].permission), settings);
     try {
       return revocableResponse(request, await audited(operation, request, settings, run));
     } catch (error) {
@@ -251,8 +261,8 @@ export class S3Service {
     throw isAbsent ? new S3Error("NoSuchKey") : denial;
   }
 
-  /** Reading the source of a copy needs a permission of its own. */
-  async #authorizeSource(request: S3Request): Promise<void> {
+  /** Reading the source of a copy needs a permission of its own. Returns the context for the copy. */
+  async #authorizeSource(context: S3Context, request: S3Request): Promise<S3Context> {
     const { bucket, key, versionId } = copySourceOf(request.headers);
     const { origin } = request.headers;
     // The CORS rule that admitted the request is the target's. It must not open the other buckets to the page.
@@ -261,7 +271,9 @@ export class S3Service {
     }
     const source = await this.#options.store.bucket(bucket);
     checkOwner(source, request.headers["x-amz-source-expected-bucket-owner"]);
-    await this.#authorize(request, { action: "s3:GetObject", bucket, key, versionId }, source.settings);
+    const access: Access = { action: "s3:GetObject", bucket, key, versionId };
+    await this.#authorize(request, access, source.settings);
+    return pinned(context, request.caller, [access], source);
   }
 
   /** Whether the caller could find the name of this request by listing. */
@@ -295,20 +307,17 @@ export class S3Service {
     checkOwner(bucket, form.headers["x-amz-expected-bucket-owner"]);
     const settings = bucket?.settings;
     const declared = await this.#withDeclaredValues(form, operation);
-    for (const access of accessesOf(operation, form, settings)) await this.#authorize(declared, access, settings);
+    const accesses = accessesOf(operation, form, settings);
+    for (const access of accesses) await this.#authorize(declared, access, settings);
+    const context = pinned(this.#options, form.caller, accesses, bucket);
     const upload = this.#withAcl(form, bucket);
     const { body } = revocableRequest({ ...form, body: file }, "write");
-    return audited(operation, form, settings, () =>
-      postObject(this.#options, upload, { file: body, fields }, settings),
-    );
+    return audited(operation, form, settings, () => postObject(context, upload, { file: body, fields }, settings));
   }
 
-  #deleteObjects(
-    request: S3Request,
-    operation: S3Operation,
-    settings: BucketSettings | undefined,
-  ): Promise<S3Response> {
+  #deleteObjects(request: S3Request, operation: S3Operation, found: Bucket | undefined): Promise<S3Response> {
     const { caller, bucket } = request;
+    const settings = found?.settings;
     const action = "s3:DeleteObject";
     // s3/authorize-before-body as far as possible: authorization depends on the keys, which are in the body.
     const mayBeOpen = settings?.documents["policy"] !== undefined || isPublicAcl(settings?.documents["acl"]);
@@ -325,11 +334,26 @@ export class S3Service {
       },
       failureOf: (error, hasVersion) => this.#failureOf(error, `/${bucket}?delete`, hasVersion),
     };
-    return audited(operation, request, settings, () => deleteObjects(this.#options, request, rules));
+    const anyKey = actions.flatMap((one) =>
+      [undefined, null].map((versionId) => ({ action: one, bucket, key: "", versionId })),
+    );
+    const context = pinned(this.#options, caller, anyKey, found);
+    return audited(operation, request, settings, () => deleteObjects(context, request, rules));
   }
 }
 
-type Bucket = BucketInfo & { readonly settings: BucketSettings };
+type Bucket = BucketInfo & BucketIdentity & { readonly settings: BucketSettings };
+
+/** pinned-bucket/same-bucket, unless the caller would have these accesses to any bucket with this name. */
+function pinned(
+  context: S3Context,
+  caller: S3Caller,
+  accesses: readonly Access[],
+  bucket: Bucket | undefined,
+): S3Context {
+  if (bucket === undefined || accesses.every((access) => hasOwnPermission(caller, access))) return context;
+  return { ...context, store: pinBucket(context.store, bucket) };
+}
 
 /** `expected` is a header such as `x-amz-expected-bucket-owner`. Fails with AccessDenied. */
 function checkOwner(bucket: BucketInfo | undefined, expected: string | undefined): void {
