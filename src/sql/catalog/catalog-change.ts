@@ -32,6 +32,7 @@ import {
 import type { CatalogVersion, CatalogChange as Change } from "./catalog-version.ts";
 import { type DdlLock, waitingLock } from "./ddl-locks.ts";
 import { type CatalogObject, isTemporary, type Oid, type Table } from "./relation.ts";
+import { roleKey } from "./role-locks.ts";
 import { asShared, TemporaryObjects, type TemporarySchema } from "./temporary-objects.ts";
 
 const BOOL = 16;
@@ -243,6 +244,13 @@ export class CatalogChange {
     await this.revokeLeases();
     await this.#requireLock()(this.statement, key);
     this.statement.remove(key); // the key has no value; only the new version matters
+  }
+
+  /** role-locks/shared-by-users. Call before looking for the uses of a role that is to lose its name. */
+  async lockRole(name: string): Promise<void> {
+    const [lock, key] = [this.#requireLock(), roleKey(name)];
+    await lock(this.statement, key);
+    this.statement.remove(key); // the new version fails a transaction that has lost its shared lock
   }
 
   /** catalog-lease/gate: writers may hold the lock of a table under a lease, which no tablet knows. */

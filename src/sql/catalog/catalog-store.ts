@@ -8,6 +8,7 @@
  *     60 00000000 · fffffff1 · …             table statistics (`statistics/statistics-store.ts`)
  *     60 00000000 · fffffff2 · …             restores from backups (`restore/staged-rows.ts`)
  *     60 00000000 · fffffff3 · gid           only locked: a prepared transaction (`storage/prepared-names.ts`)
+ *     60 00000000 · fffffff4 · OID           only locked: a role (`role-locks.ts`)
  *     60 00000000 · ffffffff · storage id    a dropped or temporary storage (`dropped-storages.ts`)
  *
  * catalog/own-snapshot. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the

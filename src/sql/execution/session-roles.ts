@@ -19,8 +19,10 @@
 import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
 import { isSameRole, type RoleChange, type SqlRole, type SqlRoleStore } from "../../access/sql-roles.ts";
 import { isCoreError } from "../../base/errors.ts";
+import type { TransactionService } from "../../txn/transaction-service.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
+import { removeIfUnused } from "../catalog/role-locks.ts";
 import { plainRole, RoleCatalog, type RoleDraft, reachesBeyondDatabase } from "../catalog/roles.ts";
 import type { QueryPeers } from "../contract/activity.ts";
 import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
@@ -32,6 +34,7 @@ import type { TransactionBlock } from "../state/transaction-block.ts";
 
 interface RoleSession {
   readonly services: Pick<RoleRules, "slowStatementMs" | "preparedMax"> & {
+    readonly transactions: TransactionService;
     readonly queryPeers?: QueryPeers | undefined;
   };
   readonly database: SqlDatabase;
@@ -284,12 +287,15 @@ export class SessionRoles implements RoleRules, RoleClient {
 
   /** session-roles/removal-last. The failure must not be one after which a client retries the transaction. */
   async #remove(changes: readonly RoleChange[]): Promise<void> {
-    const isRemoved = await this.#apply(changes).catch((failure: unknown) => {
-      if (!isCoreError(failure)) throw failure;
+    if (changes.length === 0) return;
+    const dropped = changes.map(({ name }) => name);
+    const removal = removeIfUnused(this.#session.services.transactions, dropped, () => this.#apply(changes));
+    const isRemoved = await removal.catch((failure: unknown) => {
+      if (!isCoreError(failure) && !(failure instanceof SqlError)) throw failure;
       return false;
     });
     if (isRemoved) return;
-    const names = changes.map(({ name }) => `"${name}"`).join(", ");
+    const names = dropped.map((name) => `"${name}"`).join(", ");
     throw new SqlError("40003", `the transaction has committed, but may not have removed the roles ${names}`, {
       hint: "Check pg_roles, and run DROP ROLE again.",
     });

@@ -12,6 +12,7 @@ import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relatio
 import { DdlContext, type DdlOptions } from "../ddl/ddl-context.ts";
 import { withPrivileges } from "../ddl/privileges/ddl-checks.ts";
 import { RoleChanges } from "../ddl/privileges/role-changes.ts";
+import { lockingRoles } from "../ddl/privileges/role-uses.ts";
 import { hasReindexOption } from "../ddl/reindex.ts";
 import { nameOfDdl, preservingReferences } from "../ddl/run-ddl.ts";
 import { listDeferred } from "../dml/trigger-events.ts";
@@ -192,7 +193,8 @@ async function attemptDdl<T>(
     notice,
   });
   const before = change.catalog;
-  const result = await preservingReferences(ddl, () => withPrivileges(ddl, statement.node, () => work(ddl)));
+  const run = (): Promise<T> => preservingReferences(ddl, () => withPrivileges(ddl, statement.node, () => work(ddl)));
+  const result = await lockingRoles(ddl, () => session.roles.refresh(), run);
   const command = nameOfDdl(statement.node).replace("TRUNCATE TABLE", "TRUNCATE");
   if (routines !== undefined) checkTablesUnchanged(routines.activeRelations(), before, change.catalog, command);
   return { result, change, sequences, execution, roles };

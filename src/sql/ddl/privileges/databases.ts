@@ -14,6 +14,7 @@ import {
   objectKey,
   type SqlDatabase,
 } from "../../catalog/catalog-store.ts";
+import { rolesNamedBy } from "../../catalog/named-roles.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { DdlContext } from "../ddl-context.ts";
 
@@ -23,9 +24,15 @@ const SETTINGS_BYTES_MAX = 16 * 1024;
 
 /** The rows that each running statement has changed, because it does not read its own writes. */
 const changed = new WeakMap<DdlContext, Map<number, SqlDatabase>>();
+/** The roles that each running statement has added to these rows. */
+const added = new WeakMap<DdlContext, readonly string[]>();
+
+/** Without the changes of the running statement. */
+export const storedDatabases = (ddl: DdlContext): Promise<readonly SqlDatabase[]> =>
+  databasesIn(ddl.change.statement.scan(databaseRange(CLUSTER)));
 
 export async function allDatabases(ddl: DdlContext): Promise<readonly SqlDatabase[]> {
-  const stored = await databasesIn(ddl.change.statement.scan(databaseRange(CLUSTER)));
+  const stored = await storedDatabases(ddl);
   return stored.map((database) => changed.get(ddl)?.get(database.oid) ?? database);
 }
 
@@ -59,9 +66,14 @@ export async function changeDatabase(
   const { statement } = ddl.change;
   const key = objectKey(CLUSTER, oid);
   const own = changed.get(ddl) ?? new Map<number, SqlDatabase>();
-  const database = change(own.get(oid) ?? decoded((await statement.getLocked([key], "update"))[0]));
+  const before = own.get(oid) ?? decoded((await statement.getLocked([key], "update"))[0]);
+  const database = change(before);
   changed.set(ddl, own.set(oid, database));
+  const known = new Set(rolesNamedBy(before));
+  added.set(ddl, [...rolesAddedToDatabases(ddl), ...rolesNamedBy(database).filter((role) => !known.has(role))]);
 }
+
+export const rolesAddedToDatabases = (ddl: DdlContext): readonly string[] => added.get(ddl) ?? [];
 
 /** Call once, at the end of the statement. */
 export function writeDatabases(ddl: DdlContext): void {

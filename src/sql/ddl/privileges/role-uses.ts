@@ -5,11 +5,13 @@
  */
 import type { DropOwnedStmt, ReassignOwnedStmt } from "@pgsql/types";
 import { BOOTSTRAP_ROLE, isPredefinedRole } from "../../../access/role-oids.ts";
-import { type Acl, type DefaultAcl, ownedDatabase, withOwner } from "../../catalog/acl.ts";
+import { type Acl, type DefaultAcl, ownedDatabase, PUBLIC, withOwner } from "../../catalog/acl.ts";
 import { nounOf } from "../../catalog/authority.ts";
+import type { Catalog } from "../../catalog/catalog.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
 import { rolesNamedBy } from "../../catalog/named-roles.ts";
-import type { CatalogObject } from "../../catalog/relation.ts";
+import { type CatalogObject, isTemporary } from "../../catalog/relation.ts";
+import { roleKey } from "../../catalog/role-locks.ts";
 import { quotedName } from "../../functions/quote.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { nodesOf } from "../../syntax/node-tag.ts";
@@ -17,7 +19,7 @@ import type { DdlContext } from "../ddl-context.ts";
 import { dropObjects } from "../drop-objects.ts";
 import { objectKinds } from "../object-kinds.ts";
 import { revoked } from "./acl-changes.ts";
-import { allDatabases, authorityIn, changeDatabase } from "./databases.ts";
+import { allDatabases, authorityIn, changeDatabase, rolesAddedToDatabases, storedDatabases } from "./databases.ts";
 import { inheritedBy } from "./grant.ts";
 
 type Holder = CatalogObject | SqlDatabase;
@@ -81,6 +83,56 @@ export async function usesOf(ddl: DdlContext, role: string): Promise<readonly st
     ...objects.flatMap((object) => usesIn(object, role, () => describe(ddl, object))).slice(0, USES_MAX),
     ...(await usesElsewhere(ddl, role)),
   ];
+}
+
+/**
+ * role-locks/shared-by-users: runs a statement, and locks the roles that it has added. `refresh` updates the roles.
+ * Fails with 42704 if one of them has been dropped.
+ */
+export async function lockingRoles<T>(
+  ddl: DdlContext,
+  refresh: () => Promise<void>,
+  work: () => Promise<T>,
+): Promise<T> {
+  const { change, roles } = ddl;
+  const before = change.catalog;
+  const serials = new Map(roles.catalog.list().map(({ name, serial }) => [name, serial]));
+  const result = await work();
+  const added = new Set([...rolesAddedSince(ddl, before), ...rolesAddedToDatabases(ddl)]);
+  // These cannot be dropped.
+  const names = [...added].filter((name) => name !== PUBLIC && serials.get(name) !== 0);
+  if (names.length === 0) return result;
+  await change.statement.getLocked(names.map(roleKey), "share");
+  await refresh();
+  for (const name of names) {
+    const serial = roles.catalog.role(name)?.serial;
+    if (serial !== undefined && (serial === serials.get(name) || roles.draft?.changes.has(name) === true)) continue;
+    // A guest or a removed user, whose name is still in use.
+    const isOrphan = serial === undefined && !serials.has(name);
+    if (isOrphan && [...before.objects(), ...(await storedDatabases(ddl))].some((it) => isUsed(it, name))) continue;
+    throw droppedRole(name);
+  }
+  return result;
+}
+
+const droppedRole = (name: string): SqlError => new SqlError("42704", `role "${name}" was concurrently dropped`);
+
+/** A name that the catalog has already needs no lock: DROP ROLE finds it, and only this transaction can remove it. */
+function rolesAddedSince({ change, user, authority }: DdlContext, before: Catalog): ReadonlySet<string> {
+  const names = new Set<string>();
+  if (change.catalog === before) return names;
+  for (const object of change.catalog.objects()) {
+    const old = before.objectOf(object.oid);
+    if (old === object) continue;
+    // The role of SET ROLE has been replaced by another one with its name.
+    if (object.owner === user && old?.owner !== user && authority.user !== user) throw droppedRole(user);
+    if (!isTemporary(object)) for (const name of rolesNamedBy(object)) names.add(name);
+  }
+  for (const object of before.objects()) {
+    if (names.size === 0) break;
+    if (!isTemporary(object)) for (const name of rolesNamedBy(object)) names.delete(name);
+  }
+  return names;
 }
 
 interface Rewrite {

@@ -1,0 +1,42 @@
+/**
+ * The locks that keep a role from being dropped or renamed while a transaction gives it an object or a privilege.
+ * Source  PostgreSQL 15, `shdepLockAndCheckObject` in src/backend/catalog/pg_shdepend.c.
+ *
+ *     60 00000000 · fffffff4 · OID of the role       never has a value
+ *
+ * role-locks/shared-by-users. A transaction that adds a name to a catalog or to the row of a database takes a shared
+ *     lock on it, and then checks that the role still exists. DROP ROLE takes the exclusive lock before it looks for
+ *     uses.
+ * role-locks/unused-when-removed. A role is removed after the commit, which has released that lock
+ *     (session-roles/removal-last). So the removal takes the lock again, and looks for uses again.
+ *
+ * Without them: T1 gives a SECURITY DEFINER function to a role. T2, in another database, finds no use of the role and
+ * drops it. T1 commits, and its function runs as the next user with that name.
+ */
+import { oidOfRole } from "../../access/role-oids.ts";
+import type { TransactionService } from "../../txn/transaction-service.ts";
+import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { objectKey } from "./catalog-store.ts";
+import { namedRoles } from "./named-roles.ts";
+
+const ROLE_LOCKS = 0xffff_fff4;
+/** A client cannot cancel the removal, and the holder of a shared lock may be a prepared transaction. */
+const REMOVAL_WAIT_MS = 5_000;
+
+export const roleKey = (name: string): Uint8Array => objectKey(ROLE_LOCKS, oidOfRole(name));
+
+/** role-locks/unused-when-removed. False if a catalog names one of the roles; else the result of `remove`. */
+export async function removeIfUnused(
+  service: TransactionService,
+  names: readonly string[],
+  remove: () => Promise<boolean>,
+): Promise<boolean> {
+  const transaction = new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: REMOVAL_WAIT_MS });
+  try {
+    await transaction.statement().getLocked(names.map(roleKey), "update");
+    const named = await namedRoles(service);
+    return !names.some((name) => named.has(name)) && (await remove());
+  } finally {
+    transaction.rollBack();
+  }
+}

@@ -1,0 +1,77 @@
+/** DROP ROLE and a rename against transactions in another database that give something to the role. */
+import { beforeAll, expect, test } from "vitest";
+import { loadParser } from "../syntax/parse-statement.ts";
+import { MemoryServer } from "./testing/memory-server.ts";
+
+beforeAll(loadParser);
+
+const WAITS = "55P03 canceling statement due to lock timeout";
+const IS_USED = '2BP01 role "ann" cannot be dropped because some objects depend on it';
+const DROPPED = '42704 role "ann" was concurrently dropped';
+const GIVE = "alter function f owner to ann";
+const EXISTS = "select count(*) from pg_roles where rolname = 'ann'";
+
+async function setUp() {
+  const memory = new MemoryServer();
+  const dropper = await memory.connect();
+  await dropper.run("create database other");
+  await dropper.run("create role ann");
+  const giver = await memory.connect(memory.server, "other");
+  await giver.run("create table t (id int); create function f() returns int security definer return 1");
+  return { memory, dropper, giver };
+}
+
+test.each([
+  GIVE,
+  "grant select (id) on t to ann",
+  "create policy p on t to ann using (true)",
+  "create schema authorization ann",
+  "alter default privileges grant select on tables to ann",
+  "alter database other owner to ann",
+])("role-locks/shared-by-users: DROP ROLE waits for %s", async (statement) => {
+  const { memory, dropper, giver } = await setUp();
+  await giver.run(`begin; ${statement}`);
+  const dropping = dropper.start("drop role ann");
+  await memory.cluster.pass(100);
+  expect(await giver.run("commit")).toEqual(["COMMIT"]);
+  expect(await memory.until(dropping)).toEqual([IS_USED]);
+});
+
+test("a prepared transaction keeps the role and its name, also with new leaders", async () => {
+  const { memory, dropper, giver } = await setUp();
+  await giver.run(`begin; ${GIVE}; prepare transaction 'x'`);
+  memory.cluster.link.changeLeaders();
+  await dropper.run("set lock_timeout = 20");
+  expect(await dropper.run("drop role ann")).toEqual([WAITS]);
+  expect(await dropper.run("alter role ann rename to bo")).toEqual([WAITS]);
+  await giver.run("rollback prepared 'x'");
+  expect(await dropper.run("drop role ann")).toEqual(["DROP ROLE"]);
+});
+
+test("role-locks/unused-when-removed: of DROP ROLE and a statement that has waited for it, one fails", async () => {
+  const { memory, dropper, giver } = await setUp();
+  await dropper.run("begin; drop role ann");
+  const giving = giver.start(GIVE);
+  await memory.cluster.pass(100);
+  const [dropped = ""] = await dropper.run("commit");
+  expect([
+    ["COMMIT", DROPPED, "0"],
+    ["40003", "ALTER FUNCTION", "1"],
+  ]).toContainEqual([dropped.split(" ")[0], ...(await memory.until(giving)), ...(await dropper.run(EXISTS))]);
+});
+
+test.each(["drop role ann", "drop role ann; create role ann superuser"])(
+  "the role of SET ROLE gets no new object after %s",
+  async (statement) => {
+    const { dropper, giver } = await setUp();
+    await giver.run("grant create on schema public to public; set role ann");
+    await dropper.run(statement);
+    expect(await giver.run("create function public.g() returns int security definer return 1")).toEqual([DROPPED]);
+  },
+);
+
+test("one transaction can give objects to a role, and then drop both", async () => {
+  const { giver } = await setUp();
+  expect((await giver.run(`begin; ${GIVE}; drop owned by ann; drop role ann; commit`)).at(-1)).toBe("COMMIT");
+  expect(await giver.run(EXISTS)).toEqual(["0"]);
+});
