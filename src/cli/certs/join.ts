@@ -17,13 +17,16 @@ import { fieldOf, jsonOf } from "../../client/http/response-error.ts";
 import { reasonOf } from "../../client/socket-error.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
+import { NodeDisk } from "../../host/node-disk.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { PRIVATE_MODE, replaceFile } from "../../host/private-file.ts";
 import { LOOPBACK_HOSTS } from "../../host/tls/authority.ts";
 import { parseCertificates, pemOf } from "../../host/tls/certificate.ts";
 import { CA_FILE, CERT_FILE, KEY_FILE } from "../../host/tls/node-certificates.ts";
+import { openStoppedDirectory } from "../../node/data-directory.ts";
 import { CERTS_DIRECTORY } from "../../server/certificates.ts";
 import type { NodeSettings } from "../../server/config/node-config.ts";
+import { requireNoOtherUse } from "../../server/foreign-directory.ts";
 import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import type { ClusterDirectory } from "./cluster-directory.ts";
@@ -92,6 +95,7 @@ export async function fetchCertificates({ signal }: CommandContext, settings: No
     const reason = `it is for node ${token.node} of cluster ${token.cluster}, and this is node ${id} of ${cluster}`;
     throw new CliFailure("usage", `Cannot use the join token: ${reason}`, { next: "correct --id and --cluster" });
   }
+  await requireOwnDirectory(settings);
   const ca = await pinnedAuthority(token, signal);
   // Before the claim, so that a directory that cannot be written does not use up the token.
   await makeDirectory(directory, { mode: 0o700 });
@@ -107,6 +111,18 @@ export async function fetchCertificates({ signal }: CommandContext, settings: No
   replaceFile(path.join(directory, CA_FILE), files.ca);
   replaceFile(path.join(directory, KEY_FILE), files.key, PRIVATE_MODE);
   replaceFile(path.join(directory, CERT_FILE), files.cert); // last, because it marks the directory as complete
+}
+
+/** The node rejects such a directory too, but only after the token was used up and its key was written there. */
+async function requireOwnDirectory({ dir, node }: NodeSettings): Promise<void> {
+  requireNoOtherUse(dir);
+  const found = await openStoppedDirectory(new NodeDisk(path.resolve(dir)));
+  if (found === undefined) return;
+  await found.lock.close();
+  const { nodeId, cluster } = found.identity;
+  if (nodeId === node.id && cluster === node.cluster) return;
+  const reason = `${dir} belongs to node ${nodeId} of cluster ${cluster}; the token was not used`;
+  throw new CliFailure("usage", `Cannot join: ${reason}`, { next: "choose an empty directory with --dir" });
 }
 
 const NEW_TOKEN = "an administrator creates a new token with `althing member token ID`";

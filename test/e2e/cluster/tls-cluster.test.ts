@@ -15,7 +15,10 @@ import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type CliResult, jsonLines, type RunningCli, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
 import { connect } from "../../../src/client.ts";
+import { openNodeDisk } from "../../../src/host/node-disk.ts";
 import { TestAuthority } from "../../../src/host/tls/testing/test-certificates.ts";
+import { openDataDirectory } from "../../../src/node/data-directory.ts";
+import { fakeRandom } from "../../../src/sim/testing/fake-ports.ts";
 import { describeWithNeeds, whenLong } from "../lib/faults/needs.ts";
 import { freePorts } from "../lib/free-ports.ts";
 import { runTool, tool } from "../lib/s3/tools.ts";
@@ -292,8 +295,8 @@ test("a node joins with a token that pins the CA and works once, also during a r
   const { stderr } = await succeeds("member", "add", "fourth", "--peer", `127.0.0.14:${port + 1}`);
   const [, token = "", command = ""] = /^Start it now: ALTHING_JOIN_TOKEN=(\S+) .*? (node .*)$/m.exec(stderr) ?? [];
   const args = command.split(" ");
-  const rejection = async (given: string): Promise<string> =>
-    (await runCli([...args, "--dir", "thief"], { cwd, env: { ALTHING_JOIN_TOKEN: given } })).stderr;
+  const rejection = async (given: string, dir = "thief"): Promise<string> =>
+    (await runCli([...args, "--dir", dir], { cwd, env: { ALTHING_JOIN_TOKEN: given } })).stderr;
   const [prefix, payload = ""] = token.split(".");
   const repinned = { ...(JSON.parse(Buffer.from(payload, "base64url").toString()) as object), ca: ["another"] };
   expect(await rejection(`${prefix}.${Buffer.from(JSON.stringify(repinned)).toString("base64url")}`)).toContain(
@@ -302,6 +305,12 @@ test("a node joins with a token that pins the CA and works once, also during a r
   expect(await rejection(token.slice(0, -9))).toMatch(
     /^error: Cannot use the join token: it is malformed\. Next: .*\n$/,
   );
+
+  const taken = await openNodeDisk(join(cwd, "taken"));
+  const owner = { nodeId: 9, cluster: "other", consensus: "raft" } as const;
+  await (await openDataDirectory({ disk: taken, random: fakeRandom(1) }, owner)).lock.close();
+  expect(await rejection(token, "taken")).toContain("belongs to node 9 of cluster other; the token was not used");
+  expect(existsSync(join(cwd, "taken", "certs"))).toBe(false);
 
   await startNode(args, { ALTHING_JOIN_TOKEN: token });
   expect((await healthy()).stdout).toContain("fourth");
