@@ -118,6 +118,11 @@ test.each(["+012345-01-02T03:04:05.678Z", "0000-02-29T00:00:00Z", "-000100-01-01
   },
 );
 
+test("sql.pg() accepts null for no values, as pg does", async () => {
+  const query = JSON.parse('{ "text": "select 1 as n", "values": null }') as { readonly text: string };
+  expect((await node.sql.transaction((sql) => sql.pg().query(query))).rows).toEqual([{ n: 1 }]);
+});
+
 test("sql.pg() calls toPostgres(), as pg does", async () => {
   const point = { toPostgres: () => "(1,2)" };
   const { rows } = await node.sql.transaction((sql) => sql.pg().query("select $1::text as text", [point]));

@@ -49,11 +49,11 @@ export class TransactionAsPgPool implements PgAdapter {
   }
 
   async #query(query: string | PgQuery, given?: readonly unknown[]): Promise<PgResult> {
-    const { text, values = [], rowMode, types }: PgQuery = typeof query === "string" ? { text: query } : query;
+    const { text, values, rowMode, types }: PgQuery = typeof query === "string" ? { text: query } : query;
     if (PREPARE.test(text)) throw invalid("its transaction stays open, so it cannot be prepared");
     const [, verb, modes] = CONTROL.exec(text) ?? [];
     if (verb !== undefined) return await this.#control(verb.toUpperCase(), modes);
-    const parameters = (given ?? values).map((value) => parameterText(asPgWrites(value)));
+    const parameters = (given ?? values ?? []).map((value) => parameterText(asPgWrites(value)));
     const { columns, rows, tag } = await this.#runOwn(text, parameters);
     const known: Types = types ?? (await (defaultTypes ??= import("pg").then(({ default: pg }) => pg.types)));
     const parsers = columns.map(({ oid }) => known.getTypeParser(oid, "text"));
