@@ -78,7 +78,7 @@ export async function outputLocation(
   if (output.type === "keyspace" && stages.some(({ outputs }) => Object.keys(outputs).length > 0))
     throw invalid("Cannot write rows: the job has named outputs, which need a directory");
   if (output.type === "cluster" && !output.path.includes("/")) {
-    throw invalid(`Cannot write ${path}: name a folder in the bucket, such as ${path}/result`);
+    throw invalid(`Cannot write ${path}: name a folder in the bucket, such as ${path.replace(/\/+$/, "")}/result`);
   }
   if (pointer !== undefined) {
     if (isSqlPath(output.path) || output.type === "s3")
