@@ -347,6 +347,27 @@ test("a single node whose log is damaged is recovered up to the damage, and says
   await world.stop(again);
 });
 
+/** Renames and removals in `retained/` fail after `steps` of them. */
+function failAfter(disk: FakeDisk, steps: number): { readonly hasOccurred: boolean } {
+  const failure = { hasOccurred: false };
+  let left = steps;
+  const step = (path: string): void => {
+    if (!path.startsWith("retained/") || --left >= 0) return;
+    failure.hasOccurred = true;
+    throw new AlthingError("DISK_FAILED", `Cannot use ${path}: input/output error`);
+  };
+  const [rename, remove] = [disk.rename.bind(disk), disk.remove.bind(disk)];
+  disk.rename = async (from, to) => {
+    step(to);
+    await rename(from, to);
+  };
+  disk.remove = async (path) => {
+    step(path);
+    await remove(path);
+  };
+  return failure;
+}
+
 describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (consensus: ConsensusEngine) => {
   const pathsIn = ({ files }: FakeDisk, directory: string): readonly string[] =>
     [...files.keys()].filter((path) => path.startsWith(`${directory}/`));
@@ -354,9 +375,12 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
     for (const path of pathsIn(disk, "wal")) disk.files.delete(path);
   };
 
-  async function withData(world: World, size: number): Promise<readonly [Site, ...Site[]]> {
-    const ids = Array.from({ length: size }, (_, i) => i + 1);
-    const [one, ...others] = await Promise.all(ids.map((id) => world.start(configOf(id, size, { consensus }))));
+  /** Only a stop or a split causes a checkpoint, and the log stays complete. */
+  const longLog = { dirtyBytesMax: 4 * 1024 * 1024, logRetentionBytes: 4 * 1024 * 1024 };
+
+  async function withData(world: World, size: number, limits = {}): Promise<readonly [Site, ...Site[]]> {
+    const configs = Array.from({ length: size }, (_, i) => configOf(i + 1, size, { consensus, limits }));
+    const [one, ...others] = await Promise.all(configs.map((config) => world.start(config)));
     if (one === undefined) throw new Error("the cluster has nodes");
     await world.settled(databaseOf(one).put("row", "stored"));
     await putKey(world, one, "old");
@@ -376,6 +400,33 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
   const stop = (world: World, sites: readonly Site[]): Promise<unknown> =>
     world.settled(Promise.all(sites.map(({ node }) => node.close())));
 
+  /** Stops the nodes, and returns them with the directories that a power failure would have left. */
+  async function killed(world: World, sites: readonly Site[]): Promise<readonly Site[]> {
+    await world.clock.advance(200);
+    const crashed = sites.map((site) => ({ ...site, disk: copyOf(site.disk) }));
+    await stop(world, sites);
+    return crashed;
+  }
+
+  function cutLog(disk: FakeDisk): void {
+    for (const path of pathsIn(disk, "wal")) {
+      const bytes = Buffer.from(disk.files.get(path) ?? []);
+      const at = bytes.indexOf("cut here");
+      if (at > 0) disk.files.set(path, bytes.subarray(0, at));
+    }
+  }
+
+  /** Returns nodes 4 and 5 as the only replicas of all tablets, and the other nodes. */
+  async function withHolders(world: World, all: readonly [Site, ...Site[]]) {
+    const { keyspace } = all[0].node;
+    if (keyspace === undefined) throw new Error("the keyspace exists");
+    for (const { tablet } of keyspace.descriptors.toReversed()) {
+      await world.settled(keyspace.admin.move(tablet, [nodeId(4), nodeId(5)]));
+      await world.clock.advance(5_000);
+    }
+    return { intact: all.slice(0, 3), harmed: all.slice(3) };
+  }
+
   async function recoveredValues(world: World, { config, disk }: Site): Promise<readonly unknown[]> {
     const result = await recovered(disk);
     expect(result.lostKeys).toEqual([]);
@@ -391,7 +442,7 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
     await world.stop(one);
     deleteLog(one.disk);
     const again = await world.start(one.config, one.disk);
-    expect(pathsIn(one.disk, "retained")).toHaveLength(2);
+    expect(pathsIn(one.disk, "retained").filter((path) => path.endsWith("engine.log"))).toHaveLength(2);
     await world.clock.advance(10_000);
     expect(pathsIn(one.disk, "retained")).toEqual([]);
     expect(await world.settled(databaseOf(again).get("row"))).toBe("stored");
@@ -414,16 +465,8 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
     await world.settled(databaseOf(all[0]).put("row", "only in the log"));
     await world.clock.advance(200);
     for (const value of ["cut here", "acknowledged later"]) await putKey(world, all[0], value);
-    await world.clock.advance(200);
-    const crashed = all.map((site) => ({ ...site, disk: copyOf(site.disk) }));
-    await stop(world, all);
-    for (const { disk } of crashed) {
-      for (const path of pathsIn(disk, "wal")) {
-        const bytes = Buffer.from(disk.files.get(path) ?? []);
-        const at = bytes.indexOf("cut here");
-        if (at > 0) disk.files.set(path, bytes.subarray(0, at));
-      }
-    }
+    const crashed = await killed(world, all);
+    for (const { disk } of crashed) cutLog(disk);
     await stop(world, await restarted(world, crashed));
     for (const site of crashed) {
       expect(pathsIn(site.disk, "retained/wal")).not.toEqual([]);
@@ -434,12 +477,7 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
   test("retained-state/until-confirmed a tablet without a leader keeps it, although the node has rejoined", async () => {
     const world = new World(4);
     const all = await withData(world, 5);
-    const { keyspace } = all[0].node;
-    if (keyspace === undefined) throw new Error("the keyspace exists");
-    const holders = [nodeId(4), nodeId(5)];
-    for (const { tablet } of keyspace.descriptors) await world.settled(keyspace.admin.move(tablet, holders));
-    await world.clock.advance(5_000);
-    const [intact, harmed] = [all.slice(0, 3), all.slice(3)];
+    const { intact, harmed } = await withHolders(world, all);
     await stop(world, harmed);
     for (const { disk } of harmed) deleteLog(disk);
     const again = await restarted(world, harmed);
@@ -447,6 +485,114 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
     await world.clock.advance(1_000);
     await stop(world, [...intact, ...again]);
     for (const site of harmed) expect(await recoveredValues(world, site)).toEqual(["new", "stored"]);
+  });
+
+  test("recover/retained-state a newer state wins before its first checkpoint", async () => {
+    const world = new World(5);
+    const all = await withData(world, 5, longLog);
+    const { intact, harmed } = await withHolders(world, all);
+    await stop(world, harmed);
+    for (const { disk } of harmed) deleteLog(disk);
+    const again = await restarted(world, harmed);
+    await putKey(world, all[0], "new");
+    const crashed = await killed(world, again);
+    await stop(world, intact);
+    for (const site of crashed) expect(await recoveredValues(world, site)).toEqual(["new", "stored"]);
+  });
+
+  test("retained-state/own-registry without the file groups, the tablets are reported as damaged", async () => {
+    const world = new World(6);
+    const all = await withData(world, 5, longLog);
+    const { admin, descriptors: [first] = [] } = all[0].node.keyspace ?? {};
+    if (admin === undefined || first === undefined) throw new Error("the keyspace exists");
+    await world.settled(admin.split(first.tablet, encodeKey("split", "m", 1_000)));
+    await world.clock.advance(1_000);
+    const { intact, harmed } = await withHolders(world, all);
+    await stop(world, harmed);
+    const running = await restarted(world, harmed);
+    for (let i = 0; i < 40; i++) await world.settled(databaseOf(all[0]).put(["a", i], i));
+    const crashed = await killed(world, running);
+    for (const { disk } of crashed) disk.files.delete("groups");
+    await stop(world, [...intact, ...(await restarted(world, crashed))]);
+    for (const site of crashed) {
+      expect(await recoveredValues(world, site)).toEqual(["old", "stored"]);
+      const [, ...tablets] = (await recovered(site.disk)).groups;
+      expect(tablets.map(({ isDamaged, committed, last }) => [isDamaged, last - committed])).toEqual([
+        [true, 0],
+        [true, 0],
+      ]);
+    }
+  });
+
+  test("retained-state/move-resumes the move can fail at any step", { timeout: LIMIT_MS }, async () => {
+    const world = new World(7);
+    const all = await withData(world, 3, longLog);
+    for (let i = 0; i < 4; i++) await putKey(world, all[0], "x".repeat(40_000));
+    await putKey(world, all[0], "only in the log");
+    await world.settled(databaseOf(all[0]).put("row", "only in the log"));
+    await world.clock.advance(200);
+    for (const value of ["cut here", "acknowledged later"]) await putKey(world, all[0], value);
+    const [site] = await killed(world, all);
+    if (site === undefined) throw new Error("the cluster has nodes");
+    cutLog(site.disk);
+    let steps = 0;
+    for (; ; steps++) {
+      const disk = copyOf(site.disk);
+      const failure = failAfter(disk, steps);
+      await world.start(site.config, disk).then(
+        (started) => world.stop(started),
+        (error: unknown) => expect(error).toMatchObject({ code: "DISK_FAILED" }),
+      );
+      if (!failure.hasOccurred) break;
+      const resumed = await world.start(site.config, copyOf(disk));
+      await world.stop(resumed);
+      const expected = ["only in the log", "only in the log"];
+      expect(await recoveredValues(world, resumed), `step ${steps}`).toEqual(expected);
+      const isSplit = pathsIn(disk, "retained/wal").length > 0 && disk.files.has("retained/moving");
+      const direct = recoveredValues(world, { ...site, disk: copyOf(disk) });
+      if (isSplit && pathsIn(disk, "wal").length > 0) await expect(direct).rejects.toThrow("partly moved");
+      else expect(await direct, `step ${steps}, without a start`).toEqual(expected);
+    }
+    expect(steps).toBeGreaterThan(5);
+  });
+
+  test("retained-state/oldest-stays not if its deletion has begun", { timeout: LIMIT_MS }, async () => {
+    for (let steps = 1; steps < 3; steps++) {
+      const world = new World(8);
+      const [one, ...others] = await withData(world, 3);
+      await world.stop(one);
+      deleteLog(one.disk);
+      const again = await world.start(one.config, one.disk);
+      const failure = failAfter(one.disk, steps);
+      await world.clock.advance(10_000);
+      expect(failure.hasOccurred).toBe(true);
+      await putKey(world, again, "new");
+      await world.settled(databaseOf(again).put("row", "new"));
+      await world.clock.advance(1_000);
+      await stop(world, [again, ...others]);
+      const disk = copyOf(one.disk);
+      deleteLog(disk);
+      const last = await world.start(one.config, disk);
+      await world.stop(last);
+      expect(await recoveredValues(world, last)).toEqual(["new", "new"]);
+    }
+  });
+
+  test("recover/retained-state a log that is put back after the start is recovered", async () => {
+    const world = new World(9);
+    const all = await withData(world, 3);
+    await putKey(world, all[0], "only in the log");
+    await world.settled(databaseOf(all[0]).put("row", "only in the log"));
+    const crashed = await killed(world, all);
+    const saved = crashed.map(({ disk }) => copyOf(disk));
+    for (const { disk } of crashed) deleteLog(disk);
+    await stop(world, await restarted(world, crashed));
+    for (const [i, site] of crashed.entries()) {
+      for (const path of pathsIn(site.disk, "retained/wal")) site.disk.files.delete(path);
+      for (const [path, bytes] of saved[i]?.files ?? [])
+        if (path.startsWith("wal/")) site.disk.files.set(`retained/${path}`, bytes);
+      expect(await recoveredValues(world, site)).toEqual(["only in the log", "only in the log"]);
+    }
   });
 });
 

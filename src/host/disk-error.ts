@@ -11,6 +11,7 @@ const CAUSES: Readonly<Record<string, { readonly reason: string; readonly next: 
   EMFILE: { reason: "the process has too many open files (EMFILE)", next: RAISE_LIMIT },
   ENFILE: { reason: "the machine has too many open files (ENFILE)", next: "raise fs.file-max with sysctl" },
   EACCES: { reason: "permission denied (EACCES)", next: CHANGE_OWNER },
+  EXDEV: { reason: "they are on different file systems (EXDEV)", next: "move it with mv, and retry" },
 };
 
 /** The name of the errno, or the message of an error that has none. */

@@ -96,6 +96,20 @@ describe("NodeDisk names", () => {
     expect(await disk.list("")).toEqual(["wal"]);
   });
 
+  // /dev/shm is a file system of its own.
+  test.runIf(existsSync("/dev/shm"))("rename() moves a file out of a subdirectory on another file system", async () => {
+    const other = mkdtempSync("/dev/shm/althing-disk-");
+    try {
+      symlinkSync(other, join(directory, "wal"));
+      writeFileSync(join(other, "a"), "content");
+      await disk.rename("wal/a", "b");
+      expect(readFileSync(join(directory, "b"), "utf8")).toBe("content");
+      expect(await disk.list("wal")).toEqual([]);
+    } finally {
+      rmSync(other, { recursive: true });
+    }
+  });
+
   test("a path that leaves the directory is a bug", async () => {
     for (const path of ["../x", "/etc/passwd", "a/../../x", "a//b", "a/.", "a\0b"]) {
       await expect(disk.open(path, { create: true })).rejects.toThrow("a path leaves the data directory");

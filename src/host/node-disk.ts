@@ -15,7 +15,7 @@
  * (`direct-writes.ts`).
  */
 import { close, constants, fdatasync, fstat, ftruncate, open, read, readSync, writev, writevSync } from "node:fs";
-import { readdir, rename, rmdir, statfs, unlink } from "node:fs/promises";
+import { copyFile, open as openHandle, readdir, rename, rmdir, statfs, unlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { assert } from "../base/assert.ts";
@@ -102,7 +102,7 @@ export class NodeDisk implements Disk {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    await attempt(`rename ${from} to ${to}`, rename(this.#resolve(from), this.#resolve(to)));
+    await attempt(`rename ${from} to ${to}`, moveFile(this.#resolve(from), this.#resolve(to)));
   }
 
   /** Removes a file or an empty directory. A missing path is not an error. */
@@ -366,6 +366,20 @@ async function attempt<T>(operation: string, action: Promise<T>): Promise<T> {
   } catch (error) {
     throw diskError(operation, error);
   }
+}
+
+/** A subdirectory may be on another file system. The move is then not atomic: a crash can leave a part of the copy. */
+async function moveFile(from: string, to: string): Promise<void> {
+  try {
+    return await rename(from, to);
+  } catch (error) {
+    if (errnoOf(error) !== "EXDEV") throw error;
+  }
+  await copyFile(from, to);
+  await using copy = await openHandle(to, "r+");
+  await copy.sync();
+  await syncDirectory(dirname(to));
+  await unlink(from);
 }
 
 function withoutEmpty(buffers: readonly Uint8Array[]): readonly Uint8Array[] {

@@ -17,14 +17,14 @@
 
 import { assert } from "../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import { type GroupId, groupId, type LogIndex, logIndex, type Term, term } from "../base/ids.ts";
 import { readGroupId } from "../base/wire-ids.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { readSmallFile, replaceFile } from "./small-files.ts";
 
-const FILE = "groups";
+export const GROUPS_FILE = "groups";
 const MAGIC = 0x414c_4752; // "ALGR"
 const VERSION = 1;
 /** Four numbers of at least one byte each. */
@@ -65,7 +65,7 @@ export class GroupRegistry {
 
   /** Fails with DATA_CORRUPT, DATA_NEWER, DISK_FAILED. */
   static async open(ports: RegistryPorts): Promise<GroupRegistry> {
-    const bytes = await readSmallFile(ports.disk, FILE, Number.POSITIVE_INFINITY);
+    const bytes = await readSmallFile(ports.disk, GROUPS_FILE, Number.POSITIVE_INFINITY);
     return bytes === undefined ? GroupRegistry.empty(ports) : new GroupRegistry(ports, decode(bytes, ports.kernels));
   }
 
@@ -76,7 +76,7 @@ export class GroupRegistry {
 
   /** Replaces a file that cannot be read by an empty registry. */
   static async reset(ports: RegistryPorts): Promise<GroupRegistry> {
-    await ports.disk.remove(FILE);
+    await ports.disk.remove(GROUPS_FILE);
     await ports.disk.syncDirectory("");
     return await GroupRegistry.open(ports);
   }
@@ -166,11 +166,25 @@ export class GroupRegistry {
 
   #start(): Promise<void> {
     const { disk, kernels } = this.#ports;
-    const writing = replaceFile(disk, FILE, encode(this.#replicas, this.#nextLog, kernels)).finally(() => {
+    const writing = replaceFile(disk, GROUPS_FILE, encode(this.#replicas, this.#nextLog, kernels)).finally(() => {
       if (this.#writing === writing) this.#writing = undefined;
     });
     this.#writing = writing;
     return writing;
+  }
+}
+
+/** Reads a registry or a copy of it. Undefined if it is missing or corrupt. Fails with DATA_NEWER, DISK_FAILED. */
+export async function readReplicas(
+  { disk, kernels }: RegistryPorts,
+  path: string,
+): Promise<ReadonlyMap<GroupId, ReplicaRecord> | undefined> {
+  const bytes = await readSmallFile(disk, path, Number.POSITIVE_INFINITY);
+  try {
+    return bytes && decode(bytes, kernels).replicas;
+  } catch (error) {
+    if (!hasCode(error, "DATA_CORRUPT")) throw error;
+    return undefined;
   }
 }
 

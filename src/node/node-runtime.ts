@@ -5,7 +5,7 @@
 import { assert } from "../base/assert.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode, isCoreError, messageOf } from "../base/errors.ts";
-import { type GroupId, META_GROUP, type NodeId, nodeId } from "../base/ids.ts";
+import { type GroupId, isReplacement, META_GROUP, type NodeId, nodeId } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import { supportedVersions } from "../config/cluster-version.ts";
 import type { Limits } from "../config/limits.ts";
@@ -34,12 +34,12 @@ import { bootstrapMember } from "./bootstrap.ts";
 import { type Identity, type Owner, openDataDirectory, renewIncarnation, StoredIdentity } from "./data-directory.ts";
 import { GroupHost } from "./group-host.ts";
 import { FIRST_HOSTED_LOG, GroupRegistry } from "./group-registry.ts";
-import { currentDirectories } from "./retained-state.ts";
+import { currentPaths } from "./retained-state.ts";
 import { VersionFloor } from "./version/version-floor.ts";
 import { requireNotOutdated, Watermarks } from "./watermarks.ts";
 
 const FULL_RETRY_MS = 1_000;
-const WAL_DIRECTORY = currentDirectories.wal;
+const WAL_DIRECTORY = currentPaths.wal;
 const RETAINED =
   "the node rejoins, and retains its data until then; if most nodes report this, stop them and run `althing recover`";
 const cores: Readonly<Record<NodeConfig["consensus"], CoreFactory>> = { raft: recoverRaft, paxos: recoverPaxos };
@@ -50,11 +50,13 @@ type OpenGroup = Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange
 export type DirectoryUse = "cluster-node" | "program-group";
 type Use = { readonly holds: DirectoryUse; readonly stores: NodeStores | undefined };
 
-/** The state that a node stores beside its log. Both methods are called only if the log is lost. */
+/** The state that a node stores beside its log. The methods are called only after a loss of the log. */
 export interface NodeStores {
   hasOnlyReplica(): Promise<boolean>;
-  /** As `retainState`. The rest of the log is deleted afterwards. */
-  retain(hasRecords: boolean): Promise<void>;
+  /** As `retainState`. What it leaves of the log is deleted afterwards. */
+  retain(): Promise<void>;
+  /** retained-state/move-resumes */
+  completeMove(): Promise<void>;
 }
 
 export class NodeRuntime {
@@ -168,6 +170,7 @@ export class NodeRuntime {
     scope.own(opened.lock);
     await requireNotOutdated(ports.disk);
     let { identity } = opened;
+    if (isReplacement(identity.incarnation)) await stores?.completeMove();
     let { wal, recovery } = await openWal(ports, config, identity);
     const found = await openRegistry(ports, recovery);
     let { registry } = found;
@@ -187,7 +190,7 @@ export class NodeRuntime {
       identity = await renewIncarnation(ports, identity);
       const why = stores === undefined ? loss : `${loss}; ${RETAINED}`;
       ports.observer.observe({ type: "log-lost", level: "warn", node: config.id, why });
-      await stores?.retain(!isEmpty(recovery));
+      await stores?.retain();
       for (const name of await ports.disk.list(WAL_DIRECTORY)) await ports.disk.remove(`${WAL_DIRECTORY}/${name}`);
       ({ wal, recovery } = await openWal(ports, config, identity));
       if (found.loss !== undefined) registry = await GroupRegistry.reset(ports);
@@ -449,15 +452,14 @@ async function openRegistry(
   return { registry, loss: isBehind ? "its list of groups (the file groups) is missing" : undefined };
 }
 
-const isEmpty = ({ groups, damage }: WalRecovery): boolean => groups.size === 0 && damage.length === 0;
-
 /**
  * The reason why this log can no longer be used, if there is one (data-directory/new-incarnation). Damage that
  * identifies no record may have destroyed a vote or a promise of any term; and if a file was truncated, it is unknown
  * how much was acknowledged.
  */
 function lossOf(recovery: WalRecovery, identity: Identity): string | undefined {
-  if (isEmpty(recovery))
+  const isEmpty = recovery.groups.size === 0 && recovery.damage.length === 0;
+  if (isEmpty)
     return identity.joined ? "it was a member of a cluster, and its log (the directory wal) is missing" : undefined;
   const nameless = recovery.damage.find((damage) => damage.record === undefined);
   return nameless === undefined

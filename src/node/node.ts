@@ -35,7 +35,7 @@ import { Readiness } from "./readiness.ts";
 import { RemovalRecorder } from "./removal-recorder.ts";
 import { Replication } from "./replication/replication.ts";
 import { sampleResources } from "./resource-sampler.ts";
-import { currentDirectories, deleteRetainedState, retainState } from "./retained-state.ts";
+import { completeMove, currentPaths, deleteRetainedState, retainState } from "./retained-state.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
 import { Keyspace, type KeyspaceTuning } from "./tablets/keyspace.ts";
@@ -45,7 +45,7 @@ import { ClusterVersion } from "./version/cluster-version.ts";
 import { VoterController } from "./voters/voter-controller.ts";
 
 const META_DIRECTORY = "meta";
-const ENGINE_DIRECTORY = currentDirectories.meta;
+const ENGINE_DIRECTORY = currentPaths.meta;
 
 type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult> & { handOver?(): Promise<unknown> };
 
@@ -383,7 +383,8 @@ function storesOf(ports: Ports, engines: EngineOpener, config: NodeConfig): Node
   if (config.acceptor === true) return undefined;
   return {
     hasOnlyReplica: () => hasOnlyReplica(ports, engines, config),
-    retain: (hasRecords) => retainState(ports.disk, engines, hasRecords),
+    retain: () => retainState(ports.disk, engines),
+    completeMove: () => completeMove(ports.disk, engines),
   };
 }
 

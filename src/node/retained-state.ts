@@ -3,33 +3,52 @@
  * state, because it is older than what the node has acknowledged. But the other nodes may have lost their logs too.
  * Owns    moving the engines and the rest of the log there, and deleting them.
  * Leaves  reading them to `backup/survivor/surviving-node.ts`.
+ * Layout  `wal/`, `meta/`, `tablets/`, `groups`; and an empty file `moving`, which is then renamed to `complete`.
  *
  * retained-state/until-confirmed. The state is deleted only after the meta group and every tablet have been seen with
  *     a leader. A leader has all committed entries of its group.
  * retained-state/oldest-stays. If the log is lost again before that, the retained state stays. The newer state came
- *     from other nodes, and is empty if there was no leader.
+ *     from other nodes, and is empty if there was no leader. The deletion removes `complete` first, so that the rest
+ *     of a state never displaces a whole one.
+ * retained-state/move-resumes. The next start completes an interrupted move before it opens the log, because a part of
+ *     a damaged log can look intact.
+ * retained-state/own-registry. The log is retained with a copy of the file `groups`. A node that has lost that file
+ *     gives the same log ids to other tablets.
  *
  * Example: a script deletes `wal/` on all three nodes, and they are started.
  *   1. Each node moves its engines to `retained/`, and waits for a leader to send it the state. There is none.
  *   2. The nodes are restarted. Their logs are still empty, so each finds its log lost again, and keeps `retained/`.
  *   3. `althing recover` creates a new cluster from the retained state of one node.
  */
+import { EMPTY_BYTES } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
 import { BackgroundTask, type StepResult } from "../ports/background-task.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { EngineOpener } from "../storage/engine/engine.ts";
+import { segmentNumber } from "../storage/wal/segment-files.ts";
+import { GROUPS_FILE } from "./group-registry.ts";
+import { readSmallFile, replaceFile } from "./small-files.ts";
 import { readDamageMarker } from "./store-damage.ts";
 
 const DIRECTORY = "retained";
+const MOVING = "moving";
+const COMPLETE = "complete";
 const CHECK_MS = 1_000;
 const stores = ["meta", "tablets"] as const;
 
-/** The directories of a node's log and of its two engines. */
-export type StateDirectories = Readonly<Record<"wal" | (typeof stores)[number], string>>;
+/** The directories of a node's log and of its two engines, and the registry of that log. */
+export type StatePaths = Readonly<Record<"wal" | "groups" | (typeof stores)[number], string>>;
 
-export const currentDirectories: StateDirectories = { wal: "wal", meta: "meta/engine", tablets: "tablets/engine" };
-export const retainedDirectories: StateDirectories = {
+export const currentPaths: StatePaths = {
+  wal: "wal",
+  groups: GROUPS_FILE,
+  meta: "meta/engine",
+  tablets: "tablets/engine",
+};
+const retainedPaths: StatePaths = {
   wal: `${DIRECTORY}/wal`,
+  groups: `${DIRECTORY}/${GROUPS_FILE}`,
   meta: `${DIRECTORY}/meta`,
   tablets: `${DIRECTORY}/tablets`,
 };
@@ -37,16 +56,53 @@ export const retainedDirectories: StateDirectories = {
 export const hasFiles = async (disk: Disk, directory: string): Promise<boolean> =>
   (await disk.list(directory)).length > 0;
 
-/**
- * Leaves the node without engines. The log is moved last, so after a crash the node finds it lost again and repeats
- * this. `hasRecords`: a part of the log is left. Fails with DISK_FULL, DISK_FAILED.
- */
-export async function retainState(disk: Disk, engines: EngineOpener, hasRecords: boolean): Promise<void> {
-  await disk.makeDirectory(retainedDirectories.wal);
+const isMarked = async (disk: Disk, marker: string): Promise<boolean> => (await disk.list(DIRECTORY)).includes(marker);
+
+const segmentsIn = async (disk: Disk, directory: string): Promise<readonly string[]> =>
+  (await disk.list(directory)).filter((name) => segmentNumber(name) !== undefined);
+
+/** The states in the directory of a stopped node, the current one first. Fails with DATA_CORRUPT, DISK_FAILED. */
+export async function findStates(disk: Disk): Promise<readonly StatePaths[]> {
+  if (await isMarked(disk, COMPLETE)) return [currentPaths, retainedPaths];
+  if (!(await isMarked(disk, MOVING))) return [currentPaths];
+  if ((await hasFiles(disk, retainedPaths.wal)) && (await segmentsIn(disk, currentPaths.wal)).length > 0) {
+    const why = "it was partly moved to retained/wal; nothing was changed; start the node once to complete the move";
+    throw new AlthingError("DATA_CORRUPT", `Cannot read the WAL: ${why}`);
+  }
+  const found = { ...retainedPaths };
+  for (const part of ["wal", ...stores] as const)
+    if (!(await hasFiles(disk, found[part]))) found[part] = currentPaths[part];
+  return [found];
+}
+
+/** Leaves the node without engines. Fails with DISK_FULL, DISK_FAILED. */
+export async function retainState(disk: Disk, engines: EngineOpener): Promise<void> {
+  if (await isMarked(disk, COMPLETE)) return await moveEngines(disk, engines);
+  if (await hasFiles(disk, DIRECTORY)) await deleteDirectory(disk, engines);
+  await disk.makeDirectory(retainedPaths.wal);
   await disk.syncDirectory("");
+  const registry = await readSmallFile(disk, currentPaths.groups, Number.POSITIVE_INFINITY);
+  if (registry !== undefined) await replaceFile(disk, retainedPaths.groups, registry); // retained-state/own-registry
+  await replaceFile(disk, `${DIRECTORY}/${MOVING}`, EMPTY_BYTES);
+  await completeMove(disk, engines);
+}
+
+/** retained-state/move-resumes. Does nothing unless a move has begun. Fails with DISK_FULL, DISK_FAILED. */
+export async function completeMove(disk: Disk, engines: EngineOpener): Promise<void> {
+  if (!(await isMarked(disk, MOVING))) return;
+  await moveEngines(disk, engines);
+  const [from, to] = [currentPaths.wal, retainedPaths.wal];
+  const segments = await segmentsIn(disk, from);
+  for (const name of segments) await disk.rename(`${from}/${name}`, `${to}/${name}`);
+  await disk.syncDirectory(to);
+  if (segments.length > 0) await disk.syncDirectory(from);
+  await disk.rename(`${DIRECTORY}/${MOVING}`, `${DIRECTORY}/${COMPLETE}`);
   await disk.syncDirectory(DIRECTORY);
+}
+
+async function moveEngines(disk: Disk, engines: EngineOpener): Promise<void> {
   for (const store of stores) {
-    const [from, to] = [currentDirectories[store], retainedDirectories[store]];
+    const [from, to] = [currentPaths[store], retainedPaths[store]];
     // store-damage/never-read-again: a marked engine is deleted when it is opened
     if (!(await hasFiles(disk, from)) || (await readDamageMarker(disk, store)) !== undefined) continue;
     // retained-state/oldest-stays
@@ -55,10 +111,6 @@ export async function retainState(disk: Disk, engines: EngineOpener, hasRecords:
     await disk.syncDirectory(DIRECTORY);
     await disk.syncDirectory(store);
   }
-  const [from, to] = [currentDirectories.wal, retainedDirectories.wal];
-  if (!hasRecords || (await hasFiles(disk, to))) return;
-  for (const name of await disk.list(from)) await disk.rename(`${from}/${name}`, `${to}/${name}`);
-  await disk.syncDirectory(to);
 }
 
 /** retained-state/until-confirmed. The caller closes the task, which ends when nothing is retained. */
@@ -67,18 +119,23 @@ export function deleteRetainedState(
   engines: EngineOpener,
   hasAllLeaders: () => Promise<boolean>,
 ): BackgroundTask {
-  const { disk } = ports;
   const step = async (): Promise<StepResult> => {
-    if (!(await hasFiles(disk, DIRECTORY))) return "done";
+    if (!(await hasFiles(ports.disk, DIRECTORY))) return "done";
     if (!(await hasAllLeaders())) return "idle";
-    const { wal } = retainedDirectories;
-    for (const name of await disk.list(wal)) await disk.remove(`${wal}/${name}`);
-    for (const store of stores) await engines.discard(retainedDirectories[store]);
-    for (const name of await disk.list(DIRECTORY)) await disk.remove(`${DIRECTORY}/${name}`);
-    await disk.syncDirectory(DIRECTORY);
-    await disk.remove(DIRECTORY);
-    await disk.syncDirectory("");
+    await deleteDirectory(ports.disk, engines);
     return "done";
   };
   return new BackgroundTask(ports, { name: "retained-state", intervalMs: CHECK_MS, step });
+}
+
+async function deleteDirectory(disk: Disk, engines: EngineOpener): Promise<void> {
+  await disk.remove(`${DIRECTORY}/${COMPLETE}`); // retained-state/oldest-stays
+  await disk.syncDirectory(DIRECTORY);
+  const { wal } = retainedPaths;
+  for (const name of await disk.list(wal)) await disk.remove(`${wal}/${name}`);
+  for (const store of stores) await engines.discard(retainedPaths[store]);
+  for (const name of await disk.list(DIRECTORY)) await disk.remove(`${DIRECTORY}/${name}`);
+  await disk.syncDirectory(DIRECTORY);
+  await disk.remove(DIRECTORY);
+  await disk.syncDirectory("");
 }

@@ -9,9 +9,8 @@
  * recover/tail-in-memory. It is unknown whether the last entries of a log were committed. They are applied in memory
  *     only, because the node may still have to rejoin its old cluster if the other nodes return.
  * recover/retained-state. A node that has lost its log may have two states (`node/retained-state.ts`). A group is read
- *     from the retained one unless a leader has sent the node a newer one.
+ *     from the one whose log ends later: a leader may have sent the node a newer state, or only a part of its log.
  */
-import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type LogIndex, logIndex, META_GROUP, nodeId, term } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
@@ -31,8 +30,8 @@ import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import { TabletMap } from "../../keyspace/tablet-map.ts";
 import { TabletStore } from "../../keyspace/tablet-store.ts";
 import { type Identity, openStoppedDirectory } from "../../node/data-directory.ts";
-import { GroupRegistry, NO_PROMISES } from "../../node/group-registry.ts";
-import { currentDirectories, hasFiles, retainedDirectories, type StateDirectories } from "../../node/retained-state.ts";
+import { NO_PROMISES, type ReplicaRecord, readReplicas } from "../../node/group-registry.ts";
+import { currentPaths, findStates, hasFiles, type StatePaths } from "../../node/retained-state.ts";
 import { readDamageMarker } from "../../node/store-damage.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { EngineOpener } from "../../storage/engine/engine.ts";
@@ -94,38 +93,37 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
     const mark = await readDamageMarker(ports.disk, name);
     if (mark !== undefined) throw mark.damage;
   }
-  const registry = await GroupRegistry.open(ports);
-  const sources = [await openSource(scope, { ports, engines, identity }, currentDirectories)];
-  const { meta: oldMeta, tablets: oldTablets } = retainedDirectories;
-  if ((await hasFiles(ports.disk, oldMeta)) || (await hasFiles(ports.disk, oldTablets)))
-    sources.push(await openSource(scope, { ports, engines, identity }, retainedDirectories));
-  const source = sources.find(({ meta: { log } }) => log.committed > 0) ?? sources.at(-1); // recover/retained-state
-  assert(source !== undefined, "there is a source");
+  const sources: Source[] = [];
+  for (const paths of await findStates(ports.disk))
+    sources.push(await openSource(scope, { ports, engines, identity }, paths));
+  // recover/retained-state
+  const source = sources.reduce((newest, one) => (one.meta.found.last > newest.meta.found.last ? one : newest));
   const { store, meta } = source;
-  const groups = [meta.found];
-  const tablets: SurvivingState[] = [];
+  const newest = new Map<GroupId, SurvivingState & { readonly found: SurvivingGroup }>();
   let { usedBytes } = source;
-  for (const { node, tabletsDirectory } of sources) {
+  for (const { node, replicas, tabletsDirectory } of sources) {
     if (!(await hasFiles(ports.disk, tabletsDirectory))) continue;
     const engine = scope.own(await engines.open(tabletsDirectory));
     usedBytes += engine.size().usedBytes;
     const share = new SharedEngine(engine);
-    const newer = new Set(tablets.map(({ tablet }) => tablet));
     for (const { tablet } of share.tablets()) {
-      const replica = registry.replica(tablet);
-      if (replica?.type === "destroyed") continue; // only its rows are left
-      if (newer.has(tablet)) continue; // recover/retained-state
+      const replica = replicas?.get(tablet);
+      // Only its rows are left, or the node has destroyed a later replica.
+      if (replica?.type === "destroyed" || sources[0]?.replicas?.get(tablet)?.type === "destroyed") continue;
       const options = { tablet, range: EVERY_KEY, sharedEngine: share, kernels: ports.kernels, clock: ports.clock };
       const surviving = new SurvivingTablet(new TabletStore(options));
       const machine = new TabletMachine({ store: surviving, children: noChildren });
       const { range } = surviving;
       const { found } = await readGroup(node, machine, { group: tablet, log: replica?.log, range });
+      if (found.last <= (newest.get(tablet)?.found.last ?? -1)) continue; // recover/retained-state
       const hasPromises = replica !== undefined && replica.promises !== NO_PROMISES;
-      groups.push({ ...found, range: surviving.range, isDamaged: found.isDamaged || hasPromises });
-      tablets.push({ tablet, state: surviving.store });
+      // Without the registry, the entries after the checkpoint cannot be found.
+      const isDamaged = found.isDamaged || hasPromises || replicas === undefined;
+      newest.set(tablet, { tablet, state: surviving.store, found: { ...found, range: surviving.range, isDamaged } });
     }
   }
-  groups.sort((a, b) => a.group - b.group);
+  const tablets = [...newest.values()].sort((a, b) => a.tablet - b.tablet);
+  const groups = [meta.found, ...tablets.map(({ found }) => found)];
   const keyspace = new SurvivingKeyspace(tablets);
   const { members } = meta.log.configuration;
   const self = members.find(({ id }) => id === identity.nodeId);
@@ -144,6 +142,8 @@ interface LogSource extends Pick<Ports, "kernels"> {
 
 interface Source {
   readonly node: LogSource;
+  /** Undefined if the registry is lost. */
+  readonly replicas: ReadonlyMap<GroupId, ReplicaRecord> | undefined;
   readonly store: Store;
   readonly meta: { readonly found: SurvivingGroup; readonly log: SurvivingLog };
   /** Of the meta group's engine. */
@@ -155,21 +155,22 @@ interface Source {
 async function openSource(
   scope: Scope,
   { ports, engines, identity }: { readonly ports: Ports; readonly engines: EngineOpener; readonly identity: Identity },
-  directories: StateDirectories,
+  paths: StatePaths,
 ): Promise<Source> {
   const { wal, recovery } = await Wal.open(ports, {
-    directory: directories.wal,
+    directory: paths.wal,
     salt: identity.walSalt,
     segmentBytes: nodeDefaults.walSegmentBytes,
     diskReserveBytes: 0,
   });
   scope.own(wal);
-  const node = { kernels: ports.kernels, identity, recovery, isRetained: directories === retainedDirectories };
-  const engine = scope.own(await engines.open(directories.meta));
+  const node = { kernels: ports.kernels, identity, recovery, isRetained: paths !== currentPaths };
+  const engine = scope.own(await engines.open(paths.meta));
   const store = new Store({ engine, kernels: ports.kernels, clock: ports.clock });
   const meta = await readGroup(node, store, { group: META_GROUP, log: META_GROUP, range: undefined });
   if (store.damage !== undefined) throw store.damage;
-  return { node, store, meta, usedBytes: engine.size().usedBytes, tabletsDirectory: directories.tablets };
+  const replicas = await readReplicas(ports, paths.groups);
+  return { node, replicas, store, meta, usedBytes: engine.size().usedBytes, tabletsDirectory: paths.tablets };
 }
 
 interface GroupSource {

@@ -13,7 +13,7 @@ import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Engine, EngineOpener } from "../../storage/engine/engine.ts";
 import { ReaderPool } from "../../storage/engine/reader-pool.ts";
-import { currentDirectories } from "../retained-state.ts";
+import { currentPaths } from "../retained-state.ts";
 import {
   DamageHandler,
   type DamageSource,
@@ -23,7 +23,7 @@ import {
 } from "../store-damage.ts";
 
 const DIRECTORY = "tablets";
-export const TABLET_ENGINE_DIRECTORY: string = currentDirectories.tablets;
+export const TABLET_ENGINE_DIRECTORY: string = currentPaths.tablets;
 
 export interface TabletEngineOptions {
   readonly engines: EngineOpener;

@@ -31,7 +31,7 @@ export function segmentName(number: number): string {
   return `${String(number).padStart(NUMBER_DIGITS, "0")}${SUFFIX}`;
 }
 
-function segmentNumber(name: string): number | undefined {
+export function segmentNumber(name: string): number | undefined {
   if (name.length !== NUMBER_DIGITS + SUFFIX.length || !name.endsWith(SUFFIX)) return undefined;
   const number = Number(name.slice(0, NUMBER_DIGITS));
   return Number.isSafeInteger(number) && number > 0 ? number : undefined;
