@@ -89,6 +89,8 @@ export async function retainState(disk: Disk, engines: EngineOpener): Promise<vo
 
 /** retained-state/move-resumes. Does nothing unless a move has begun. Fails with DISK_FULL, DISK_FAILED. */
 export async function completeMove(disk: Disk, engines: EngineOpener): Promise<void> {
+  // A killed process may have left a marker that is not durable.
+  if (await hasFiles(disk, DIRECTORY)) await disk.syncDirectory(DIRECTORY);
   if (!(await isMarked(disk, MOVING))) return;
   await moveEngines(disk, engines);
   const [from, to] = [currentPaths.wal, retainedPaths.wal];
