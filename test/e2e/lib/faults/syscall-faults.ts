@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { constants } from "node:os";
 import { atExit } from "../at-exit.ts";
 import { until } from "../until.ts";
 
@@ -59,7 +60,9 @@ export class TamperedProcess {
     const log = readFileSync(this.#log, "utf8");
     const ending = pattern.exec(log);
     if (ending?.[1] !== undefined) return Number(ending[1]);
-    throw new Error(`Cannot tell how process ${this.#pid} ended: ${ending?.[2] ?? log.slice(-300)}`);
+    const signal = Object.entries(constants.signals).find(([name]) => name === ending?.[2]);
+    if (signal !== undefined) return 128 + signal[1];
+    throw new Error(`Cannot tell how process ${this.#pid} ended: ${log.slice(-300)}`);
   }
 
   /** How many calls were affected. */
