@@ -21,7 +21,8 @@ const HELPERS = `
   const one = (selector) => document.querySelector(selector);
   const first = () => one("tbody th")?.textContent;
   const says = (text) => one("main").textContent.includes(text);
-  const click = (text) => [...document.querySelectorAll("a, button")].find((it) => it.textContent.startsWith(text)).click();
+  const click = (text) => [...document.querySelectorAll("a, button")]
+    .find((it) => it.textContent.trimStart().startsWith(text)).click();
   const fill = (selector, value) => {
     one(selector).value = value;
     one(selector).dispatchEvent(new Event("input", { bubbles: true }));
