@@ -40,6 +40,7 @@ import {
   tabletName,
 } from "../keyspace/tablet-map.ts";
 import { TabletStore } from "../keyspace/tablet-store.ts";
+import { currentPaths } from "../node/retained-state.ts";
 import { defaultNodeRecord } from "../node/tablets/node-records.ts";
 import { firstSlotTable, nodesFor, SLOTS_NAME } from "../node/tablets/placement.ts";
 import type { Ports } from "../ports/ports.ts";
@@ -52,7 +53,6 @@ import type { KeyspaceRows } from "./keyspace-rows.ts";
 
 /** The subdirectory in which `node/` stores the engine of all tablets. */
 const TABLETS_DIRECTORY = "tablets";
-const ENGINE_DIRECTORY = "tablets/engine";
 const BATCH_BYTES = 16 * 1024 * 1024;
 /** The rows are written as sorted runs of one segment each. */
 const SEGMENT_BYTES = 1024 * 1024;
@@ -136,7 +136,7 @@ export interface TabletFilling {
 export async function fillTablets(ports: Ports, filling: TabletFilling): Promise<void> {
   const { engines, tablets, rows: readRows, onProgress } = filling;
   await ports.disk.makeDirectory(TABLETS_DIRECTORY);
-  const engine = await engines.open(ENGINE_DIRECTORY);
+  const engine = await engines.open(currentPaths.tablets);
   try {
     const share = new SharedEngine(engine);
     const next = tablets.values();

@@ -50,6 +50,7 @@ import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { openNodePorts } from "../host/node-ports.ts";
 import { type Identity, markJoined, openDataDirectory, storeKey } from "../node/data-directory.ts";
 import { SlotPlacement } from "../node/files/blob-placement.ts";
+import { currentPaths } from "../node/retained-state.ts";
 import { noopObserver } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { EngineOpener } from "../storage/engine/engine.ts";
@@ -60,10 +61,8 @@ import { fillBlobs, type SavedBlobs } from "./restored-blobs.ts";
 import { changeAll, clearDirectory, declareTablets, fillTablets } from "./restored-keyspace.ts";
 import { RestoredSubscribers, type StoppedSubscribers } from "./restored-subscribers.ts";
 
-/** The subdirectories in which `node/` stores the log and the meta group's engine. */
-const WAL_DIRECTORY = "wal";
+/** The subdirectory in which `node/` stores the files of the meta group. */
 const META_DIRECTORY = "meta";
-const ENGINE_DIRECTORY = "meta/engine";
 
 /** restore/revision-bump. About a week of revisions in a busy cluster, as etcd's documentation advises. */
 export const REVISIONS_SKIPPED = 1_000_000_000;
@@ -208,7 +207,7 @@ async function restoreState(
   const { content, keyspace, members, usedIds = 0 } = plan;
   await disk.makeDirectory(META_DIRECTORY);
   await using scope = new Scope();
-  const engine = scope.own(await engines.open(ENGINE_DIRECTORY));
+  const engine = scope.own(await engines.open(currentPaths.meta));
   const store = new Store({ engine, kernels, clock });
   await readSnapshotFile(content.snapshot(), kernels, (state) => store.restore(state));
   const point = { ...FIRST, session: sessionId(0), sequence: 0 };
@@ -269,7 +268,7 @@ function resetClusterState(store: Store, used: number, point: ApplyPoint): void 
 /** Writes a log whose only record states that the log starts after `start`. */
 async function beginLog(ports: Ports, identity: Identity, start: LogStart): Promise<void> {
   const { wal } = await Wal.open(ports, {
-    directory: WAL_DIRECTORY,
+    directory: currentPaths.wal,
     salt: identity.walSalt,
     segmentBytes: nodeDefaults.walSegmentBytes,
     diskReserveBytes: defaultLimits.diskReserveBytes,
