@@ -31,7 +31,6 @@ interface FaultKind {
 /** Longer than any default lease or election timeout. */
 const PAUSE_MS = 2_500;
 const LEADER_LIMIT_MS = 15_000;
-const KILLED = 137;
 const END_LIMIT_MS = 15_000;
 
 const kinds = {
@@ -113,8 +112,8 @@ const kinds = {
       const fault = { calls: "fdatasync", inject: "fdatasync:error=EIO" };
       const tampered = await TamperedProcess.attach(victim.process.pid, fault, log);
       const code = await tampered.exitCode(END_LIMIT_MS);
-      // A failed node kills itself if it cannot close in time, as under strace. Other signals are crashes.
-      if (code === 0 || (code > 128 && code !== KILLED))
+      // 137: the node has killed itself, because it did not close within its grace period.
+      if (code === 0 || code > 128)
         throw new Error(`Node ${victim.plan.id} ended with exit code ${code} after a failed sync`);
       if (tampered.met === 0) throw new Error(`Node ${victim.plan.id} ended before a sync failed`);
       await restartEnded(victim);
