@@ -2,7 +2,8 @@
  * The expressions and queries of a PL/pgSQL body.
  *
  * An expression without subqueries becomes a closure whose row is the frame's slots. It runs without a statement and,
- * unless a function that it calls has to wait, without a promise. Any other expression runs as a query.
+ * unless a function that it calls has to wait, without a promise. Any other expression runs as a query. So does one
+ * that could not be evaluated again after a change of the catalog (routines/effects-once).
  */
 
 import type { Node } from "@pgsql/types";
@@ -15,7 +16,7 @@ import type { ValueType } from "../query/bind/declared-types.ts";
 import { onlyExpression } from "../query/bind/routine-calls.ts";
 import { NameScope } from "../query/bind/scope.ts";
 import type { Expression, Variable } from "../query/bound/bound-tree.ts";
-import { mapChildren, some, variableOf } from "../query/bound/expression.ts";
+import { childrenOf, mapChildren, some, variableOf } from "../query/bound/expression.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { expressionPlanner } from "../query/plan-query.ts";
 import { rowExpression } from "../query/row-expressions.ts";
@@ -102,6 +103,22 @@ function calling(frame: Frame, compute: AsyncCompute): MaybePromise<SqlValue> {
   if (value instanceof Promise) return value.finally(() => frame.refresh());
   frame.refresh();
   return value;
+}
+
+/**
+ * Whether a call that verifies the catalog may follow one with side effects, as in `log_it() + nextval('s')`. A query
+ * verifies the catalog before both. A volatile routine retries its own statements.
+ */
+function verifiesAfterEffect(whole: Expression): boolean {
+  let hasEffect = false;
+  const visit = (e: Expression): boolean => {
+    if (childrenOf(e).some(visit)) return true;
+    if (e.type !== "session-call") return false;
+    if (hasEffect && e.call.routine?.volatility !== "volatile") return true;
+    hasEffect ||= e.call.hasSideEffects === true;
+    return false;
+  };
+  return visit(whole);
 }
 
 interface Prepared {
@@ -207,6 +224,7 @@ export class ExpressionSite {
     const [to, from] = [this.#to, e.dataType];
     // As in PostgreSQL, a literal that is not valid for the target has no position.
     const whole = to && converted(binding, isUnknownType(from) ? resolveUnknown(binding, e) : e, to);
+    if (verifiesAfterEffect(whole ?? e)) return asQuery;
     const evaluate = overSlots(binding, whole ?? e);
     if (!binding.isReusable) guards.push(whileUnchanged(frame));
     if (to === undefined || whole !== undefined) return { scope, guards, evaluate, type: (whole ?? e).dataType };

@@ -136,6 +136,41 @@ describe("routines/effects-once, routines/notices-once", () => {
   });
 });
 
+describe("routines/effects-once: a change of the catalog in the middle of an expression", () => {
+  const ROUTINES = `
+    create table log (n int); create table result (n int); create sequence numbers;
+    create function logged() returns int language plpgsql as $$
+      begin insert into log values (1); perform pg_sleep(0.1); return 0; end $$;
+    create function defined() returns int language plpgsql as $$
+      begin insert into log values (1); create table if not exists own (); return 0; end $$;
+    create function counted() returns int stable language plpgsql as $$ begin return (select count(*) from log); end $$;
+    prepare store (int, int) as insert into result values ($1 + $2)`;
+  const assigned = (expression: string): string =>
+    `do $$ declare v int; begin v := ${expression}; insert into result values (v); end $$`;
+
+  // As in PostgreSQL, the stable function does not see the row that the volatile one has inserted.
+  test.each([
+    ["execute store (logged(), counted())", "0"],
+    ["execute store (defined(), counted())", "0"],
+    ["execute store (logged(), nextval('numbers'))", "1"],
+    ["explain analyze execute store (logged(), counted())", "0"],
+    [assigned("logged() + counted()"), "0"],
+    [assigned("defined() + counted()"), "0"],
+    [assigned("logged() + nextval('numbers')"), "1"],
+    [assigned("setval('numbers', logged() + 7)"), "7"],
+  ])("%s", async (sql, result) => {
+    const server = new MemoryServer();
+    const [other, client] = [await server.connect(), await server.connect()];
+    await client.run(ROUTINES);
+    const running = client.start(sql);
+    await server.cluster.pass(50);
+    const creating = other.start("create table unrelated ()");
+    await server.until(running);
+    await server.until(creating);
+    expect(await client.run("select count(*) from log; select n from result")).toEqual(["1", result]);
+  });
+});
+
 test("routines/snapshots: only a volatile function sees what is committed while its caller runs", async () => {
   const { server, other, client } = await setUp();
   for (const kind of ["stable", "volatile"]) {

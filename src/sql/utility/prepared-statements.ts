@@ -9,9 +9,9 @@ import { Binding } from "../query/bind/binding.ts";
 import { coerce } from "../query/bind/coercion.ts";
 import { NameScope } from "../query/bind/scope.ts";
 import { typeOf } from "../query/bind/type-names.ts";
-import { some, startOf } from "../query/bound/expression.ts";
+import type { Expression } from "../query/bound/bound-tree.ts";
+import { hasSideEffects, some, startOf } from "../query/bound/expression.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
-import type { RowExpression } from "../query/query-plan.ts";
 import { rowExpression } from "../query/row-expressions.ts";
 import { mapInOrder } from "../query/run/operator.ts";
 import { bytesOf } from "../query/run/runtime.ts";
@@ -165,8 +165,11 @@ async function argumentsOf(
   return await setup.withCurrent(block, async (catalog) => {
     const context = { ...setup.context(block, catalog, []), hasParameters: false };
     const binding = new Binding(context, enclosing.text, binders);
-    const args = withinSteps(() => bindArguments(binding, params, currentTypes(binding, description)));
-    const execution = { ...setup.execution(block, catalog, []), isExpression: true };
+    const bound = withinSteps(() => bindArguments(binding, params, currentTypes(binding, description)));
+    const args = withinSteps(() => bound.map((e) => rowExpression(binding, e, [])));
+    const execution = setup.execution(block, catalog, []);
+    // routines/effects-once: nothing undoes the effects of an argument, so a retry must come before them.
+    if (bound.some(hasSideEffects)) await execution.checked.check();
     return await mapInOrder(args, ({ evaluate }) => evaluate([], execution));
   });
 }
@@ -183,7 +186,7 @@ export async function refreshParameters(session: SessionContext, name: string): 
 }
 
 /** Source  EvaluateParams() in src/backend/commands/prepare.c of PostgreSQL 15. `types` has one per argument. */
-function bindArguments(binding: Binding, nodes: readonly Node[], types: readonly SqlType[]): readonly RowExpression[] {
+function bindArguments(binding: Binding, nodes: readonly Node[], types: readonly SqlType[]): readonly Expression[] {
   const scope = new NameScope(undefined);
   scope.clause = "EXECUTE parameters";
   return types.map((type, i) => {
@@ -191,7 +194,7 @@ function bindArguments(binding: Binding, nodes: readonly Node[], types: readonly
     if (some(given, (e) => e.type === "subquery"))
       throw binding.error("0A000", "cannot use subquery in EXECUTE parameter", startOf(given));
     const converted = coerce(binding, given, type, { typmod: -1, context: "assignment" });
-    if (converted !== undefined) return rowExpression(binding, converted, []);
+    if (converted !== undefined) return converted;
     const message = `parameter $${i + 1} of type ${given.dataType.sqlName} cannot be coerced to the expected type ${type.sqlName}`;
     throw binding.error("42804", message, startOf(given), { hint: "You will need to rewrite or cast the expression." });
   });
