@@ -46,9 +46,13 @@ export const decodeObjectEvent = (bytes: Uint8Array): ObjectEvent => JSON.parse(
 
 type AnyTransaction = Pick<DatabaseTransaction<unknown>, "withValues">;
 
-/** Fails with NOT_FOUND. */
-export async function subscribersOf(tx: AnyTransaction, bucket: string): Promise<readonly BucketSubscriber[]> {
-  return (await bucketIn(tx.withValues(storedRows, "reserved"), bucket)).subscribers ?? [];
+/** Fails with NOT_FOUND. `bucketId`: as in `ObjectName`. */
+export async function subscribersOf(
+  tx: AnyTransaction,
+  bucket: string,
+  bucketId?: string,
+): Promise<readonly BucketSubscriber[]> {
+  return (await bucketIn(tx.withValues(storedRows, "reserved"), bucket, bucketId)).subscribers ?? [];
 }
 
 /** Fails with NOT_FOUND. */

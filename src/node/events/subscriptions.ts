@@ -190,9 +190,11 @@ export class Subscriptions {
     bucket: string,
     notifications: readonly (Notification & Pick<BucketSubscriber, "types">)[],
     user: string,
+    bucketId?: string,
   ): Promise<void> {
     const { logs } = this.#options;
     await this.#change(async (tx) => {
+      if (bucketId !== undefined) await subscribersOf(tx, bucket, bucketId); // pinned-bucket/same-bucket
       const kept = new Map<string, WebhookSubscription>();
       for (const row of await notificationsOf(tx, bucket)) {
         // The events of a deleted bucket with this name must not go to another webhook.

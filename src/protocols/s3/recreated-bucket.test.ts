@@ -62,6 +62,11 @@ const calls: Readonly<Record<string, (bucket: string) => RawCall>> = {
   }),
   PutObjectTagging: (bucket) => ({ method: "PUT", path: `/${bucket}/a?tagging`, body: TAGS }),
   PutBucketTagging: (bucket) => ({ method: "PUT", path: `/${bucket}?tagging`, body: TAGS }),
+  PutBucketNotificationConfiguration: (bucket) => ({
+    method: "PUT",
+    path: `/${bucket}?notification`,
+    body: "<NotificationConfiguration/>",
+  }),
   "a write of the file API": (bucket) => ({
     method: "PUT",
     path: `/_althing/v1/files/${bucket}/a`,

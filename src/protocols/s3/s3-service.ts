@@ -352,7 +352,15 @@ function pinned(
   bucket: Bucket | undefined,
 ): S3Context {
   if (bucket === undefined || accesses.every((access) => hasOwnPermission(caller, access))) return context;
-  return { ...context, store: pinBucket(context.store, bucket) };
+  const { store, subscriptions } = context;
+  return {
+    ...context,
+    store: pinBucket(store, bucket),
+    subscriptions: subscriptions && {
+      notifications: (name) => subscriptions.notifications(name),
+      setNotifications: (name, all, user) => subscriptions.setNotifications(name, all, user, bucket.id),
+    },
+  };
 }
 
 /** `expected` is a header such as `x-amz-expected-bucket-owner`. Fails with AccessDenied. */
