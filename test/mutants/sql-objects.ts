@@ -215,7 +215,7 @@ export const sqlObjectMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "past-catalog/replaced-code",
     test: "src/sql/session/as-of.test.ts",
-    edits: [{ file: "src/sql/catalog/past-catalog.ts", find: "codeOf(current) === codeOf(object)", replace: "true" }],
+    edits: [{ file: "src/sql/catalog/past-catalog.ts", find: "codeOf(today) !== codeOf(object)", replace: "false" }],
     why: "a grant on a view opens its earlier definitions",
   },
   {

@@ -6,24 +6,43 @@
  * past-catalog/old-code-old-owner. A view or a routine keeps its owner of that time, because it runs with the owner's
  *     privileges. A new owner has never approved the old definition.
  * past-catalog/replaced-code. The old definition of a view or routine is open only to its owner too. Today's grants
- *     are for today's definition, which may have been written to hide what the old one shows.
+ *     are for today's definition, which may have been written to hide what the old one shows. A view that reads a
+ *     replaced view counts as replaced, because its owner could use the old definition on behalf of the caller.
  * past-catalog/rebound-names. Today's policy is bound with the old catalog. If it is newer than that one, and one of
  *     its names may have meant an object of another role, no policy applies, which hides all rows. Otherwise a role
  *     could create a function, drop it, and have it called in place of the one that a later policy names.
  */
 import { type Acl, aclKindOf, aclOf, defaultAcl, type Owned, PUBLIC } from "./acl.ts";
 import { CatalogVersion } from "./catalog-version.ts";
-import type { CatalogObject, Column, Policy, Table } from "./relation.ts";
+import type { CatalogObject, Column, Oid, Policy, Table } from "./relation.ts";
 
 export function pastCatalog(past: CatalogVersion, current: CatalogVersion): CatalogVersion {
   if (past.version === current.version) return current;
   let rebound: readonly CatalogObject[] | undefined;
   const reboundOf = (): readonly CatalogObject[] => (rebound ??= reboundObjects(past, current));
-  const objects = [...past.objects()].map(
-    (it) => [it.oid, withPrivilegesOf(it, current.objectOf(it.oid), reboundOf)] as const,
-  );
+  const replaced = replacedObjects(past, current);
+  const objects = [...past.objects()].map((it) => {
+    const today = replaced.has(it.oid) ? undefined : current.objectOf(it.oid);
+    return [it.oid, withPrivilegesOf(it, today, reboundOf)] as const;
+  });
   // Plans are cached by version and overlay. The overlays of temporary objects are positive.
   return new CatalogVersion(past.version, new Map(objects), { overlay: -current.version });
+}
+
+/** past-catalog/replaced-code. Includes the dropped objects. */
+function replacedObjects(past: CatalogVersion, current: CatalogVersion): ReadonlySet<Oid> {
+  const replaced = new Set<Oid>();
+  for (const object of past.objects()) {
+    const today = current.objectOf(object.oid);
+    if (today === undefined || codeOf(today) !== codeOf(object)) replaced.add(object.oid);
+  }
+  const reads = [...past.objects()].flatMap((it) =>
+    it.kind === "view" ? it.reads.map((read) => ({ view: it.oid, read })) : [],
+  );
+  const readers = Map.groupBy(reads, ({ read }) => read);
+  // The loop also visits the views that it adds.
+  for (const oid of replaced) for (const { view } of readers.get(oid) ?? []) replaced.add(view);
+  return replaced;
 }
 
 /** The past objects whose name now belongs to other objects, or to further ones, or to none. */
@@ -42,11 +61,9 @@ function reboundObjects(past: CatalogVersion, current: CatalogVersion): readonly
 
 type Rebound = () => readonly CatalogObject[];
 
-/** past-catalog/todays-privileges */
-function withPrivilegesOf(object: CatalogObject, current: CatalogObject | undefined, rebound: Rebound): CatalogObject {
+/** past-catalog/todays-privileges. `today` is undefined for an object that has been dropped or replaced. */
+function withPrivilegesOf(object: CatalogObject, today: CatalogObject | undefined, rebound: Rebound): CatalogObject {
   if (aclKindOf(object) === undefined) return object;
-  // past-catalog/replaced-code
-  const today = current !== undefined && codeOf(current) === codeOf(object) ? current : undefined;
   const acl = today === undefined ? ownerOnly(object) : aclOf(today);
   // past-catalog/old-code-old-owner
   const owner = today === undefined || object.kind === "view" || object.kind === "routine" ? object.owner : today.owner;
@@ -63,7 +80,7 @@ function withPrivilegesOf(object: CatalogObject, current: CatalogObject | undefi
 
 /** What decides which rows a view or routine shows. */
 function codeOf(object: CatalogObject): string {
-  if (object.kind === "view") return JSON.stringify([object.query, object.parameters]);
+  if (object.kind === "view") return JSON.stringify([object.query, object.parameters, object.reads]);
   if (object.kind !== "routine") return "";
   const { source, standardBody, parameters, isSecurityDefiner, settings, aggregate } = object;
   return JSON.stringify([source, standardBody, parameters, isSecurityDefiner, settings, aggregate]);

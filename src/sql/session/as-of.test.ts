@@ -114,6 +114,25 @@ describe("AS OF SYSTEM TIME", () => {
     expect(await a.run(`select count(*) from v ${before}`)).toEqual(["2"]);
   });
 
+  test("past-catalog/replaced-code: a view whose text is unchanged, but not what it reads", async () => {
+    const { server, a, mark } = await start();
+    await a.run(`create role bob login; create table u (n int); insert into u values (1), (2);
+      create view base as table u; create view middle as table base; create view top as table middle;
+      create table w as table u; create view moved as select n from w;
+      create view kept as table u; create view same as table kept`);
+    const before = await mark();
+    await a.run(`create or replace view base as select * from u where n = 2;
+      alter table w rename to hidden; create table w as select 2 n; create or replace view moved as select n from w;
+      grant select on top, moved, same to bob`);
+    const bob = await server.connect(server.server, "althing", "bob");
+    for (const name of ["top", "moved"]) {
+      expect(await bob.run(`table ${name}`)).toEqual(["2"]);
+      expect.soft((await bob.run(`table ${name} ${before}`)).join(), name).toMatch(/^42501 /);
+      expect(await a.run(`select count(*) from ${name} ${before}`)).toEqual(["2"]);
+    }
+    expect(await bob.run(`select count(*) from same ${before}`)).toEqual(["2"]);
+  });
+
   test("past-catalog/rebound-names", async () => {
     const { server, a, mark } = await start();
     await a.run(`create role bob login; grant create on schema public to bob;
