@@ -219,6 +219,14 @@ export const sqlObjectMutants: readonly Mutant[] = [
     why: "a grant on a view opens its earlier definitions",
   },
   {
+    name: "later-role-acts-as-owner",
+    engine: "unit",
+    invariant: "roles/owner-by-serial",
+    test: "src/sql/session/former-owners.test.ts",
+    edits: [{ file: "src/sql/ddl/privileges/ddl-checks.ts", find: "ownerSerial !== known", replace: "false" }],
+    why: "a temporary SECURITY DEFINER function runs as the next role with the name of its owner",
+  },
+  {
     name: "new-user-inherits-privileges",
     engine: "unit",
     invariant: "users/no-inherited-privileges",

@@ -53,11 +53,26 @@ export const privilegesOf: Readonly<Record<AclKind, { readonly all: string; read
   database: { all: "CTc", public: "Tc" },
 };
 
+export interface Ownership {
+  readonly owner: string;
+  /**
+   * `SqlRole.serial` of the owner, for a table, view or routine (roles/owner-by-serial). Absent: whoever has the name,
+   * as for the objects of a guest.
+   */
+  readonly ownerSerial?: number | undefined;
+}
+
+/** For OWNER TO. `ddl-checks.ts` then adapts the access control lists, and sets the serial. */
+export const givenTo = <T extends object>(object: T, owner: string): T & Ownership => ({
+  ...object,
+  owner,
+  ownerSerial: undefined,
+});
+
 /** An object with an owner: a catalog object or a database. */
-export interface Owned {
+export interface Owned extends Ownership {
   readonly kind: string;
   readonly name: string;
-  readonly owner: string;
   readonly acl?: Acl | undefined;
 }
 

@@ -83,9 +83,11 @@ export class Authority {
       (holds("write") && holds("read")) || invokerHolds("write") || this.#inherited.has("pg_write_all_data");
   }
 
-  /** The authority with which a view of this owner reads its tables. */
-  ofView(owner: string): Authority {
-    return owner === this.user ? this : new Authority(this.scope, owner, this);
+  /** The authority with which the view reads its tables. Fails with 42501 (roles/owner-by-serial). */
+  ofView(view: Owned): Authority {
+    if (this.isSuperuser && this.scope.roles.isReplaced(view)) return this;
+    this.scope.roles.requireSameOwner(view);
+    return view.owner === this.user ? this : new Authority(this.scope, view.owner, this);
   }
 
   #closure(isInherited: boolean): ReadonlySet<string> {

@@ -15,15 +15,16 @@
 import { type Acl, aclKindOf, aclOf, defaultAcl, type Owned, PUBLIC } from "./acl.ts";
 import { CatalogVersion } from "./catalog-version.ts";
 import type { CatalogObject, Column, Oid, Policy, Table } from "./relation.ts";
+import type { RoleCatalog } from "./roles.ts";
 
-export function pastCatalog(past: CatalogVersion, current: CatalogVersion): CatalogVersion {
+export function pastCatalog(past: CatalogVersion, current: CatalogVersion, roles: RoleCatalog): CatalogVersion {
   if (past.version === current.version) return current;
   let rebound: readonly CatalogObject[] | undefined;
   const reboundOf = (): readonly CatalogObject[] => (rebound ??= reboundObjects(past, current));
   const replaced = replacedObjects(past, current);
   const objects = [...past.objects()].map((it) => {
     const today = replaced.has(it.oid) ? undefined : current.objectOf(it.oid);
-    return [it.oid, withPrivilegesOf(it, today, reboundOf)] as const;
+    return [it.oid, withPrivilegesOf(it, today, reboundOf, roles)] as const;
   });
   // Plans are cached by version and overlay. The overlays of temporary objects are positive.
   return new CatalogVersion(past.version, new Map(objects), { overlay: -current.version });
@@ -62,9 +63,14 @@ function reboundObjects(past: CatalogVersion, current: CatalogVersion): readonly
 type Rebound = () => readonly CatalogObject[];
 
 /** past-catalog/todays-privileges. `today` is undefined for an object that has been dropped or replaced. */
-function withPrivilegesOf(object: CatalogObject, today: CatalogObject | undefined, rebound: Rebound): CatalogObject {
+function withPrivilegesOf(
+  object: CatalogObject,
+  today: CatalogObject | undefined,
+  rebound: Rebound,
+  roles: RoleCatalog,
+): CatalogObject {
   if (aclKindOf(object) === undefined) return object;
-  const acl = today === undefined ? ownerOnly(object) : aclOf(today);
+  const acl = today === undefined ? ownerOnly(object, roles) : aclOf(today);
   // past-catalog/old-code-old-owner
   const owner = today === undefined || object.kind === "view" || object.kind === "routine" ? object.owner : today.owner;
   const granted = today?.kind === "table" || today?.kind === "view" ? today.columns : [];
@@ -86,8 +92,9 @@ function codeOf(object: CatalogObject): string {
   return JSON.stringify([source, standardBody, parameters, isSecurityDefiner, settings, aggregate]);
 }
 
-function ownerOnly(object: Owned): Acl {
+function ownerOnly(object: Owned, roles: RoleCatalog): Acl {
   const kind = aclKindOf(object);
+  if (roles.isReplaced(object)) return []; // roles/owner-by-serial
   return kind === undefined ? [] : defaultAcl(kind, object.owner).filter(({ grantee }) => grantee !== PUBLIC);
 }
 

@@ -8,7 +8,7 @@
  */
 
 import type { DictionaryDefinition, Mappings } from "../values/text-search/search-objects.ts";
-import type { Acl, DefaultAcl } from "./acl.ts";
+import type { Acl, DefaultAcl, Ownership } from "./acl.ts";
 import type { Publication, Subscriber } from "./publication.ts";
 import type { Routine } from "./routine.ts";
 import type { Trigger } from "./trigger.ts";
@@ -127,12 +127,11 @@ export interface DomainCheck {
   readonly comment?: string;
 }
 
-export interface Relation {
+export interface Relation extends Ownership {
   readonly oid: Oid;
   readonly kind: "table" | "view" | "sequence";
   readonly schema: Oid;
   readonly name: string;
-  readonly owner: string;
   readonly acl?: Acl | undefined;
   readonly comment?: string;
   readonly parameters?: StorageParameters;

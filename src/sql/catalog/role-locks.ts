@@ -11,7 +11,7 @@
  *     (session-roles/removal-last). So the removal takes the lock again, and looks for uses again.
  *
  * Without them: T1 gives a SECURITY DEFINER function to a role. T2, in another database, finds no use of the role and
- * drops it. T1 commits, and its function runs as the next user with that name.
+ * drops it. T1 commits, and its function has an owner that does not exist.
  */
 import { oidOfRole } from "../../access/role-oids.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";

@@ -1,6 +1,12 @@
 /**
  * The roles that a session sees: the cluster's users, the predefined roles, and the changes of its open transaction.
  * Source  PostgreSQL 15, section 22.5 of its documentation (predefined roles).
+ *
+ * roles/owner-by-serial. A table, view or routine acts with the privileges of its owner, and never with those of a later
+ *     role of the same name (ADR 203). DROP ROLE sees only the current catalogs, so the name alone is not enough.
+ *
+ * Without it: a role with CREATEROLE creates the role "boss", gives it a temporary SECURITY DEFINER function, and drops
+ * it from another session. When an administrator gets that name, the function runs as that administrator.
  */
 
 import { BOOTSTRAP_ROLE, isPredefinedRole, predefinedOids } from "../../access/role-oids.ts";
@@ -11,6 +17,13 @@ import {
   type SqlRole,
   type SqlRoles,
 } from "../../access/sql-roles.ts";
+import { quotedName } from "../functions/quote.ts";
+import { SqlError } from "../sql-error.ts";
+import type { Owned, Ownership } from "./acl.ts";
+
+/** The kinds of objects whose definitions run with the privileges of their owner. */
+export const actsAsOwner = ({ kind }: Pick<Owned, "kind">): boolean =>
+  kind === "table" || kind === "view" || kind === "routine";
 
 /** A role that is not stored, and has no attributes. */
 export const plainRole = (name: string): SqlRole => ({
@@ -95,6 +108,20 @@ export class RoleCatalog implements SqlRoles {
 
   holds(name: string, action: DatabaseAction, database: string): boolean {
     return this.stored(name)?.serial === this.#stored.role(name)?.serial && this.#stored.holds(name, action, database);
+  }
+
+  /** roles/owner-by-serial: whether the name of the owner now belongs to another role. */
+  isReplaced({ owner, ownerSerial }: Ownership): boolean {
+    return ownerSerial !== undefined && (this.stored(owner)?.serial ?? ownerSerial) !== ownerSerial;
+  }
+
+  /** Fails with 42501 if `isReplaced`. */
+  requireSameOwner(object: Owned): void {
+    if (!this.isReplaced(object)) return;
+    const role = quotedName(object.owner);
+    throw new SqlError("42501", `"${object.name}" belongs to a former role named "${object.owner}"`, {
+      hint: `If you trust that role's definitions, give them to the current one: REASSIGN OWNED BY ${role} TO ${role}.`,
+    });
   }
 
   /** The direct memberships in roles that still exist. */

@@ -5,14 +5,13 @@
 
 import type { Volatility } from "../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
-import type { Acl } from "./acl.ts";
+import type { Acl, Ownership } from "./acl.ts";
 
-export interface Routine {
+export interface Routine extends Ownership {
   readonly oid: number;
   readonly kind: "routine";
   readonly schema: number;
   readonly name: string;
-  readonly owner: string;
   readonly acl?: Acl | undefined;
   readonly comment?: string;
   readonly routineKind: "function" | "procedure" | "aggregate";

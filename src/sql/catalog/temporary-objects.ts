@@ -15,7 +15,7 @@ import { type CatalogObject, type Oid, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } 
 /** Temporary OIDs stay below this, and then start again. */
 const OID_END = 0x4000_0000;
 /** Fields whose numbers may be as large as OIDs. */
-const otherNumbers = /^(storage|typmod|modulus|remainder|cost|rows)$/;
+const otherNumbers = /^(storage|typmod|modulus|remainder|cost|rows|ownerSerial)$/;
 /** The OIDs that an object defines. */
 const ownOids = /^(oid|rowType|rowArrayType|arrayOid)$/;
 

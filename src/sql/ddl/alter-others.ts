@@ -1,6 +1,7 @@
 /** ALTER VIEW, ALTER INDEX, and ALTER TABLE on a relation that is not a table. */
 
 import type { AlterTableCmd, AlterTableStmt } from "@pgsql/types";
+import { givenTo } from "../catalog/acl.ts";
 import { accessMethodOf, type Sequence, type Table, type View } from "../catalog/relation.ts";
 import { viewAsTable } from "../query/view-targets.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -18,7 +19,7 @@ export function alterRelation(ddl: DdlContext, found: View | Sequence, statement
   let relation = found;
   for (const command of nodesOf(statement.cmds, "AlterTableCmd")) {
     const { subtype = "" } = command;
-    if (subtype === "AT_ChangeOwner") relation = { ...relation, owner: ddl.owner(command.newowner) };
+    if (subtype === "AT_ChangeOwner") relation = givenTo(relation, ddl.owner(command.newowner));
     else if (relation.kind === "view" && isOfParameters(command)) relation = alterParameters("view", relation, command);
     else if (relation.kind === "view" && subtype === "AT_ColumnDefault") relation = withDefault(ddl, relation, command);
     else if (relation.kind === "sequence" && subtype.endsWith("Logged"))

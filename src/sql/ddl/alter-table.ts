@@ -5,6 +5,7 @@
  */
 
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
+import { givenTo } from "../catalog/acl.ts";
 import { announcedTables } from "../catalog/announced-checks.ts";
 import { defaultOf, domainChain } from "../catalog/domains.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
@@ -217,7 +218,7 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
     case "AT_DropIdentity":
       return await changeIdentity(ddl, table, command);
     case "AT_ChangeOwner":
-      return { ...table, owner: ddl.owner(command.newowner) };
+      return givenTo(table, ddl.owner(command.newowner));
     case "AT_SetStatistics":
     case "AT_SetStorage":
     case "AT_SetOptions":

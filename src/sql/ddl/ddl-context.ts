@@ -207,8 +207,8 @@ export class DdlContext {
     await this.execution.pause?.();
   }
 
-  warn(sqlState: string, message: string): void {
-    this.#notice({ severity: "WARNING", sqlState, message });
+  warn(sqlState: string, message: string, fields?: { readonly hint: string }): void {
+    this.#notice({ severity: "WARNING", sqlState, message, ...fields });
   }
 
   /** Suppresses notices, for a retry of a statement that has already sent them. */

@@ -1,4 +1,5 @@
 /** COMMENT and ALTER … RENAME, SET SCHEMA and OWNER TO for the registered kinds of objects (`object-kinds.ts`). */
+
 import type {
   AlterObjectSchemaStmt,
   AlterOwnerStmt,
@@ -8,6 +9,7 @@ import type {
   RangeVar,
   RenameStmt,
 } from "@pgsql/types";
+import { givenTo } from "../catalog/acl.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { keywordsOf, type NamedKind, type NameUse, type ObjectAddress } from "./object-kind.ts";
@@ -72,7 +74,7 @@ export async function setSchemaOfNamed(ddl: DdlContext, statement: AlterObjectSc
 
 export function changeOwnerOfNamed(ddl: DdlContext, statement: AlterOwnerStmt): string {
   const found = findNamed(ddl, statement.objectType, statement, "alter");
-  const owned = found && { ...found.object, owner: ddl.owner(statement.newowner) };
+  const owned = found && givenTo(found.object, ddl.owner(statement.newowner));
   if (owned !== undefined) found?.kind.put(ddl, owned);
   return `ALTER ${keywordsOf(statement.objectType)}`;
 }

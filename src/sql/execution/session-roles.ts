@@ -20,6 +20,7 @@ import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
 import { isSameRole, type RoleChange, type SqlRole, type SqlRoleStore } from "../../access/sql-roles.ts";
 import { isCoreError } from "../../base/errors.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { Owned, Ownership } from "../catalog/acl.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { removeIfUnused } from "../catalog/role-locks.ts";
@@ -53,7 +54,7 @@ export class SessionRoles implements RoleRules, RoleClient {
   readonly #store: SqlRoleStore;
   readonly #implicitUser: string | undefined;
   /** The owner of the running SECURITY DEFINER function. */
-  #definer: string | undefined;
+  #definer: Ownership | undefined;
   #isRestricted = false;
   /** The serials of the roles that SET ROLE and SET SESSION AUTHORIZATION have selected. */
   readonly #assumed = new Map<string, number>();
@@ -78,7 +79,10 @@ export class SessionRoles implements RoleRules, RoleClient {
 
   /** `current_user` */
   get user(): string {
-    return this.#definer ?? this.#session.settings.user;
+    const definer = this.#definer;
+    if (definer === undefined) return this.#session.settings.user;
+    // roles/owner-by-serial: a function can wait until another role has the name.
+    return this.catalog.isReplaced(definer) ? DROPPED_ROLE : definer.owner;
   }
 
   /** The schemas of `search_path`, in which `$user` is the current user. */
@@ -121,10 +125,15 @@ export class SessionRoles implements RoleRules, RoleClient {
   }
 
   /**
-   * Runs `work` with `owner` as the current user, as for a SECURITY DEFINER function. The session must evaluate nothing
-   * else until it has ended.
+   * Runs `work` with the owner of a SECURITY DEFINER function as the current user. The session must evaluate nothing
+   * else until it has ended. Fails with 42501 (roles/owner-by-serial).
    */
-  runAs<T>(owner: string, work: () => MaybePromise<T>): MaybePromise<T> {
+  runAs<T>(routine: Owned, work: () => MaybePromise<T>): MaybePromise<T> {
+    this.catalog.requireSameOwner(routine);
+    return this.#runAs(routine, work);
+  }
+
+  #runAs<T>(owner: Ownership, work: () => MaybePromise<T>): MaybePromise<T> {
     const before = this.#definer;
     const restore = (): void => {
       this.#definer = before;
@@ -139,26 +148,27 @@ export class SessionRoles implements RoleRules, RoleClient {
     }
   }
 
-  /** The user as which a statement runs the triggers and expressions of a table with this owner. */
-  #standInFor(owner: string): string {
-    const { authority, user } = this;
-    const role = this.catalog.role(owner);
-    if (role === undefined) return user === this.#implicitUser ? user : owner; // all guests are superusers
+  /** The user as which a statement runs the triggers and expressions of the table. */
+  #standInFor(table: Owned): Ownership {
+    const { authority, user, catalog } = this;
+    catalog.requireSameOwner(table);
+    const [role, current] = [catalog.role(table.owner), this.#definer ?? { owner: user }];
+    if (role === undefined) return user === this.#implicitUser ? current : table; // all guests are superusers
     // With the permission `ddl` the user could have written that code, and must not get the owner's attributes.
-    return authority.ownsAll && reachesBeyondDatabase(role) && !authority.isMemberOf(owner) ? user : owner;
+    return authority.ownsAll && reachesBeyondDatabase(role) && !authority.isMemberOf(table.owner) ? current : table;
   }
 
-  /** Runs a referential action on a table with this owner. */
-  runAsOwner<T>(owner: string, work: () => MaybePromise<T>): MaybePromise<T> {
-    return owner === this.user ? work() : this.runAs(this.#standInFor(owner), work);
+  /** Runs a referential action on the table. */
+  runAsOwner<T>(table: Owned, work: () => MaybePromise<T>): MaybePromise<T> {
+    return table.owner === this.user ? work() : this.#runAs(this.#standInFor(table), work);
   }
 
   /** session-roles/owners-code. Changes of settings end with `work`. */
-  async runRestricted<T>(owner: string, work: () => MaybePromise<T>): Promise<T> {
+  async runRestricted<T>(table: Owned, work: () => MaybePromise<T>): Promise<T> {
     const [wasRestricted, { settings }] = [this.#isRestricted, this.#session];
     this.#isRestricted = true;
     try {
-      return await this.runAs(this.#standInFor(owner), work);
+      return await this.#runAs(this.#standInFor(table), work);
     } finally {
       this.#isRestricted = wasRestricted;
       if (this.#session.settings !== settings) this.#session.settings = settings;
@@ -308,7 +318,7 @@ export class SessionRoles implements RoleRules, RoleClient {
   }
 
   administers(user: string): boolean {
-    return this.authorityOf(this.#definer ?? user).ownsAll;
+    return this.authorityOf(this.#definer === undefined ? user : this.user).ownsAll;
   }
 
   isSuperuser(user: string): boolean {

@@ -170,12 +170,12 @@ export class StatementChanges implements ChangeSession {
     return await this.#inner.runInside(sql, parameters, types, block, catalog);
   }
 
-  async runAsOwner<T>({ owner }: Table, work: () => Promise<T>): Promise<T> {
-    return await this.#scope.session.roles.runAsOwner(owner, work);
+  async runAsOwner<T>(table: Table, work: () => Promise<T>): Promise<T> {
+    return await this.#scope.session.roles.runAsOwner(table, work);
   }
 
-  runRestricted<T>({ owner }: Table, work: () => Promise<T>): Promise<T> {
-    return this.#scope.session.roles.runRestricted(owner, work);
+  runRestricted<T>(table: Table, work: () => Promise<T>): Promise<T> {
+    return this.#scope.session.roles.runRestricted(table, work);
   }
 
   newStatement(isLatest: boolean): ReturnType<ChangeSession["newStatement"]> {

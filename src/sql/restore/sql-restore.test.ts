@@ -68,6 +68,16 @@ const SHOP = `create type mood as enum ('ok', 'süß'); create table customers (
   create trigger stamp before insert on orders for each row execute function stamp()`;
 const ORDERS = "select id, mood, moods, code, md5(note) from";
 
+test("restored objects act as the roles that have their owners' names in this cluster", async () => {
+  const { backup } = await start(`create role ann; create table t (id int); create view v as table t;
+    create function f() returns name security definer return current_user; grant select on v to public;
+    alter table t owner to ann; alter view v owner to ann; alter function f owner to ann`);
+  const { server } = await start("create role other; create role ann; create role bo");
+  await restore(server, sourceOf(backup), { newName: "copy" });
+  const copy = await server.connect(server.server, "copy");
+  expect(await copy.run("set role bo; select f(), count(*) from v")).toEqual(["SET", "ann|0"]);
+});
+
 test("a table under a new name has its rows, and its own indexes, sequences, constraints and triggers", async () => {
   const { server, sql, backup } = await start(SHOP);
   const before = await sql.run(`${ORDERS} orders`);

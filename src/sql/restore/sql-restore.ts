@@ -26,6 +26,7 @@ import {
 import { CatalogVersion } from "../catalog/catalog-version.ts";
 import { isCopied, subscribersOf } from "../catalog/publications.ts";
 import { type CatalogObject, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
+import { actsAsOwner } from "../catalog/roles.ts";
 import { withStorages } from "../catalog/storage-copy.ts";
 import type { SqlRestoreRequest, SqlRestoreResult, SqlRestorer } from "../contract/sql-restore.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
@@ -82,13 +83,22 @@ export class SqlRestore implements SqlRestorer {
     const { rows, storages } = await new StagedRows(this.#services, control, started).load(plan.objects, source);
     const result = { name: plan.name, rows, warnings: plan.warnings };
     const ids = new Map(storages);
+    await this.#services.roles.refresh();
     await control.commit();
     await this.#changeState(control.id, async (state, transaction) => {
       if (state?.type !== "loading") throw superseded(); // sql-restore/atomic
-      await plan.publish(transaction, (object) => withStorages(object, (old) => ids.get(old) ?? old));
+      await plan.publish(transaction, (object) =>
+        this.#withCurrentOwner(withStorages(object, (old) => ids.get(old) ?? old)),
+      );
       return { type: "published", result };
     });
     return result;
+  }
+
+  /** The backup may be from another cluster, so its owners are the roles that have these names now. */
+  #withCurrentOwner(object: CatalogObject): CatalogObject {
+    const ownerSerial = this.#services.roles.role(object.owner)?.serial;
+    return actsAsOwner(object) ? { ...object, ...{ ownerSerial } } : object;
   }
 
   async abandon(id: string): Promise<void> {

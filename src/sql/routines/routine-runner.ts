@@ -281,7 +281,7 @@ function asRoutine(session: SessionContext, routine: Routine, run: () => MaybePr
   // DDL binds defaults and index expressions without privileges, and then evaluates them.
   if (routine.isSecurityDefiner && routine.acl !== undefined && routine.resultType !== TRIGGER_TYPE)
     session.roles.authority.require(routine, "X", routine.routineKind);
-  return routine.isSecurityDefiner ? session.roles.runAs(routine.owner, start) : start();
+  return routine.isSecurityDefiner ? session.roles.runAs(routine, start) : start();
 }
 
 // Triggers

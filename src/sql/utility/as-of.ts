@@ -104,7 +104,7 @@ export function checkSnapshotSettable({ block, runner }: SessionContext, what: s
 export async function enterSnapshot(session: SessionContext, at: Timestamp, isOfStatement = false): Promise<void> {
   // The current catalog is loaded first, so that the past one does not enter the node's cache.
   const current = await session.services.store.current(session.database.oid);
-  const catalog = pastCatalog(await catalogAt(session, at), current);
+  const catalog = pastCatalog(await catalogAt(session, at), current, session.roles.catalog);
   session.check();
   session.restartBlock("repeatable-read", { at, catalog, isOfStatement });
 }

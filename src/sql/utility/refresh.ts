@@ -109,6 +109,6 @@ async function runAsOwner(
   outer: ParsedStatement,
 ): Promise<string> {
   const options = { index: 0, parameters: [], parameterTypes: [], mayCommit: false };
-  const run = await roles.runRestricted(view.owner, () => runner.run(innerStatement(node, outer), options));
+  const run = await roles.runRestricted(view, () => runner.run(innerStatement(node, outer), options));
   return run.type === "done" ? run.tag : "";
 }

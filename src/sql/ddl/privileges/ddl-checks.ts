@@ -9,12 +9,12 @@
  */
 
 import type { Node } from "@pgsql/types";
-import { aclKindOf, ownedDatabase, withOwner } from "../../catalog/acl.ts";
+import { aclKindOf, type Ownership, ownedDatabase, withOwner } from "../../catalog/acl.ts";
 import { Authority } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
 import { type CatalogObject, isTemporary, TEMPORARY_SCHEMA } from "../../catalog/relation.ts";
-import { reachesBeyondDatabase } from "../../catalog/roles.ts";
+import { actsAsOwner, reachesBeyondDatabase } from "../../catalog/roles.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import type { DdlContext } from "../ddl-context.ts";
@@ -29,6 +29,7 @@ export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () =>
   const before = change.catalog;
   const isChecked = authority.ownsAll || checkTargets(ddl, node);
   const result = await work();
+  if (change.catalog !== before) setOwnerSerials(ddl, before);
   if (change.catalog !== before && as(node, "RenameStmt")?.renameType !== "OBJECT_ROLE") {
     const changed = [...change.catalog.objects()].filter((object) => before.objectOf(object.oid) !== object);
     if (!isChecked) checkOwnsChanged(ddl, before);
@@ -45,6 +46,20 @@ export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () =>
   }
   writeDatabases(ddl);
   return result;
+}
+
+/** roles/owner-by-serial */
+function setOwnerSerials({ authority, change, roles }: DdlContext, before: Catalog): void {
+  for (const object of [...change.catalog.objects()]) {
+    const old = before.objectOf(object.oid);
+    if (old === object || !actsAsOwner(object)) continue;
+    const { owner, ownerSerial: known }: Ownership = object;
+    if (known !== undefined && old?.owner === owner) continue;
+    // Only a superuser can leave an object to a future role. No stored role has the serial 0.
+    const isOpen = authority.isSuperuser || roles.catalog.role(owner) !== undefined;
+    const ownerSerial = roles.catalog.stored(owner)?.serial ?? (isOpen ? undefined : 0);
+    if (ownerSerial !== known) change.put({ ...object, ...{ ownerSerial } });
+  }
 }
 
 /** ddl-checks/default-deny */
@@ -165,7 +180,7 @@ function withAclsOf(old: CatalogObject, object: CatalogObject): CatalogObject {
 function checkDefiner({ authority }: DdlContext, old: CatalogObject | undefined, object: CatalogObject): void {
   if (object.kind !== "routine" || !object.isSecurityDefiner || authority.isMemberOf(object.owner)) return;
   const codeOf = (it: CatalogObject | undefined): string =>
-    JSON.stringify(it?.kind === "routine" && [it.owner, it.source, it.settings, it.isSecurityDefiner]);
+    JSON.stringify(it?.kind === "routine" && [it.owner, it.ownerSerial, it.source, it.settings, it.isSecurityDefiner]);
   if (!authority.ownsAll || codeOf(old) === codeOf(object)) return;
   const { roles } = authority.scope;
   const owner = roles.role(object.owner) ?? authority.role;

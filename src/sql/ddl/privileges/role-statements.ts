@@ -114,6 +114,7 @@ async function checkNewName(ddl: DdlContext, name: string): Promise<void> {
     return ddl.warn(
       "01000",
       `role "${name}" gets the objects and privileges of a guest or removed user with this name`,
+      { hint: "A removed user's views and functions act as this role only after REASSIGN OWNED in their database." },
     );
   throw denied(`must be superuser to create role "${name}"`).with({
     detail: "A guest or a removed user with this name owns objects or has privileges.",

@@ -5,7 +5,7 @@
  */
 import type { DropOwnedStmt, ReassignOwnedStmt } from "@pgsql/types";
 import { BOOTSTRAP_ROLE, isPredefinedRole } from "../../../access/role-oids.ts";
-import { type Acl, type DefaultAcl, ownedDatabase, PUBLIC, withOwner } from "../../catalog/acl.ts";
+import { type Acl, type DefaultAcl, givenTo, ownedDatabase, PUBLIC, withOwner } from "../../catalog/acl.ts";
 import { nounOf } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
@@ -199,7 +199,7 @@ export async function reassignOwned(ddl: DdlContext, statement: ReassignOwnedStm
   if (!ddl.authority.ownsAll && !ddl.authority.hasPrivilegesOf(owner))
     throw new SqlError("42501", "permission denied to reassign objects");
   const objects = [...ddl.change.catalog.objects()].filter((object) => owners.includes(object.owner));
-  if (objects.length > 0) ddl.change.put(...objects.map((object) => ({ ...object, owner })));
+  if (objects.length > 0) ddl.change.put(...objects.map((object) => givenTo(object, owner)));
   for (const database of await allDatabases(ddl)) {
     if (!owners.includes(database.owner)) continue;
     authorityIn(ddl, database).requireOwner(ownedDatabase(database));

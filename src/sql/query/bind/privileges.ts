@@ -63,7 +63,7 @@ export function withViewOwner<T>(binding: Binding, view: View, work: () => T): T
   const invoker = binding.context.authority;
   binding.enclosing.push({ relation: view, authority: binding.authority });
   try {
-    return binding.as(isOn(view, "security_invoker") ? invoker : invoker?.ofView(view.owner), work);
+    return binding.as(isOn(view, "security_invoker") ? invoker : invoker?.ofView(view), work);
   } finally {
     binding.enclosing.pop();
   }
