@@ -1,7 +1,7 @@
 /** SQL's roles are the cluster's users, and grant no further permissions of the cluster. On a node in memory. */
 import { once } from "node:events";
 import type pg from "pg";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { MemoryRoles } from "../sql/catalog/memory-roles.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import { MemoryServer } from "../sql/session/testing/memory-server.ts";
@@ -141,6 +141,25 @@ describe("a user with permissions of the cluster", () => {
       expect(await run(owner, text), text).toBe("42501");
     const definer = "create function f() returns int security definer return 1; alter function f() owner to root";
     expect(await run(owner, definer)).toBe("42501");
+  });
+
+  test("roles/owner-by-serial: with ddl, changes the privileges on a guest's SECURITY DEFINER function", async () => {
+    const guest = await node.connectSql("visitor");
+    await guest.query("create function visit() returns int security definer return 1");
+    const owner = await node.connectSql((await node.addUser("steward", "all database:althing")).name);
+    expect(await run(owner, "revoke execute on function visit from public; select visit()")).toBe("1");
+  });
+
+  test("roles/owner-by-serial: the functions of a removed user althing do not become a superuser's", async () => {
+    const other = await SecuredNode.open();
+    onTestFinished(() => other.close());
+    const root = await other.connectSql((await other.addUser("root", "admin")).name);
+    const user = await other.connectSql((await other.addUser("althing", "all database:althing")).name);
+    await user.query("create function f() returns bool security definer return exists (table pg_authid)");
+    await other.users.remove("althing");
+    expect(await run(root, "select f()")).toBe("42501");
+    expect(await run(root, "reassign owned by althing to root")).toBe("2BP01");
+    expect(await run(root, "reassign owned by althing to althing; select f()")).toBe("true");
   });
 
   test("gets privileges with GRANT only in that database, and never beyond a narrowed token", async () => {

@@ -112,7 +112,7 @@ export class RoleCatalog implements SqlRoles {
 
   /** roles/owner-by-serial: whether the name of the owner now belongs to another role. */
   isReplaced({ owner, ownerSerial }: Ownership): boolean {
-    return ownerSerial !== undefined && (this.stored(owner)?.serial ?? ownerSerial) !== ownerSerial;
+    return ownerSerial !== undefined && (this.role(owner)?.serial ?? ownerSerial) !== ownerSerial;
   }
 
   /** Fails with 42501 if `isReplaced`. */

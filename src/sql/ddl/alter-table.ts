@@ -5,7 +5,6 @@
  */
 
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
-import { givenTo } from "../catalog/acl.ts";
 import { announcedTables } from "../catalog/announced-checks.ts";
 import { defaultOf, domainChain } from "../catalog/domains.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
@@ -217,8 +216,12 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
     case "AT_SetIdentity":
     case "AT_DropIdentity":
       return await changeIdentity(ddl, table, command);
-    case "AT_ChangeOwner":
-      return givenTo(table, ddl.owner(command.newowner));
+    case "AT_ChangeOwner": {
+      // Other commands may build indexes as the new owner (session-roles/owners-code), before `ddl-checks.ts` sees it.
+      const owner = ddl.owner(command.newowner);
+      if (!ddl.authority.ownsAll && owner !== table.owner) ddl.authority.requireMember(owner);
+      return { ...table, ...ddl.roles.ownership(owner) };
+    }
     case "AT_SetStatistics":
     case "AT_SetStorage":
     case "AT_SetOptions":

@@ -127,3 +127,64 @@ test("the new role cannot read the dropped tables of the former one at a past ti
     "42501 permission denied for table secrets",
   ]);
 });
+
+/** An index function that reads `secrets` after `pause`, unless it runs as eve. */
+const indexedTable = (pause: string): string =>
+  `create function pg_temp.g(bigint) returns bigint language plpgsql immutable as $$ begin
+     if current_user <> 'eve' then ${pause}; raise exception '%', (select word from public.secrets); end if; return 1;
+   end $$; create temp table c (id int); insert into c values (1); create index on c (pg_temp.g(id))`;
+
+test("a rewrite does not run as a new owner of whom the user is no member", async () => {
+  const { admin, eve } = await setUp();
+  await succeeds(admin, "create role chief superuser");
+  await succeeds(eve, indexedTable("null"));
+  expect(await eve.run("alter table c owner to chief, alter id type bigint")).toEqual([
+    '42501 must be member of role "chief"',
+  ]);
+});
+
+test("a rewrite that changes the owner does not become the new role", async () => {
+  const { memory, admin, eve } = await setUp();
+  await succeeds(eve, indexedTable("perform pg_sleep(1)"));
+  const running = eve.start("alter table c owner to boss, alter id type bigint");
+  await memory.cluster.pass(100);
+  await succeeds(admin, REPLACE);
+  expect((await memory.until(running))[0]).toMatch(/^42501 permission denied for table secrets/);
+});
+
+test("a statement that waits does not give its table to the new role", async () => {
+  const { memory, admin, eve } = await setUp();
+  await succeeds(
+    eve,
+    `set role boss; create temp table c (id int); insert into c values (1);
+     create function pg_temp.slow() returns boolean language plpgsql as
+       $$ begin perform pg_sleep(1); return true; end $$`,
+  );
+  const running = eve.start("alter table c owner to boss, add check (pg_temp.slow())");
+  await memory.cluster.pass(100);
+  await succeeds(admin, REPLACE);
+  await memory.until(running);
+  await succeeds(admin, "grant boss to eve");
+  expect(await eve.run("set role boss; create index on c (id)")).toEqual(["SET", former("c")]);
+});
+
+test("a rename of the new role does not adopt the objects of the former one", async () => {
+  const { admin, eve } = await setUp();
+  await succeeds(eve, `create function pg_temp.f() ${FUNCTION}; alter function pg_temp.f owner to boss`);
+  await succeeds(admin, `${REPLACE}; alter role eve superuser`);
+  await succeeds(eve, "alter role boss rename to chief");
+  expect(await eve.run("select pg_temp.f()")).toEqual([former("f").replace("boss", "chief")]);
+});
+
+test("a statement that waits for a lock does not continue as the new role", async () => {
+  const { memory, admin, eve } = await setUp();
+  for (const name of ["one", "two"]) await succeeds(admin, `create database ${name}`);
+  const [holder, other] = [await memory.connect(memory.server, "one"), await memory.connect(memory.server, "two")];
+  await succeeds(holder, "begin; comment on database one is 'locked'");
+  await succeeds(eve, "begin isolation level repeatable read; set role boss");
+  const running = eve.start("alter database one owner to eve");
+  await memory.cluster.pass(100);
+  await succeeds(other, REPLACE);
+  await succeeds(holder, "rollback");
+  expect(await memory.until(running)).toEqual(['42704 role "boss" was concurrently dropped']);
+});

@@ -54,10 +54,10 @@ function setOwnerSerials({ authority, change, roles }: DdlContext, before: Catal
     const old = before.objectOf(object.oid);
     if (old === object || !actsAsOwner(object)) continue;
     const { owner, ownerSerial: known }: Ownership = object;
-    if (known !== undefined && old?.owner === owner) continue;
-    // Only a superuser can leave an object to a future role. No stored role has the serial 0.
-    const isOpen = authority.isSuperuser || roles.catalog.role(owner) !== undefined;
-    const ownerSerial = roles.catalog.stored(owner)?.serial ?? (isOpen ? undefined : 0);
+    // A renamed role has a new serial, which the objects of a former role with its name must not get.
+    const keepsSerial = old !== undefined && (old.owner === owner || authority.scope.roles.isReplaced(old));
+    if (known !== undefined && keepsSerial) continue;
+    const { ownerSerial } = roles.ownership(owner);
     if (ownerSerial !== known) change.put({ ...object, ...{ ownerSerial } });
   }
 }
@@ -180,8 +180,10 @@ function withAclsOf(old: CatalogObject, object: CatalogObject): CatalogObject {
 function checkDefiner({ authority }: DdlContext, old: CatalogObject | undefined, object: CatalogObject): void {
   if (object.kind !== "routine" || !object.isSecurityDefiner || authority.isMemberOf(object.owner)) return;
   const codeOf = (it: CatalogObject | undefined): string =>
-    JSON.stringify(it?.kind === "routine" && [it.owner, it.ownerSerial, it.source, it.settings, it.isSecurityDefiner]);
-  if (!authority.ownsAll || codeOf(old) === codeOf(object)) return;
+    JSON.stringify(it?.kind === "routine" && [it.owner, it.source, it.settings, it.isSecurityDefiner]);
+  // roles/owner-by-serial. A guest's function gets its first serial with any change, such as a GRANT.
+  const isAdopted = old?.kind === "routine" && (old.ownerSerial ?? object.ownerSerial) !== object.ownerSerial;
+  if (!authority.ownsAll || (codeOf(old) === codeOf(object) && !isAdopted)) return;
   const { roles } = authority.scope;
   const owner = roles.role(object.owner) ?? authority.role;
   if (reachesBeyondDatabase(owner) || owner.origin === "cluster") authority.requireMember(object.owner);

@@ -12,7 +12,7 @@ import { ANY } from "../../../access/principal.ts";
 import { isPredefinedRole } from "../../../access/role-oids.ts";
 import type { SqlRole } from "../../../access/sql-roles.ts";
 import { isUserName } from "../../../access/user-rows.ts";
-import { PUBLIC } from "../../catalog/acl.ts";
+import { type Ownership, PUBLIC } from "../../catalog/acl.ts";
 import type { Authority } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { RoleCatalog, RoleDraft } from "../../catalog/roles.ts";
@@ -54,6 +54,8 @@ export const missingRole = (name: string): SqlError => new SqlError("42704", `ro
 export class RoleChanges {
   readonly client: RoleClient;
   readonly settingOf: SettingOf;
+  /** By name, as of the start of the statement. `catalog` also shows what other sessions have changed since. */
+  readonly serials: ReadonlyMap<string, number>;
   readonly #authority: Authority;
   readonly #newSerial: () => number;
   #catalog: RoleCatalog;
@@ -67,6 +69,7 @@ export class RoleChanges {
     this.#authority = authority;
     this.#newSerial = parts.newSerial;
     this.#catalog = authority.scope.roles;
+    this.serials = new Map(this.#catalog.list().map(({ name, serial }) => [name, serial]));
   }
 
   /** With the changes so far. */
@@ -111,6 +114,15 @@ export class RoleChanges {
     if (name === PUBLIC || this.#catalog.role(name) !== undefined) return name;
     for (const { owner } of objects.objects()) if (owner === name) return name;
     throw missingRole(name);
+  }
+
+  /** roles/owner-by-serial. A statement can wait until another role has the name, and must give nothing to that one. */
+  ownership(owner: string): Ownership {
+    const change = this.#catalog.draft?.changes.get(owner);
+    const serial = change === undefined ? this.serials.get(owner) : change.after?.serial;
+    // Only a superuser can leave an object to a future role. No stored role has the serial 0.
+    const isOpen = serial === 0 || (serial === undefined && this.#authority.isSuperuser);
+    return { owner, ownerSerial: isOpen ? undefined : (serial ?? 0) };
   }
 
   /** The fields of a role that the client creates now (role-changes/no-more-than-creator). */

@@ -87,7 +87,7 @@ export async function usesOf(ddl: DdlContext, role: string): Promise<readonly st
 
 /**
  * role-locks/shared-by-users: runs a statement, and locks the roles that it has added. `refresh` updates the roles.
- * Fails with 42704 if one of them has been dropped.
+ * Fails with 42704 if one of them has been dropped, or if the current user has been replaced.
  */
 export async function lockingRoles<T>(
   ddl: DdlContext,
@@ -96,8 +96,12 @@ export async function lockingRoles<T>(
 ): Promise<T> {
   const { change, roles } = ddl;
   const before = change.catalog;
-  const serials = new Map(roles.catalog.list().map(({ name, serial }) => [name, serial]));
+  const { serials } = roles;
   const result = await work();
+  // roles/owner-by-serial: the checks after a wait may have found a later role with the name of the current user.
+  const { user, scope } = ddl.authority;
+  const [was, is] = [serials.get(user), scope.roles.role(user)?.serial];
+  if (was !== 0 && is !== undefined && is !== was) throw droppedRole(user);
   const added = new Set([...rolesAddedSince(ddl, before), ...rolesAddedToDatabases(ddl)]);
   // These cannot be dropped.
   const names = [...added].filter((name) => name !== PUBLIC && serials.get(name) !== 0);
@@ -180,12 +184,13 @@ export async function renameUses(ddl: DdlContext, from: string, to: string): Pro
     if (isUsed(database, from)) await changeDatabase(ddl, database, renamed);
 }
 
-function ownersOf(ddl: DdlContext, { roles }: DropOwnedStmt, verb: string): readonly string[] {
+/** `heir`: the new owner. Every role can adopt the objects of a former role with its name (roles/owner-by-serial). */
+function ownersOf(ddl: DdlContext, { roles }: DropOwnedStmt, verb: string, heir?: string): readonly string[] {
   return nodesOf(roles, "RoleSpec").map((spec) => {
     const name = ddl.owner(spec);
     if (!ddl.authority.ownsAll && !ddl.authority.hasPrivilegesOf(name))
       throw new SqlError("42501", `permission denied to ${verb} objects`);
-    if (name !== BOOTSTRAP_ROLE && !isPredefinedRole(name)) return name;
+    if ((name !== BOOTSTRAP_ROLE || name === heir) && !isPredefinedRole(name)) return name;
     const action = verb === "drop" ? verb : "reassign ownership of";
     const message = `cannot ${action} objects owned by role ${name} because they are required by the database system`;
     throw new SqlError("2BP01", message);
@@ -194,7 +199,7 @@ function ownersOf(ddl: DdlContext, { roles }: DropOwnedStmt, verb: string): read
 
 /** `ddl-checks.ts` checks each new owner, and adapts the access control lists. */
 export async function reassignOwned(ddl: DdlContext, statement: ReassignOwnedStmt): Promise<string> {
-  const owners = ownersOf(ddl, statement, "reassign");
+  const owners = ownersOf(ddl, statement, "reassign", ddl.roles.nameOf(statement.newrole));
   const owner = ddl.owner(statement.newrole);
   if (!ddl.authority.ownsAll && !ddl.authority.hasPrivilegesOf(owner))
     throw new SqlError("42501", "permission denied to reassign objects");
