@@ -56,8 +56,8 @@ export const privilegesOf: Readonly<Record<AclKind, { readonly all: string; read
 export interface Ownership {
   readonly owner: string;
   /**
-   * `SqlRole.serial` of the owner, for a table, view or routine (roles/owner-by-serial). Absent: whoever has the name,
-   * as for the objects of a guest.
+   * `SqlRole.serial` of the owner, for a table, view or routine (roles/owner-by-serial). Absent: any role with the
+   * name, as for the objects of a guest.
    */
   readonly ownerSerial?: number | undefined;
 }

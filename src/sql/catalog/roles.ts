@@ -2,8 +2,8 @@
  * The roles that a session sees: the cluster's users, the predefined roles, and the changes of its open transaction.
  * Source  PostgreSQL 15, section 22.5 of its documentation (predefined roles).
  *
- * roles/owner-by-serial. A table, view or routine acts with the privileges of its owner, and never with those of a later
- *     role of the same name (ADR 203). DROP ROLE sees only the current catalogs, so the name alone is not enough.
+ * roles/owner-by-serial. A table, view or routine acts with the privileges of its owner, and never with those of a
+ *     later role of the same name (ADR 203). DROP ROLE sees only the current catalogs, so the name alone is not enough.
  *
  * Without it: a role with CREATEROLE creates the role "boss", gives it a temporary SECURITY DEFINER function, and drops
  * it from another session. When an administrator gets that name, the function runs as that administrator.
