@@ -1,6 +1,5 @@
 /** etcd's Election service: each election has a name and at most one leader, which publishes a value. */
 
-import { equalBytes } from "../base/bytes.ts";
 import type { CallOptions } from "../group/handle.ts";
 import { EtcdError } from "./etcd-error.ts";
 import type { KvService } from "./kv-service.ts";
@@ -40,9 +39,6 @@ export class ElectionService {
     return await this.#store.withDeadline(options, (signal) =>
       this.#queue.enter({ ...request, expired: "ELECTION_NOT_LEADER" }, signal, async (entry, becomeHolder) => {
         const leader: LeaderKey = { name: request.name, key: entry.key, rev: entry.revision, lease: entry.lease };
-        if (entry.existing !== undefined && !equalBytes(entry.existing.value, request.value)) {
-          await this.#write(leader, request.value, { signal });
-        }
         return { header: await becomeHolder(), leader };
       }),
     );

@@ -95,6 +95,42 @@ describe("Lock", () => {
     await next;
   });
 
+  // The client has repeated its call on another node, and the first node learns of the closed connection later.
+  test.each(["waits", "holds the lock"])("a cancelled call keeps the key of a later call that %s", async (state) => {
+    const f = await open();
+    await lock(f, 1);
+    const controller = new AbortController();
+    const stale = expect(lock(f, 2, controller.signal)).rejects.toMatchObject({ message: "context canceled" });
+    await settle();
+    const repeated = lock(f, 2);
+    await settle();
+    if (state === "holds the lock") {
+      // Both calls see the deletion, and only the first one is cancelled before it can return.
+      f.group.readsHeld = true;
+      await unlock(f, 1);
+      await settle();
+    }
+    controller.abort();
+    f.group.releaseReads();
+    await stale;
+    await unlock(f, 1);
+    expect((await repeated).key).toEqual(b("job/a2"));
+    expect(await f.values("job/a2")).toHaveLength(1);
+  });
+
+  test("a repeated call that is cancelled while it waits leaves the queue", async () => {
+    const f = await open();
+    await lock(f, 1);
+    const controller = new AbortController();
+    const first = lock(f, 2, controller.signal);
+    await settle();
+    const ended = Promise.allSettled([first, lock(f, 2, controller.signal)]);
+    await settle();
+    controller.abort();
+    await ended;
+    expect(await f.values("job/a2")).toEqual([]);
+  });
+
   test("a call that is cancelled while its key is created leaves no key behind", async () => {
     const f = await open();
     const controller = new AbortController();

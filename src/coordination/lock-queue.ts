@@ -12,9 +12,14 @@
  *
  * A caller whose own lease ends while it waits fails immediately: its key is gone, so it would never become the holder.
  *
- * Two calls with the same lease share one key. So a call that is cancelled deletes the key, except when an earlier call
- * has already returned with the lock: its client would lose a lock that it believes it holds.
+ * Two calls with the same lease share one key, and each of them writes it. A call that fails deletes the key, except
+ * when another call may return with the lock: its client would lose a lock that it believes it holds.
+ *
+ *     revision 12   node 2 creates jobs/9 for a call, and is paused
+ *     revision 13   the client repeats the call on node 1, which writes jobs/9 again and later returns with the lock
+ *                   node 2 resumes and finds the connection closed. jobs/9 has changed since 12, so it stays.
  */
+import { assert } from "../base/assert.ts";
 import { concatBytes, utf8 } from "../base/bytes.ts";
 import { messageOf } from "../base/errors.ts";
 import type { CallOptions } from "../group/handle.ts";
@@ -22,10 +27,12 @@ import { EtcdError } from "./etcd-error.ts";
 import type { KvService } from "./kv-service.ts";
 import type { LeaseService } from "./lease-service.ts";
 import {
+  CompareResult,
   CompareTarget,
   type KeyValue,
   LeaseGrantRequest,
   RangeRequest,
+  type RequestOpInput,
   type ResponseHeader,
   type ResponseOp,
   SortOrder,
@@ -45,11 +52,8 @@ export interface LockQueueEntry {
   /** The create revision of the key. It decides the order in the queue. */
   readonly revision: number;
   readonly lease: bigint;
-  /** The key as an earlier call of the same lease created it. */
-  readonly existing: KeyValue | undefined;
-  /** The key existed and was the first in the queue, so an earlier call may have returned with the lock. */
-  readonly wasHolder: boolean;
-  readonly header: ResponseHeader | undefined;
+  /** The revision at which this call wrote the key. It is above `revision` if an earlier call created the key. */
+  readonly modRevision: number;
 }
 
 export class LockQueue {
@@ -72,8 +76,8 @@ export class LockQueue {
 
   /**
    * Enters the queue and runs `use`, in which `becomeHolder` resolves when no earlier key is left. If `use` fails or
-   * the caller aborts, the key is deleted again, unless it was the holder's before this call. Fails with `expired` if
-   * the caller's lease ends meanwhile.
+   * the caller aborts, the key is deleted again, unless another call may hold the lock with it. Fails with `expired`
+   * if the caller's lease ends meanwhile.
    */
   async enter<T>(
     request: {
@@ -92,31 +96,28 @@ export class LockQueue {
       signal.throwIfAborted(); // the caller would not get the result
       return result;
     } catch (error) {
-      if (!entry.wasHolder) await this.#deleteKey(entry);
+      await this.#deleteKey(name, entry);
       throw error;
     }
   }
 
-  /** Creates the key of the lease (0: of a new lease) under `name`, or finds its existing key. */
+  /** Creates the key of the lease (0: of a new lease) under `name`, or writes its existing key again. */
   async #createKey(name: Uint8Array, lease: bigint, value: Uint8Array, signal: AbortSignal): Promise<LockQueueEntry> {
     const owner = lease === 0n ? await this.#newLease({ signal }) : lease;
     const key = keyOf(name, owner);
     const request = TxnRequest.make({
-      compare: [createdAt(key, 0)],
-      success: [{ request: { type: "requestPut", value: { key, value, lease: owner } } }],
-      failure: [
+      success: [
+        { request: { type: "requestPut", value: { key, value, lease: owner } } },
         { request: { type: "requestRange", value: { key } } },
-        { request: { type: "requestRange", value: firstOf(name) } },
       ],
     });
     signal.throwIfAborted();
     // Without the signal, because a command that was sent is executed even if its caller aborts. The key must then be
     // known here, so that it can be deleted.
     const response = await this.#kv.txn(request);
-    const [existing, first] = response.succeeded ? [] : response.responses.map(onlyKey);
-    const revision = existing?.createRevision ?? response.header?.revision ?? 0; // a response always has a header
-    const wasHolder = existing !== undefined && first?.createRevision === revision;
-    return { key, revision, lease: owner, existing, wasHolder, header: response.header };
+    const [, written] = response.responses.map(onlyKey);
+    assert(written !== undefined, "a transaction reads the key that it has written");
+    return { key, revision: written.createRevision, lease: owner, modRevision: written.modRevision };
   }
 
   async #newLease(options: CallOptions): Promise<bigint> {
@@ -183,10 +184,16 @@ export class LockQueue {
   }
 
   /** Deletes the key of a call that has ended. If that fails, the end of the lease deletes it. */
-  async #deleteKey({ key, revision, lease }: LockQueueEntry): Promise<void> {
+  async #deleteKey(name: Uint8Array, { key, revision, modRevision, lease }: LockQueueEntry): Promise<void> {
+    const remove: RequestOpInput = { request: { type: "requestDeleteRange", value: { key } } };
+    // An earlier call can have returned with the lock only if no key in the queue is older.
+    const isFirst = { ...createdAt(key, revision - 1), ...prefixOf(name), result: CompareResult.GREATER };
+    const removeUnlessFirst: RequestOpInput = {
+      request: { type: "requestTxn", value: { compare: [isFirst], failure: [remove] } },
+    };
     const request = TxnRequest.make({
-      compare: [createdAt(key, revision)],
-      success: [{ request: { type: "requestDeleteRange", value: { key } } }],
+      compare: [{ target: CompareTarget.MOD, key, targetUnion: { type: "modRevision", value: modRevision } }],
+      success: [modRevision === revision ? remove : removeUnlessFirst],
     });
     for (let triesLeft = DELETE_TRIES; triesLeft > 0; triesLeft--) {
       try {
