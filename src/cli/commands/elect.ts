@@ -54,9 +54,9 @@ async function campaign(
   const { output, signal } = context;
   const failure = (reason: string): CliFailure =>
     new CliFailure("failure", `Cannot keep the leadership of ${name}: ${reason}`, { code: "LEADERSHIP_LOST" });
-  await withLease(context, client, { ttl: options.ttl, what: "leadership", failure }, async (lease, lost) => {
-    const request = { name: utf8(name), lease, value: utf8(value) };
-    const won = await Promise.race([client.unary(election.campaign, request, { signal, timeoutMs: WAIT_MS }), lost]);
+  await withLease(context, client, { ttl: options.ttl, what: "leadership", failure }, async ({ id, lost, acquire }) => {
+    const request = { name: utf8(name), lease: id, value: utf8(value) };
+    const won = await acquire(() => client.unary(election.campaign, request, { signal, timeoutMs: WAIT_MS }));
     const key = won.leader?.key ?? new Uint8Array(0);
     output.record({
       event: "elected",

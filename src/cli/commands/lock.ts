@@ -32,16 +32,26 @@ export async function lock(
   const client = await context.client(options);
   const failure = (reason: string): CliFailure =>
     new CliFailure("failure", `Cannot keep the lock ${name}: ${reason}`, { code: "LOCK_LOST" });
-  return await withLease(context, client, { ttl: options.ttl, what: "lock", failure }, async (lease, lost) => {
-    const waiting = client.unary(lockMethods.lock, { name: utf8(name), lease }, { signal, timeoutMs: WAIT_MS });
-    const acquired = await Promise.race([waiting, lost]);
-    output.record({ event: "locked", name, key: showBytesOf(acquired.key), revision: acquired.header?.revision ?? 0 });
-    output.line(showBytesOf(acquired.key));
-    if (command.length > 0) return await runHolding(name, command, acquired.key, lost, context);
-    output.note("Holding the lock; Ctrl-C releases it");
-    await Promise.race([untilAborted(signal), lost]);
-    return "interrupted";
-  });
+  return await withLease(
+    context,
+    client,
+    { ttl: options.ttl, what: "lock", failure },
+    async ({ id, lost, acquire }) => {
+      const request = { name: utf8(name), lease: id };
+      const acquired = await acquire(() => client.unary(lockMethods.lock, request, { signal, timeoutMs: WAIT_MS }));
+      output.record({
+        event: "locked",
+        name,
+        key: showBytesOf(acquired.key),
+        revision: acquired.header?.revision ?? 0,
+      });
+      output.line(showBytesOf(acquired.key));
+      if (command.length > 0) return await runHolding(name, command, acquired.key, lost, context);
+      output.note("Holding the lock; Ctrl-C releases it");
+      await Promise.race([untilAborted(signal), lost]);
+      return "interrupted";
+    },
+  );
 }
 
 /** Runs the command. The result carries its exit code as a number, because it may be any number. */

@@ -14,21 +14,51 @@ interface Holding {
   readonly failure: (reason: string) => CliFailure;
 }
 
-/** `lost` rejects with the `failure` if the lease cannot be renewed, and never resolves. */
+interface HeldLease {
+  readonly id: bigint;
+  /** Rejects with the `failure` if the lease cannot be renewed, and never resolves. */
+  readonly lost: Promise<never>;
+  /**
+   * Sends a Lock or Campaign call, and sends it again whenever the renewals move to another endpoint. A node that is
+   * cut off from its cluster never responds, while the renewed lease would keep its key ahead of all later clients.
+   * Earlier calls stay open, because cancelling them may delete the key.
+   */
+  readonly acquire: <R>(send: () => Promise<R>) => Promise<R>;
+}
+
 export async function withLease<T>(
   { output, signal }: CommandContext,
   client: GrpcClient,
   { ttl, what, failure }: Holding,
-  work: (id: bigint, lost: Promise<never>) => Promise<T>,
+  work: (lease: HeldLease) => Promise<T>,
 ): Promise<T> {
   const { id } = await client.unary(lease.grant, { ttl }, { signal });
   const holding = new AbortController();
-  const lost = untilLost(keepLease(client, id, holding.signal), holding.signal).then((reason) =>
+  let onMove: (() => void) | undefined;
+  async function* renewals(): AsyncGenerator<number> {
+    let { endpoint } = client;
+    for await (const seconds of keepLease(client, id, holding.signal)) {
+      if (seconds > 0 && client.endpoint !== endpoint) onMove?.();
+      endpoint = client.endpoint;
+      yield seconds;
+    }
+  }
+  const lost = untilLost(renewals(), holding.signal).then((reason) =>
     Promise.reject(failure(reason ?? "the lease was revoked")),
   );
   lost.catch(() => undefined); // it also rejects after `work` has ended
+  const acquire = async <R>(send: () => Promise<R>): Promise<R> => {
+    const { promise, resolve, reject } = Promise.withResolvers<R>();
+    onMove = () => void send().then(resolve, reject);
+    onMove();
+    try {
+      return await Promise.race([promise, lost]);
+    } finally {
+      onMove = undefined;
+    }
+  };
   try {
-    return await work(id, lost);
+    return await work({ id, lost, acquire });
   } finally {
     holding.abort();
     // Revoking the lease deletes its key. The command's signal is not passed, because it may have aborted.
