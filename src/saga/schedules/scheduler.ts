@@ -239,7 +239,8 @@ export class Scheduler {
   async #start(stored: StoredSchedule, run: string, declared: Schedule | undefined): Promise<boolean> {
     const { id, saga, input, queue, overlap, lastRun } = stored;
     const place = { id: run, queue, key: overlap === "buffer" || overlap === "cancel" ? `schedule ${id}` : undefined };
-    if (overlap === "cancel" && lastRun !== undefined) await this.#cancel(lastRun, run);
+    // A process whose clock is behind can set `nextMs` to the occurrence of the last run again.
+    if (overlap === "cancel" && lastRun !== undefined && lastRun !== run) await this.#cancel(lastRun, run);
     try {
       if (declared !== undefined) await this.#host.startDeclared(declared, place);
       else {

@@ -73,6 +73,19 @@ it.each([
   expect(await runsOf(rig, engine, "status")).toEqual(["completed", "running"]);
 });
 
+it("the overlap policy cancel does not cancel the run of an occurrence that a late clock repeats", async () => {
+  const rig = new SagaRig();
+  const engine = await rig.engine([slow]);
+  await passNext(rig, 10_000);
+  await rig.until(engine.schedules.create({ id: "s", cron: every(10), saga: slow, overlap: "cancel" }));
+  await passNext(rig, 10_000);
+  rig.clock.wallOffsetMs -= 2_000;
+  await rig.until(engine.schedules.pause("s"));
+  await rig.until(engine.schedules.resume("s"));
+  await rig.clock.advance(5_000);
+  expect(await runsOf(rig, engine, "status")).toEqual(["running"]);
+});
+
 describe("saga-schedule/missed: after a time without workers", () => {
   const after = async (seconds: number) => {
     const rig = new SagaRig();
@@ -149,6 +162,7 @@ it("rejects a wrong definition, and changes nothing", async () => {
     [{ cron: "61 * * * *" }, "REQUEST_INVALID"],
     [{ cron: "0 8 31 2 *" }, "REQUEST_INVALID"],
     [{ timeZone: "Europe/Nowhere" }, "REQUEST_INVALID"],
+    [{ timeZone: "" }, "REQUEST_INVALID"],
     [{ overlap: "never" as "skip" }, "REQUEST_INVALID"],
     [{ saga: "reprot" }, "NOT_FOUND"],
     [{ input: "x".repeat(40_000) }, "REQUEST_TOO_LARGE"],
