@@ -31,6 +31,7 @@ import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
 import { clusterId, NodeRuntime, type NodeStores } from "./node-runtime.ts";
+import { checkPeerAddress } from "./peer-address.ts";
 import { Readiness } from "./readiness.ts";
 import { RemovalRecorder } from "./removal-recorder.ts";
 import { Replication } from "./replication/replication.ts";
@@ -157,6 +158,7 @@ export class AlthingNode {
     const { engine, store, group } = await openMeta(runtime, engines);
     scope.own(engine);
     scope.own(group);
+    checkPeerAddress(ports.observer, config, group.members);
     let keyspace: Keyspace | undefined;
     const sampler = sampleResources(ports, engine, () => keyspace?.sharedEngine);
     scope.defer(() => sampler.stop());

@@ -32,7 +32,7 @@ export function defineNode(program: Command): void {
     .option("--listen <address>", "public address, host:port (default: 127.0.0.1:7400)")
     .option("--peer-listen <address>", "address for the other nodes (default: the public port + 1)")
     .option("--advertise <address>", "public address to announce to clients (default: --listen)")
-    .option("--peer-advertise <address>", "address to announce to the other nodes (default: --peer-listen)")
+    .option("--peer-advertise <address>", "address to announce to the other nodes; set it when the address changes")
     .option("--initial-cluster <list>", "the initial members, as 1=HOST:PEERPORT,2=HOST:PEERPORT[+acceptor]")
     .option("--join", "join a running cluster, after `althing member add` (its token goes into ALTHING_JOIN_TOKEN)")
     .addOption(consensusOption("consensus engine (default: raft)"))
