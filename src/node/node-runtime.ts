@@ -10,7 +10,7 @@ import { Scope } from "../base/scope.ts";
 import { supportedVersions } from "../config/cluster-version.ts";
 import type { Limits } from "../config/limits.ts";
 import { checkNodeConfig, type NodeConfig } from "../config/node-config.ts";
-import { type Configuration, decodeConfiguration, hasOnlyState } from "../consensus/contract/configuration.ts";
+import { type Configuration, decodeConfiguration, hasOnlyState, mayLead } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import { withVoterLimit } from "../consensus/contract/learners.ts";
 import { type LogRecord, RecordKind } from "../consensus/contract/record.ts";
@@ -53,6 +53,8 @@ type Use = { readonly holds: DirectoryUse; readonly stores: NodeStores | undefin
 /** The state that a node stores beside its log. The methods are called only after a loss of the log. */
 export interface NodeStores {
   hasOnlyReplica(): Promise<boolean>;
+  /** In the meta group's last checkpoint. Undefined if there is none, or it is damaged. */
+  configuration(): Promise<Configuration | undefined>;
   /** As `retainState`. What it leaves of the log is deleted afterwards. */
   retain(): Promise<void>;
   /** retained-state/move-resumes */
@@ -177,8 +179,9 @@ export class NodeRuntime {
     const loss = lossOf(recovery, identity) ?? lostStartOf(recovery, config) ?? found.loss;
     const hasIntactLog = loss === undefined;
     if (loss !== undefined) {
-      const alone = isAlone(recovery, config, identity); // reads records, so the log must be open
+      const logged = newestConfiguration(recovery); // reads records, so the log must be open
       await wal.close();
+      const alone = await isAlone(logged, config, identity, stores);
       if (alone || (await stores?.hasOnlyReplica()) === true) {
         const copy = alone ? "there is no other copy" : "it has the only replica of a tablet";
         throw new AlthingError(
@@ -479,15 +482,29 @@ const hasConfiguration = (kind: RecordKind): boolean =>
 const mayBeAlone = ({ initialMembers }: NodeConfig, { isLastVoter }: Identity): boolean =>
   isLastVoter === true || initialMembers?.length === 1;
 
-/** True if no other voter has the state. A damaged log may have lost the configuration that removed the others. */
-function isAlone(recovery: WalRecovery, config: NodeConfig, identity: Identity): boolean {
+function newestConfiguration(recovery: WalRecovery): Configuration | undefined {
   let newest: Configuration | undefined;
   for (const record of recovery.groups.get(META_GROUP) ?? []) {
     if (!hasConfiguration(record.kind)) continue;
     if (record.body.length > 0) newest = decodeConfiguration(record.body);
   }
-  if (newest === undefined || identity.isLastVoter === true) return mayBeAlone(config, identity);
-  return hasOnlyState(newest, nodeId(config.id));
+  return newest;
+}
+
+/** True if no other voter has the state. A damaged log may have lost the configuration that removed the others. */
+async function isAlone(
+  logged: Configuration | undefined,
+  config: NodeConfig,
+  identity: Identity,
+  stores: NodeStores | undefined,
+): Promise<boolean> {
+  if (identity.isLastVoter === true) return true;
+  if (logged !== undefined) return hasOnlyState(logged, nodeId(config.id));
+  if (!mayBeAlone(config, identity)) return false;
+  // The node began alone. Its checkpoint shows whether the cluster has grown, but may predate a removal.
+  const saved = await stores?.configuration();
+  const isOtherCopy = (id: NodeId): boolean => id !== config.id && identity.removed?.has(id) !== true;
+  return saved?.members.some(({ id }) => isOtherCopy(id) && mayLead(saved, id)) !== true;
 }
 
 /** A number for the cluster's name: 48 bits of FNV-1a. It keeps nodes of different clusters apart and is no secret. */

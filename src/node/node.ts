@@ -12,7 +12,7 @@ import { type AlthingError, hasCode } from "../base/errors.ts";
 import { type Incarnation, isReplacement, META_GROUP, type NodeId, nodeId as nodeIdOf } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import type { AutoCompaction, NodeConfig } from "../config/node-config.ts";
-import type { Member } from "../consensus/contract/configuration.ts";
+import type { Configuration, Member } from "../consensus/contract/configuration.ts";
 import { META_VOTERS_MAX } from "../consensus/contract/learners.ts";
 import type { AutoCompactionMode } from "../coordination/auto-compaction.ts";
 import { Coordination } from "../coordination/coordination.ts";
@@ -24,6 +24,7 @@ import type { MasterKeys } from "../fs/encryption/keyring.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
 import { PeerCalls } from "../group/peers/node-calls.ts";
+import { startOfMeta } from "../group/replica.ts";
 import { TabletMap } from "../keyspace/tablet-map.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
@@ -36,7 +37,14 @@ import { Readiness } from "./readiness.ts";
 import { RemovalRecorder } from "./removal-recorder.ts";
 import { Replication } from "./replication/replication.ts";
 import { sampleResources } from "./resource-sampler.ts";
-import { completeMove, currentPaths, deleteRetainedState, retainState } from "./retained-state.ts";
+import {
+  completeMove,
+  currentPaths,
+  deleteRetainedState,
+  findStates,
+  hasFiles,
+  retainState,
+} from "./retained-state.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
 import { Keyspace, type KeyspaceTuning } from "./tablets/keyspace.ts";
@@ -385,6 +393,7 @@ function storesOf(ports: Ports, engines: EngineOpener, config: NodeConfig): Node
   if (config.acceptor === true) return undefined;
   return {
     hasOnlyReplica: () => hasOnlyReplica(ports, engines, config),
+    configuration: () => checkpointedConfiguration(ports, engines),
     retain: () => retainState(ports.disk, engines),
     completeMove: () => completeMove(ports.disk, engines),
   };
@@ -410,6 +419,23 @@ async function hasOnlyReplica(ports: Ports, engines: EngineOpener, config: NodeC
     if (!hasCode(error, "DATA_CORRUPT")) throw error;
     return false;
   }
+}
+
+/** Reads the retained state if no leader has sent a newer one since an earlier loss of the log. */
+async function checkpointedConfiguration(ports: Ports, engines: EngineOpener): Promise<Configuration | undefined> {
+  if ((await readDamageMarker(ports.disk, META_DIRECTORY)) !== undefined) return undefined;
+  await using scope = new Scope();
+  try {
+    for (const paths of await findStates(ports.disk)) {
+      if (!(await hasFiles(ports.disk, paths.meta))) continue;
+      const engine = scope.own(await engines.open(paths.meta));
+      const meta = await new Store({ engine, kernels: ports.kernels, clock: ports.clock }).durable.load();
+      if (meta !== undefined) return startOfMeta(meta).configuration;
+    }
+  } catch (error) {
+    if (!hasCode(error, "DATA_CORRUPT")) throw error;
+  }
+  return undefined;
 }
 
 function readinessOf({ ports, peers }: NodeRuntime, meta: MetaGroup, keyspace: Keyspace, files: NodeFiles): Readiness {

@@ -27,18 +27,20 @@ class Cluster {
   readonly #sites = new Map<number, { readonly disk: FakeDisk; readonly engines: EngineOpener }>();
   readonly #nodes = new Map<number, AlthingNode>();
   readonly #settings: { readonly consensus: ConsensusEngine; readonly acceptors: readonly number[] };
+  readonly #founders: number;
   #starts = 0;
 
-  static async open(consensus: ConsensusEngine, acceptors: readonly number[] = []): Promise<Cluster> {
-    const cluster = new Cluster(consensus, acceptors);
+  static async open(consensus: ConsensusEngine, acceptors: readonly number[] = [], founders = 3): Promise<Cluster> {
+    const cluster = new Cluster(consensus, acceptors, founders);
     onTestFinished(() => cluster.stop(...cluster.#nodes.keys()));
-    for (const id of [1, 2, 3]) await cluster.start(id);
+    for (let id = 1; id <= founders; id++) await cluster.start(id);
     await cluster.clock.advance(2_000);
     return cluster;
   }
 
-  private constructor(consensus: ConsensusEngine, acceptors: readonly number[]) {
+  private constructor(consensus: ConsensusEngine, acceptors: readonly number[], founders: number) {
     this.#settings = { consensus, acceptors };
+    this.#founders = founders;
   }
 
   node(id: number): AlthingNode {
@@ -54,7 +56,8 @@ class Cluster {
     const ports = fakePorts({ clock, network, disk, random: fakeRandom(++this.#starts) });
     const engines = this.#sites.get(id)?.engines ?? memoryEngineOpener(ports);
     this.#sites.set(id, { disk, engines });
-    this.#nodes.set(id, await this.until(AlthingNode.open(ports, engines, configOf(id, 3, this.#settings))));
+    const config = configOf(id, this.#founders, this.#settings);
+    this.#nodes.set(id, await this.until(AlthingNode.open(ports, engines, config)));
   }
 
   async stop(...ids: readonly number[]): Promise<void> {
@@ -68,6 +71,12 @@ class Cluster {
     for (let ms = 0; !state.isDone && ms < 30_000; ms += 10) await this.clock.advance(10);
     await settled;
     return await work;
+  }
+
+  async add(id: number): Promise<void> {
+    await this.until(this.node(1).coordination.cluster.add(MemberAddRequest.make({ peerUrls: [`http://n${id}:1`] })));
+    await this.start(id);
+    await this.clock.advance(3_000);
   }
 
   async remove(id: number, via: number): Promise<void> {
@@ -87,6 +96,15 @@ class Cluster {
     const { files } = this.#sites.get(id)?.disk ?? new FakeDisk();
     for (const path of [...files.keys()]) if (path.startsWith("wal/")) files.delete(path);
     return () => [...files.keys()].filter((path) => !path.startsWith("wal/"));
+  }
+
+  /** Returns a function that puts the meta group's current checkpoint back. */
+  saveCheckpoint(id: number): () => void {
+    const { files } = this.#sites.get(id)?.disk ?? new FakeDisk();
+    const saved = structuredClone([...files].filter(([path]) => path.startsWith("meta/")));
+    return () => {
+      for (const [path, bytes] of saved) files.set(path, bytes);
+    };
   }
 
   /** The next attempt to open the tablets' engine finds it damaged. */
@@ -161,12 +179,40 @@ describe.each(consensusEngines)("on %s", (consensus) => {
   test("removal-recorder/last-voter ends when another voter has joined", async () => {
     const cluster = await Cluster.open(consensus);
     for (const id of [3, 2]) await cluster.remove(id, 1);
-    await cluster.until(cluster.node(1).coordination.cluster.add(MemberAddRequest.make({ peerUrls: ["http://n4:1"] })));
-    await cluster.start(4);
-    await cluster.clock.advance(3_000);
+    await cluster.add(4);
     await cluster.stop(1);
     cluster.deleteLog(1);
     await expect(cluster.start(1)).resolves.toBeUndefined();
+  });
+
+  test("the first node of a grown cluster rejoins after it has lost its log", async () => {
+    const cluster = await Cluster.open(consensus, [], 1);
+    for (const id of [2, 3]) await cluster.add(id);
+    await cluster.placeRow([1, 2, 3]);
+    await cluster.stop(1, 2, 3);
+    cluster.deleteLog(1);
+    await cluster.start(1);
+    await cluster.clock.advance(3_000);
+    expect(cluster.node(1).group.leader).toBeUndefined();
+    await cluster.stop(1); // its checkpoint is in retained/ now
+    for (const id of [1, 2, 3]) await cluster.start(id);
+    await cluster.clock.advance(10_000);
+    expect(cluster.node(1).group.members.map(({ role }) => role)).toEqual(["voter", "voter", "voter"]);
+    expect(await cluster.until(cluster.node(1).keyspace?.database.get("key"))).toBe("value");
+  });
+
+  test("the first node is alone again if the voters in its checkpoint were removed", async () => {
+    const cluster = await Cluster.open(consensus, [], 1);
+    await cluster.add(2);
+    await cluster.stop(1);
+    const revertCheckpoint = cluster.saveCheckpoint(1);
+    await cluster.start(1);
+    await cluster.clock.advance(3_000);
+    await cluster.remove(2, 1);
+    await cluster.stop(1);
+    revertCheckpoint(); // as after a crash
+    cluster.deleteLog(1);
+    await expect(cluster.start(1)).rejects.toThrow("there is no other copy; nothing was changed");
   });
 
   test("tablet-engine/damaged the only replica of a tablet is kept if its engine or its log is damaged", async () => {
