@@ -357,7 +357,9 @@ function compiled(permissions: readonly Permission[]): Grants {
 const isSameList = <T>(a: readonly T[], b: readonly T[]): boolean =>
   a.length === b.length && a.every((one, i) => one === b[i]);
 
-const CREDENTIALS_HINT = "use a token (ALTHING_TOKEN), such as the one in admin.token in the node's data directory";
+const CREDENTIALS_HINT =
+  "use a token (ALTHING_TOKEN), such as the one in admin.token in the node's data directory " +
+  "(with `althing dev`: .althing/admin.token)";
 
 function unauthenticated({ credential }: Principal, operation: string): AlthingError {
   const cause =

@@ -43,8 +43,8 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
   if (error.message === etcdErrors.USER_EMPTY.text) {
     // etcd reports a missing token as an invalid argument, but it is a permission error.
     const message = `Cannot complete the request at ${endpoint}: authentication is required`;
-    const next =
-      "use --profile, or set ALTHING_TOKEN, or ALTHING_TOKEN_FILE to admin.token in the node's data directory";
+    const file = "admin.token in the node's data directory (with `althing dev`: .althing/admin.token)";
+    const next = `use --profile, or set ALTHING_TOKEN, or ALTHING_TOKEN_FILE to ${file}`;
     return failure("permission", message, next, "UNAUTHENTICATED");
   }
   const message = reason.startsWith("Cannot ") ? reason : `Cannot complete the request at ${endpoint}: ${reason}`;

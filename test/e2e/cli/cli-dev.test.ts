@@ -213,7 +213,8 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     const run = (line: string, options: CliOptions = {}): ReturnType<typeof runCli> =>
       runCli([...line.split(" "), "--endpoints", `127.0.0.1:${port}`], options);
     expect((await run("kv put shop/a 1")).code).toBe(0);
-    expect(await run("role create shop")).toMatchObject({ code: 6, stderr: expect.stringContaining("admin.token") });
+    const denied = { code: 6, stderr: expect.stringContaining("with `althing dev`: .althing/admin.token") };
+    expect(await run("role create shop")).toMatchObject(denied);
     for (const line of ["role create shop", "role grant shop read etcd:shop/*", "user create anna --password"])
       expect(await run(line, { ...asAdmin(), input: "secret" }), line).toMatchObject({ code: 0 });
     for (const line of ["user grant anna role shop", "auth enable"])
