@@ -65,13 +65,7 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
   if (parent !== undefined && spec !== undefined)
     table = await asPartition(ddl, parent, table, { spec, verb: "create" });
   for (const column of table.columns) checkGenerated(ddl, table, column);
-  // Keys first: a self-referencing foreign key needs them. An empty table satisfies even a NOT VALID constraint.
-  for (const node of distinctKeys(constraints)) ({ table } = await addConstraint(ddl, table, node));
-  for (const model of models) table = await model.withRules(table);
-  for (const node of constraints.filter((constraint) => !isKey(constraint))) {
-    const add = node.contype === "CONSTR_EXCLUSION" ? addExclusion : addConstraint;
-    ({ table } = await add(ddl, table, { ...node, skip_validation: false }));
-  }
+  table = await withConstraints(ddl, table, constraints, models);
   if (parent !== undefined) ({ table } = await inheritParts(ddl, parent, table));
   checkPartitioned(table);
   table = withRows(table);
@@ -79,6 +73,37 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
   await checkDefaultPartition(ddl, table);
   return table;
 }
+
+/**
+ * Adds the kinds of constraints in PostgreSQL's order, because a default name avoids only the names that exist already.
+ * Foreign keys are last: one that references its own table needs the keys.
+ */
+async function withConstraints(
+  ddl: DdlContext,
+  created: Table,
+  constraints: readonly ConstraintNode[],
+  models: readonly LikeTable[],
+): Promise<Table> {
+  let table = created;
+  // An empty table satisfies even a NOT VALID constraint.
+  const nodes = constraints.map((node) => ({ ...node, skip_validation: false }));
+  const ofType = (type: ConstraintNode["contype"]): ConstraintNode[] => nodes.filter((it) => it.contype === type);
+  for (const model of models) table = model.withChecks(table);
+  for (const node of [...ofType("CONSTR_CHECK"), ...distinctKeys(nodes)])
+    ({ table } = await addConstraint(ddl, table, node));
+  for (const node of ofType("CONSTR_EXCLUSION")) ({ table } = await addExclusion(ddl, table, node));
+  for (const model of models) table = await model.withIndexesAndStatistics(table);
+  for (const node of nodes.filter(({ contype }) => !BEFORE_FOREIGN_KEYS.has(contype)))
+    ({ table } = await addConstraint(ddl, table, node));
+  return table;
+}
+
+const BEFORE_FOREIGN_KEYS: ReadonlySet<ConstraintNode["contype"]> = new Set([
+  "CONSTR_CHECK",
+  "CONSTR_PRIMARY",
+  "CONSTR_UNIQUE",
+  "CONSTR_EXCLUSION",
+]);
 
 interface Elements {
   /** The table with its columns. */
@@ -144,8 +169,6 @@ function inheritElements(ddl: DdlContext, empty: Table, elements: readonly Node[
   }
   return { table: { ...empty, columns, columnNumberNext: columns.length + 1 }, constraints, sequences: [], models: [] };
 }
-
-const isKey = ({ contype }: ConstraintNode): boolean => contype === "CONSTR_PRIMARY" || contype === "CONSTR_UNIQUE";
 
 /** `id int PRIMARY KEY UNIQUE` creates one key. An unnamed key takes the name of its duplicate. */
 function distinctKeys(constraints: readonly ConstraintNode[]): readonly ConstraintNode[] {

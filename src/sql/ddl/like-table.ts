@@ -92,12 +92,18 @@ export class LikeTable {
     return { column: { ...column, identity, sequence: sequence.oid }, sequence };
   }
 
-  /** Copies checks, indexes and statistics objects. Checks keep their names, and the others get default names. */
-  async withRules(table: Table): Promise<Table> {
-    const { constraints, indexes, extendedStatistics = [] } = this.#source;
+  /** Checks keep their names. */
+  withChecks(table: Table): Table {
     let changed = table;
-    for (const check of constraints)
+    for (const check of this.#source.constraints)
       if (check.type === "check" && this.#includes("constraints")) changed = this.#withCheck(changed, check);
+    return changed;
+  }
+
+  /** Indexes and statistics objects get default names. */
+  async withIndexesAndStatistics(table: Table): Promise<Table> {
+    const { indexes, extendedStatistics = [] } = this.#source;
+    let changed = table;
     for (const index of indexes)
       if (index.state === "public" && this.#includes("indexes")) changed = await this.#withIndex(changed, index);
     for (const old of this.#includes("statistics") ? extendedStatistics : []) {

@@ -53,6 +53,19 @@ export async function inheritParts(
   const isMissing = ({ oid }: { readonly oid: Oid }): boolean => !old.has(oid);
   const [indexes, constraints]: [Index[], Constraint[]] = [[], []];
   let table = child;
+  const inherit = async (model: Constraint): Promise<void> => {
+    const copy = constraintFor(parent, model, table);
+    const own = existing(ddl, table, copy);
+    const isTaken = (name: string): boolean => table.constraints.some((it) => it.name === name);
+    const name = isTaken(copy.name) ? uniqueName(table.name, "", "fkey", isTaken) : copy.name;
+    const inherited = { ...(own ?? { ...copy, oid: ddl.change.newOid(), name }), inheritedFrom: model.oid };
+    table = { ...table, constraints: [...table.constraints.filter((it) => it !== own), inherited] };
+    if (own === undefined && inherited.isValidated) constraints.push(inherited);
+    if (known === undefined && copy.type === "foreign-key") await blockReferenced(ddl, copy.parent);
+  };
+  const missing = parent.constraints.filter(isMissing);
+  // Checks keep their names, so they precede the keys, whose default names must avoid them.
+  for (const model of missing) if (model.type === "check") await inherit(model);
   for (const model of parent.indexes.filter(isMissing)) {
     const own = table.indexes.find(
       (index) =>
@@ -70,16 +83,7 @@ export async function inheritParts(
     table = attached({ table, index }, { table: parent, index: model });
     indexes.push(index);
   }
-  for (const model of parent.constraints.filter((it) => isMissing(it) && !("index" in it))) {
-    const copy = constraintFor(parent, model, table);
-    const own = existing(ddl, table, copy);
-    const isTaken = (name: string): boolean => table.constraints.some((it) => it.name === name);
-    const name = isTaken(copy.name) ? uniqueName(table.name, "", "fkey", isTaken) : copy.name;
-    const inherited = { ...(own ?? { ...copy, oid: ddl.change.newOid(), name }), inheritedFrom: model.oid };
-    table = { ...table, constraints: [...table.constraints.filter((it) => it !== own), inherited] };
-    if (own === undefined && inherited.isValidated) constraints.push(inherited);
-    if (known === undefined && copy.type === "foreign-key") await blockReferenced(ddl, copy.parent);
-  }
+  for (const model of missing) if (model.type === "foreign-key") await inherit(model);
   checkPartitioned(table);
   return { table, indexes, constraints };
 }
