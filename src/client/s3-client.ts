@@ -68,7 +68,12 @@ export class S3Client {
   }
 
   /** Resolves with a successful response. Fails with the error of `rejected`, ABORTED, or TIMEOUT after retries. */
-  async send(request: S3Request): Promise<HttpResponse> {
+  send(request: S3Request): Promise<HttpResponse> {
+    return this.#request(request, (response) => response);
+  }
+
+  /** `read` is part of each attempt, so a body that breaks off while it reads is requested again. */
+  async #request<T>(request: S3Request, read: (response: HttpResponse) => T | Promise<T>): Promise<T> {
     const { action, bucket, method = "GET", target, headers = {}, body, signal } = request;
     const { sessionToken } = this.#access;
     const { url, front } = addressOf(this.#access, bucket);
@@ -81,13 +86,15 @@ export class S3Client {
       try {
         const response = await this.#transport.open(url, sent);
         const { status } = response;
-        if (status >= 200 && status < 300) return response;
+        if (status >= 200 && status < 300) return await read(response);
         const text = await textIn(response);
         const details = ["Code", "Message"].flatMap(
           (name) => new RegExp(`<${name}>([^<]{0,300}[^<.])`).exec(text)?.[1] ?? [],
         );
         reason = `${url} responded with ${[status, ...details].join(", ")}`;
-        if ((status < 500 && status !== 429) || status === INSUFFICIENT_STORAGE) rejectedWith = status;
+        // S3 reports an upload that stalled as an error of the client, with the status 400.
+        const isTransient = status >= 500 || status === 429 || details[0] === "RequestTimeout";
+        if (!isTransient || status === INSUFFICIENT_STORAGE) rejectedWith = status;
       } catch (error) {
         if (hasCode(error, "ABORTED")) throw error;
         reason = messageOf(error).replace(/^Cannot .*? (?=https?:)/, "");
@@ -101,8 +108,8 @@ export class S3Client {
   /** The objects whose keys begin with `prefix`, in key order. Fails as `send` does, and with REQUEST_INVALID. */
   async *list(call: S3Call, prefix: string, pageSize = 1_000): AsyncGenerator<S3Object, void, undefined> {
     const first = `/?list-type=2&encoding-type=url&max-keys=${pageSize}&prefix=${encode(prefix)}`;
-    for (let target: string | undefined = first; target !== undefined; ) {
-      const text = await textIn(await this.send({ ...call, target }));
+    for (let target = first; ; ) {
+      const text = await this.#request({ ...call, target }, textIn);
       const page = await readXml(text, "ListBucketResult").catch((cause: unknown) => {
         const message = `Cannot ${call.action}: the response is not from an S3 server`;
         throw new AlthingError("REQUEST_INVALID", message, { cause });
@@ -116,9 +123,15 @@ export class S3Client {
           etag: textOf(object, "ETag") ?? "",
         };
       }
-      const next: string | undefined =
-        textOf(page, "IsTruncated") === "true" ? textOf(page, "NextContinuationToken") : undefined;
-      target = next === undefined ? undefined : `${first}&continuation-token=${encode(next)}`;
+      if (textOf(page, "IsTruncated") !== "true") return;
+      const token = textOf(page, "NextContinuationToken") ?? "";
+      // A server that has only ListObjects ignores `list-type=2`. Its first page must not pass for the whole list.
+      if (token === "") {
+        const reason = "the list of objects is truncated, and has no continuation token";
+        const next = "use a server that supports ListObjectsV2";
+        throw new AlthingError("REQUEST_INVALID", `Cannot ${call.action}: ${reason}; ${next}`);
+      }
+      target = `${first}&continuation-token=${encode(token)}`;
     }
   }
 

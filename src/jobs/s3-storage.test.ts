@@ -163,6 +163,25 @@ test("job-s3/one-version a busy server is retried, a list continues over pages, 
   server.close();
 });
 
+test("a page that breaks off or times out is requested again, and a list that cannot be continued fails", async () => {
+  const object = '<Contents><Key>a</Key><Size>6</Size><ETag>"e"</ETag></Contents>';
+  let calls = 0;
+  const server = createServer(({ url = "" }, response) => {
+    // A server that has only ListObjects ignores `list-type=2`, and sends a marker instead of a token.
+    const more = url.startsWith("/old/") ? "<IsTruncated>true</IsTruncated><NextMarker>a</NextMarker>" : "";
+    if (calls++ === 0) response.write(`<ListBucketResult>${object}`, () => response.destroy());
+    else if (calls === 2) response.writeHead(400).end("<Error><Code>RequestTimeout</Code></Error>");
+    else response.end(`<ListBucketResult>${object}${more}</ListBucketResult>`);
+  });
+  server.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const storage = new S3Storage({ endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
+  await expect.soft(storage.list("s3://bucket")).resolves.toMatchObject([{ path: "s3://bucket/a" }]);
+  await expect(storage.list("s3://old")).rejects.toThrow("use a server that supports ListObjectsV2");
+  storage.close();
+  server.close();
+});
+
 test("addressOf() puts the bucket where the server looks for it", () => {
   expect(addressOf({ region: "eu-west-1" }, "b")).toEqual({ url: "https://b.s3.eu-west-1.amazonaws.com", front: "" });
   expect(addressOf({}, "a.b")).toEqual({ url: "https://s3.us-east-1.amazonaws.com", front: "/a.b" });

@@ -76,8 +76,8 @@ export class S3Target implements BackupTarget {
         return backupError("QUOTA_EXCEEDED", message, "free space on the target, or raise its quota");
       if (status === 416 || (status === 404 && reason.includes("NoSuchKey")))
         return new AlthingError("NOT_FOUND", message, { details: { status } });
-      // S3 reports an upload that was slow or damaged in transit as an error of the client.
-      return backupError(/RequestTimeout|BadDigest/.test(reason) ? "TIMEOUT" : "REQUEST_INVALID", message, ADVICE);
+      // S3 reports an upload that was damaged in transit as an error of the client.
+      return backupError(reason.includes("BadDigest") ? "TIMEOUT" : "REQUEST_INVALID", message, ADVICE);
     };
     return { action, bucket: this.#bucket, rejected, signal: this.#signal };
   }
