@@ -39,7 +39,9 @@ export class QueryInput {
     const request = { method: "POST", path: `${API_PREFIX}job-sql/rows`, headers, body, readOnly: true };
     const options = { idempotent: true, readOnly: true, retryForMs: RETRY_MS };
     const response = await this.#failover.run(options, async (endpoint) => {
-      const opened = await this.#transport.open(endpoint, { ...request, connectTimeoutMs: RETRY_MS });
+      const opened = await this.#api.unlessHung(endpoint, undefined, (signal) =>
+        this.#transport.open(endpoint, { ...request, connectTimeoutMs: RETRY_MS, signal }),
+      );
       if (opened.status !== 200) await opened.bytes(); // rejects with the error
       return opened;
     });

@@ -1,8 +1,9 @@
 /** Jobs that read queries and write tables, on a real node. Their masters' crashes: `test/sim/job-sinks.test.ts`. */
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
-import { type AddressInfo, connect, createServer } from "node:net";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { text as textOf } from "node:stream/consumers";
 import type pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { fromUtf8 } from "../base/bytes.ts";
@@ -109,6 +110,28 @@ test("table-load/one-transaction a load whose connection breaks at any point has
   }
   proxy.close();
   expect(points).toBeGreaterThan(4);
+});
+
+test("api-client/hung-node a load and a query move to the next node if theirs hangs", { timeout: 60_000 }, async () => {
+  await sql.query("create table moved (n int)");
+  // Like a suspended process, it accepts connections and never responds.
+  const sockets: Socket[] = [];
+  const hung = createServer((socket) => sockets.push(socket.on("error", () => undefined)));
+  await new Promise<void>((resolve) => hung.listen(0, "127.0.0.1", resolve));
+  const urls = [`http://127.0.0.1:${(hung.address() as AddressInfo).port}`, node.endpoint];
+  const endpoints = { ...endpointsOf(anna), urls };
+  const queries = new QueryInput(endpoints);
+  const { service } = node.server.node.keyspace ?? expect.unreachable();
+  const at = await newSnapshot(service);
+  const [, lines] = await Promise.all([
+    new TableSink(endpoints, "table:moved", "append").deliver("moved", await staged([{ n: 1 }]), undefined),
+    textOf(queries.lines("query:select 2 as n", at, undefined)),
+  ]);
+  expect(await select("select n from moved")).toEqual([1]);
+  expect(lines).toBe('{"n":2}\n');
+  queries.close();
+  for (const socket of sockets) socket.destroy();
+  hung.close();
 });
 
 test("table-load/first-receipt-wins of concurrent loads and withdrawals, one takes effect", {

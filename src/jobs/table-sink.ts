@@ -53,8 +53,9 @@ export class TableSink implements OutputSink {
         `Cannot write ${table}: ${output.folder} was removed. The table is unchanged`,
       );
     const options = { idempotent: true, readOnly: false, retryForMs: 0, signal };
+    const api = apiOf(this.#endpoints);
     const result = await this.#failover.run(options, (endpoint) =>
-      this.#load(endpoint, job, bytesOf(output, files), signal),
+      api.unlessHung(endpoint, signal, (ended) => this.#load(endpoint, job, bytesOf(output, files), ended)),
     );
     if (result.outcome === "delivered") return;
     if (result.outcome !== "rejected")

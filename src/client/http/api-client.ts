@@ -84,6 +84,15 @@ export class ApiClient {
     return this.#send(request, idempotent, schema);
   }
 
+  /** api-client/hung-node, also for a request that the caller sends. Fails with TIMEOUT if `endpoint` hangs. */
+  unlessHung<T>(
+    endpoint: string,
+    signal: AbortSignal | undefined,
+    request: (signal: AbortSignal | undefined) => Promise<T>,
+  ): Promise<T> {
+    return this.endpoints.length > 1 ? this.#hangProbe.unlessHung(endpoint, signal, request) : request(signal);
+  }
+
   async #send<T>(request: HttpRequest, idempotent: boolean, schema: ResponseSchema<T>): Promise<T> {
     const signal = this.#signal;
     const { pathname, search } = new URL(request.path, "http://localhost"); // percent-encodes the path
@@ -98,10 +107,9 @@ export class ApiClient {
       const timeoutMs = remainingMs();
       // An endpoint that never accepts the connection leaves time for the others.
       const limits = { timeoutMs, connectTimeoutMs: timeoutMs / remaining };
-      const send = (ended: AbortSignal): Promise<Uint8Array> =>
+      const send = (ended: AbortSignal | undefined): Promise<Uint8Array> =>
         this.#transport.send(endpoint, { ...request, path: `${pathname}${search}`, ...limits, signal: ended });
-      const canMove = idempotent && this.endpoints.length > 1; // api-client/hung-node
-      const body = await (canMove ? this.#hangProbe.unlessHung(endpoint, signal, send) : send(signal));
+      const body = await (idempotent ? this.unlessHung(endpoint, signal, send) : send(signal));
       return parseResponse(body, schema, endpoint);
     });
   }
