@@ -6,13 +6,14 @@
  * s3-output/claimed. A job writes and deletes only in a folder whose object `_STARTED` has its id. It creates that
  *     object conditionally, and only in an empty folder.
  * s3-output/success-last. `_SUCCESS` exists only if all files do. Jobs reject a folder with `_STARTED` but without it.
+ *     It is a multipart upload too, begun before the others. A withdrawal aborts it before it deletes a file, so a
+ *     master that was suspended cannot complete it afterwards.
  */
 import { createHash } from "node:crypto";
 import { allFinished } from "../base/all-finished.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { objectTarget, type S3Access, type S3Call, S3Client, type S3Request, textIn } from "../client/s3-client.ts";
 import { PARTS_MAX } from "../fs/objects/object-store.ts";
-import type { JobStorage, StoredFile } from "../mapreduce/job-storage.ts";
 import type { OutputSink, StagedOutput } from "../mapreduce/output-sink.ts";
 import { encode } from "../protocols/aws/signature.ts";
 import { childOf, childrenOf, readXml, textOf } from "../protocols/aws/xml-reader.ts";
@@ -66,14 +67,15 @@ export class S3Sink implements OutputSink {
     await this.#abortUploads(); // those of earlier attempts
     const files = [...(await storage.list(folder)), ...(await storage.list(`${folder}/_bad`))];
     if (files.length === 0) throw new AlthingError("JOB_FAILED", `Cannot write ${this.#path}: ${folder} was removed`);
+    const id = Buffer.from(job);
+    const success = await this.#upload(SUCCESS, id.length, [id], signal);
     const uploads: Upload[] = [];
     await inGroups(files, async (file) => {
-      uploads.push(await this.#upload(file.path.slice(folder.length + 1), storage, file, signal));
+      uploads.push(await this.#upload(file.path.slice(folder.length + 1), file.size, storage.read(file, 0), signal));
     });
     signal?.throwIfAborted();
     await inGroups(uploads, (upload) => this.#complete(upload));
-    // s3-output/success-last
-    await this.#send({ method: "PUT", target: this.#targetOf(SUCCESS), body: Buffer.from(job) });
+    await this.#complete(success); // s3-output/success-last
     await this.#delete(STARTED);
   }
 
@@ -82,6 +84,7 @@ export class S3Sink implements OutputSink {
     if ((await this.#read(SUCCESS)) === job) return "delivered";
     if (!isClaimed) return "withdrawn"; // s3-output/claimed
     await this.#abortUploads();
+    if ((await this.#read(SUCCESS)) === job) return "delivered"; // its upload was completed before the abort
     for await (const { key } of this.#client.list(this.#call, this.#prefix)) {
       const name = key.slice(this.#prefix.length);
       if (OUTPUT_FILE.test(name)) await this.#delete(name);
@@ -105,13 +108,18 @@ export class S3Sink implements OutputSink {
     throw this.#exists();
   }
 
-  async #upload(name: string, storage: JobStorage, file: StoredFile, signal: AbortSignal | undefined): Promise<Upload> {
+  async #upload(
+    name: string,
+    size: number,
+    chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+    signal: AbortSignal | undefined,
+  ): Promise<Upload> {
     const object = this.#targetOf(name);
     const started = await this.#send({ method: "POST", target: `${object}?uploads=`, signal });
     const id = textOf(await readXml(started.text, "InitiateMultipartUploadResult"), "UploadId") ?? "";
     const target = `${object}?uploadId=${encode(id)}`;
     const etags: string[] = [];
-    const part = Buffer.allocUnsafe(Math.min(file.size, Math.max(PART_BYTES, Math.ceil(file.size / PARTS_MAX))));
+    const part = Buffer.allocUnsafe(Math.min(size, Math.max(PART_BYTES, Math.ceil(size / PARTS_MAX))));
     let length = 0;
     const flush = async (): Promise<void> => {
       const body = part.subarray(0, length);
@@ -120,7 +128,7 @@ export class S3Sink implements OutputSink {
       etags.push((await this.#send(request)).etag);
       length = 0;
     };
-    for await (const chunk of storage.read(file, 0)) {
+    for await (const chunk of chunks) {
       for (let at = 0; at < chunk.length; ) {
         if (length === part.length) await flush();
         const piece = chunk.subarray(at, at + part.length - length);

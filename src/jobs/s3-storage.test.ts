@@ -99,6 +99,29 @@ test("s3-output/claimed s3-output/success-last a delivery that stops at any requ
   await rm(folder, { recursive: true });
 }, 180_000);
 
+test("s3-output/success-last a master that wakes up after a withdrawal does not mark the folder as complete", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-s3-sink-"));
+  await writeFile(join(folder, "part-00000"), "a\n");
+  const output = { storage: new LocalStorage(), folder };
+  await files.createBucket("late");
+  const real = Reflect.get(S3Client.prototype, "send");
+  const send = vi.spyOn(S3Client.prototype, "send");
+  for (let point = 0, isReached = true; isReached; point++) {
+    const path = `late/${point}`;
+    let count = 0;
+    send.mockImplementation(async function (this: S3Client, request) {
+      if (count++ === point) await new S3Sink(s3, `s3://${path}`).withdraw("job");
+      return await real.call(this, request);
+    });
+    await Promise.allSettled([new S3Sink(s3, `s3://${path}`).deliver("job", output, undefined)]);
+    isReached = count > point;
+    const names = await namesBelow(`${path}/`);
+    if (names.includes("_SUCCESS") || !isReached) expect(names, `point ${point}`).toEqual(["_SUCCESS", "part-00000"]);
+  }
+  send.mockRestore();
+  await rm(folder, { recursive: true });
+}, 180_000);
+
 test("a job reads a folder of an S3 in several splits, and writes another", async () => {
   const directory = await mkdtemp(join(tmpdir(), "althing-s3-job-"));
   const file = join(directory, "job.ts");
