@@ -165,24 +165,35 @@ export function rowCompletion(
   const positions = columns.map((column) => table.columns.indexOf(column));
   const others = table.columns.flatMap((column, position) => (columns.includes(column) ? [] : position));
   const isUserIgnored = override === "OVERRIDING_USER_VALUE";
+  // session-roles/one-at-a-time
+  const withDefaults = (
+    row: SqlValue[],
+    defaulted: readonly number[],
+    from: number,
+    execution: ChangeExecution,
+  ): ReturnType<RowCompletion> => {
+    for (let i = from; i < defaulted.length; i++) {
+      const position = defaulted[i] as number; // in bounds
+      const value = defaults.value(position, execution);
+      if (value instanceof Promise) {
+        return value.then((computed) => {
+          row[position] = computed;
+          return withDefaults(row, defaulted, i + 1, execution);
+        });
+      }
+      row[position] = value;
+    }
+    return finish(row, execution);
+  };
   return (input, execution) => {
     const row = new Array<SqlValue>(table.columns.length).fill(null);
-    let computing: Promise<void>[] | undefined;
-    const setDefault = (position: number): void => {
-      const value = defaults.value(position, execution);
-      if (!(value instanceof Promise)) row[position] = value;
-      else {
-        const set = value.then((computed) => void (row[position] = computed));
-        set.catch(() => undefined); // a later column may throw before it is awaited
-        (computing ??= []).push(set);
-      }
-    };
+    let defaulted: number[] | undefined;
     for (let i = 0; i < positions.length; i++) {
       const position = positions[i] as number; // in bounds
       const value = input[i] ?? null;
       const column = table.columns[position] as Column; // they come from this table
       if (value === DEFAULT_VALUE || (isUserIgnored && column.identity !== undefined)) {
-        setDefault(position);
+        (defaulted ??= []).push(position);
         continue;
       }
       if (column.generated !== undefined) throw fixedColumn(column, "is a generated column");
@@ -191,9 +202,7 @@ export function rowCompletion(
       }
       row[position] = value;
     }
-    for (const position of others) setDefault(position);
-    if (computing !== undefined) return Promise.all(computing).then(() => finish(row, execution));
-    return finish(row, execution);
+    return withDefaults(row, defaulted?.concat(others) ?? others, 0, execution);
   };
 }
 

@@ -1,6 +1,7 @@
 /** Loads the rows of COPY into one table. */
 
 import type { Node } from "@pgsql/types";
+import { ancestorsOf } from "../catalog/partitions.ts";
 import type { Column, Table } from "../catalog/relation.ts";
 import { andThen } from "../maybe-promise.ts";
 import { DEFAULT_VALUE, type PlanContext, type TableExpression } from "../query/query-plan.ts";
@@ -95,7 +96,11 @@ export class TableLoader {
     this.#end = finish;
     this.#checks = planChecks(context, table, table.constraints).map(({ expression }) => expression);
     const isInBounds = planPartitionCheck(context, table);
-    if (isInBounds !== undefined) this.#checks = [...this.#checks, { evaluate: isInBounds, isVolatile: false }];
+    // session-roles/one-at-a-time: `passesChecks` cannot wait for a routine in a partition key.
+    const isVolatile = ancestorsOf(context.catalog, table).some(({ partitioning }) =>
+      partitioning?.key.some(({ expression }) => expression !== undefined),
+    );
+    if (isInBounds !== undefined) this.#checks = [...this.#checks, { evaluate: isInBounds, isVolatile }];
     this.#reader = this.#writer.reader();
     this.#hasParents = referencesOf(table).length > 0;
     this.acceptsStoredRows =

@@ -4,6 +4,9 @@
  *
  * session-roles/checked-change. The session user and the current user are settings, so that they roll back with a
  *     transaction. Every assignment of these settings is checked here, whichever statement or function makes it.
+ * session-roles/one-at-a-time. The current user is state of the session, so a statement awaits each expression that
+ *     may call a routine before it evaluates another one or ends. Otherwise that one would run as the owner of a
+ *     waiting SECURITY DEFINER function, and two such functions could restore the user in the wrong order.
  * session-roles/owners-code. An index build and a refresh of a materialized view run the owner's functions as the
  *     owner, and these can leave nothing in the session that would later run as its user. Otherwise an "immutable"
  *     function that grants SUPERUSER to its author would succeed when an administrator rebuilds the index.

@@ -1,9 +1,9 @@
 /** The result of a query whose first rows have already been read. */
-import { awaited, type Coroutine, runCoroutine } from "../maybe-promise.ts";
-import type { QueryRows } from "../query/query-plan.ts";
+import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
+import type { QueryPlan, QueryRows } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { runOfRows, type StatementRun } from "../state/portal.ts";
-import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
+import type { SqlRow } from "../values/sql-row.ts";
 
 /** A first batch within both limits is usually the last one. */
 const SHORT_ROWS = 128;
@@ -13,17 +13,19 @@ type Batch = readonly SqlRow[];
 
 /** `needsAll`: the client has requested all rows. A short result is then complete, if its end needs no wait. */
 export function runFrom(
-  columns: readonly ResultColumn[],
+  { columns, usesSession }: Pick<QueryPlan, "columns" | "usesSession">,
   first: Batch,
   rest: QueryRows,
   needsAll: boolean,
-): StatementRun {
+): MaybePromise<StatementRun> {
   if (!needsAll || !isShort(first)) return { type: "rows", columns, rows: withFirst([first], rest), tag: "SELECT" };
   const second = runCoroutine(nextBatch(rest));
   if (second === undefined) return runOfRows(columns, first, "SELECT", false);
+  const run: StatementRun = { type: "rows", columns, rows: withFirst([first, second], rest), tag: "SELECT" };
+  if (!(second instanceof Promise)) return run;
   // The client sees an error after the first rows (operator/rows-before-error), or never if it disconnects.
-  if (second instanceof Promise) second.catch(() => undefined);
-  return { type: "rows", columns, rows: withFirst([first, second], rest), tag: "SELECT" };
+  const settled = second.catch(() => undefined);
+  return usesSession ? settled.then(() => run) : run; // session-roles/one-at-a-time: the client may not ask for more
 }
 
 function isShort(batch: Batch): boolean {

@@ -414,8 +414,10 @@ export class StatementRunner implements StatementServices {
         // A portal must not see later writes. After DDL in its own transaction, the check has not taken a snapshot.
         if (rowsRequested === 0 || (Number.isFinite(rowsRequested) && !plan.isDirect && execution.checked.isChecked))
           yield* awaited(execution.statement.timestamp());
-        if (execution.checked.isChecked)
-          return runFrom(columns, first, rows, rowsRequested === Number.POSITIVE_INFINITY);
+        if (execution.checked.isChecked) {
+          const run = runFrom(plan, first, rows, rowsRequested === Number.POSITIVE_INFINITY);
+          return run instanceof Promise ? yield* awaited(run) : run;
+        }
         // `SELECT 1 UNION ALL SELECT n FROM t` has not read a table yet.
         const more = rows.next(rowsRequested - first.length);
         const second = more instanceof Promise ? yield* awaited(more) : more;
