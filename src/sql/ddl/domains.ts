@@ -10,7 +10,7 @@ import { type Domain, domainChain, isDomain, valueTable } from "../catalog/domai
 import type { Column, DomainCheck, StoredExpression, Table } from "../catalog/relation.ts";
 import { planTableExpression } from "../query/table-expressions.ts";
 import { hasState, SqlError } from "../sql-error.ts";
-import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
+import { as, nameOf, namesOf, nodesOf, visit } from "../syntax/node-tag.ts";
 import { hasPart, partTypesOf } from "../values/domain-type.ts";
 import { requireType, type SqlType } from "../values/sql-type.ts";
 import { storedValue } from "./column-definitions.ts";
@@ -44,6 +44,15 @@ function defaultFrom(ddl: DdlContext, type: Domain, node: Node | undefined): Sto
   return storedValue(ddl, node, { type: type.domain.base, typmod: type.domain.typmod });
 }
 
+/** `validate` binds a check to the tables of other roles, where any other name could refer to a whole row. */
+function checkReadsValue(node: Node): void {
+  const fields = as(node, "ColumnRef")?.fields;
+  if (fields === undefined) return;
+  const name = nameOf(fields.at(-2) ?? fields[0]);
+  if (fields.length > 1) throw new SqlError("42P01", `missing FROM-clause entry for table "${name}"`);
+  if (name !== "value") throw new SqlError("42703", `column "${name}" does not exist`);
+}
+
 function checkFrom(ddl: DdlContext, type: Domain, constraint: Constraint): DomainCheck {
   const { conname, raw_expr: node, skip_validation: isUnchecked } = constraint;
   if (node === undefined) throw rejected(constraint);
@@ -55,6 +64,7 @@ function checkFrom(ddl: DdlContext, type: Domain, constraint: Constraint): Domai
     throw new SqlError("42710", `constraint "${conname}" for domain "${type.name}" already exists`);
   const source = { node, text: ddl.text };
   const result = planTableExpression(ddl.plan, valueTable(type), source, { clause: "check constraints" }).type;
+  visit(node, checkReadsValue);
   if ((result.base ?? result).name !== "bool")
     throw new SqlError("42804", `argument of CHECK must be type boolean, not type ${result.sqlName}`);
   const name = conname ?? uniqueName(type.name, "", "check", isTaken);
