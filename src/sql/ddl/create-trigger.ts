@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, CreateTriggerFiringOn() in src/backend/commands/trigger.c, for the rules and the messages.
  */
 import type { CreateTrigStmt, Node, RangeVar } from "@pgsql/types";
+import { descendantsOf } from "../catalog/partitions.ts";
 import { type Oid, type Table, TEMPORARY_SCHEMA, type View } from "../catalog/relation.ts";
 import { inputTypesOf, TRIGGER_TYPE } from "../catalog/routine.ts";
 import { builtinTriggerFunctions, type Trigger, triggerBits } from "../catalog/trigger.ts";
@@ -25,6 +26,8 @@ export async function createTrigger(ddl: DdlContext, statement: CreateTrigStmt):
   const relation = relationFor(ddl, statement.relation, shape);
   const referenced = constrrel && ddl.table(constrrel).oid;
   ddl.authority.require(relation, "t");
+  if (relation.kind === "table" && shape.level === "ROW")
+    for (const partition of descendantsOf(ddl.change.catalog, relation)) ddl.authority.require(partition, "t");
   checkShape(shape, statement);
   const tables = transitionNames(relation, shape, statement);
   if (whenClause !== undefined) checkCondition(ddl, relation, shape, whenClause);

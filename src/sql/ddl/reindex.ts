@@ -10,6 +10,7 @@ import type { Index, Table } from "../catalog/relation.ts";
 import { nodesOf, optionNamed } from "../syntax/node-tag.ts";
 import { booleanOption, optionText } from "../syntax/option-value.ts";
 import { type DdlContext, isSystemSchema, type OnlineStart } from "./ddl-context.ts";
+import { requireIndexConsent } from "./partitions/inherited-parts.ts";
 import { currentDatabase } from "./privileges/databases.ts";
 import { checkTablespace } from "./storage-options.ts";
 import { changeRows, noWork } from "./table-changes.ts";
@@ -43,6 +44,8 @@ export async function reindexTargets(ddl: DdlContext, statement: ReindexStmt): P
   const targets = named
     .map(({ table, indexes }) => ({ table, indexes: indexes.filter(({ storage }) => storage !== table.rows.storage) }))
     .filter(({ table, indexes }) => table.partitioning === undefined && indexes.length > 0);
+  if (statement.relation !== undefined)
+    for (const { table, indexes } of targets) for (const index of indexes) requireIndexConsent(ddl, table, index);
   if (targets.length === 0) {
     const detail = "A primary key is the table itself, and the system catalogs have no indexes.";
     ddl.notice("00000", "there are no indexes to rebuild", detail);

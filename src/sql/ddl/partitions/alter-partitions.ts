@@ -133,6 +133,7 @@ async function alterChild({ ddl, commands, apply }: Alteration, parent: Altered,
   await ddl.change.lockTable(before.rows);
   const added = parent.after.columns.filter(({ number }) => number >= parent.before.columnNumberNext);
   const own = commands.flatMap((command) => commandFor(command, parent.before, before) ?? []);
+  if (own.length + added.length + parent.work.newNotNull.length > 0) ddl.authority.requireOwner(before);
   for (const command of own) checkKeyKept(ddl, before, command);
   const work = noWork();
   let table = await apply(before, own, work);

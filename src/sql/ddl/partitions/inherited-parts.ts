@@ -4,6 +4,9 @@
  *
  * partition/inherits-parts. A partition has a copy of each index and constraint of its parent, except for an index
  *     that is marked incomplete. A matching one that the partition already has serves as the copy.
+ * partition/owners-consent. Only the owner of a partition can give it a constraint or an index that evaluates
+ *     expressions, or rebuild such an index through the parent. The build runs as that owner
+ *     (session-roles/owners-code), and the owner of the parent may have written the functions.
  */
 import type { RangeVar } from "@pgsql/types";
 import { assert } from "../../../base/assert.ts";
@@ -56,6 +59,7 @@ export async function inheritParts(
   const inherit = async (model: Constraint): Promise<void> => {
     const copy = constraintFor(parent, model, table);
     const own = existing(ddl, table, copy);
+    if (own === undefined) ddl.authority.requireOwner(child); // partition/owners-consent
     const isTaken = (name: string): boolean => table.constraints.some((it) => it.name === name);
     const name = isTaken(copy.name) ? uniqueName(table.name, "", "fkey", isTaken) : copy.name;
     const inherited = { ...(own ?? { ...copy, oid: ddl.change.newOid(), name }), inheritedFrom: model.oid };
@@ -76,6 +80,7 @@ export async function inheritParts(
       table = attached({ table, index: own }, { table: parent, index: model });
       continue;
     }
+    requireIndexConsent(ddl, child, model);
     const copy = await copyIndex(ddl, parent, model, table);
     const index = withoutComment(copy.index);
     const keys = copy.key === undefined ? [] : [withoutComment(copy.key)];
@@ -86,6 +91,11 @@ export async function inheritParts(
   for (const model of missing) if (model.type === "foreign-key") await inherit(model);
   checkPartitioned(table);
   return { table, indexes, constraints };
+}
+
+/** partition/owners-consent. Fails with 42501. */
+export function requireIndexConsent({ authority }: DdlContext, partition: Table, { key, where }: Index): void {
+  if (where !== undefined || key.some(({ expression }) => expression !== undefined)) authority.requireOwner(partition);
 }
 
 /** foreign-key/parent-exists. A transaction that does not know the new partition could delete a referenced row. */
