@@ -6,7 +6,8 @@
  *     transaction. Every assignment of these settings is checked here, whichever statement or function makes it.
  * session-roles/one-at-a-time. The current user is state of the session, so a statement awaits each expression that
  *     may call a routine before it evaluates another one or ends. Otherwise that one would run as the owner of a
- *     waiting SECURITY DEFINER function, and two such functions could restore the user in the wrong order.
+ *     waiting SECURITY DEFINER function, and two such functions could restore the user in the wrong order. The session
+ *     is terminated if that happens, or if a call or a commit begins while such a function is running.
  * session-roles/owners-code. An index build and a refresh of a materialized view run the owner's functions as the
  *     owner, and these can leave nothing in the session that would later run as its user. Otherwise an "immutable"
  *     function that grants SUPERUSER to its author would succeed when an administrator rebuilds the index.
@@ -46,6 +47,8 @@ interface RoleSession {
   readonly block: TransactionBlock | undefined;
   readonly permissions: SqlPermissions | undefined;
   readonly runner: { readonly routines: { readonly isRunning: boolean; readonly isInStoredCode: boolean } };
+  /** Reports a bug, and terminates the session. */
+  abandon(why: string): void;
 }
 
 export class SessionRoles implements RoleRules, RoleClient {
@@ -58,6 +61,8 @@ export class SessionRoles implements RoleRules, RoleClient {
   readonly #implicitUser: string | undefined;
   /** The owner of the running SECURITY DEFINER function. */
   #definer: Ownership | undefined;
+  /** The number of calls of `#runAs` that have not ended. */
+  #depth = 0;
   #isRestricted = false;
   /** The serials of the roles that SET ROLE and SET SESSION AUTHORIZATION have selected. */
   readonly #assumed = new Map<string, number>();
@@ -137,9 +142,10 @@ export class SessionRoles implements RoleRules, RoleClient {
   }
 
   #runAs<T>(owner: Ownership, work: () => MaybePromise<T>): MaybePromise<T> {
-    const before = this.#definer;
+    const [before, depth] = [this.#definer, ++this.#depth];
     const restore = (): void => {
       this.#definer = before;
+      if (this.#depth-- !== depth) this.#session.abandon("functions of other roles have ended in the wrong order");
     };
     this.#definer = owner;
     let result: MaybePromise<T> | undefined;
@@ -149,6 +155,11 @@ export class SessionRoles implements RoleRules, RoleClient {
     } finally {
       if (!(result instanceof Promise)) restore();
     }
+  }
+
+  /** session-roles/one-at-a-time. Call it where no function can be running as another role. */
+  checkOwnUser(): void {
+    if (this.#depth > 0) this.#session.abandon("a function of another role is still running");
   }
 
   /** The user as which a statement runs the triggers and expressions of the table. */

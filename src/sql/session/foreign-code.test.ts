@@ -81,6 +81,17 @@ describe("session-roles/one-at-a-time", () => {
     await memory.cluster.pass(100);
     expect(await eve.run("select current_user")).toEqual(["eve"]);
   });
+
+  test("a call that overlaps the function terminates the session", async () => {
+    const { memory, eve } = await setUp();
+    const first = eve.start("select slow(1)");
+    await memory.cluster.pass(100);
+    expect(await eve.run("select current_user")).toEqual([
+      "XX000 internal error: a function of another role is still running",
+    ]);
+    await memory.until(first);
+    expect(eve.session.isClosed).toBe(true);
+  });
 });
 
 describe("a partition of another owner", () => {

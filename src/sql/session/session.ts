@@ -252,6 +252,8 @@ export class Session implements SqlSession, SessionContext {
   }
 
   *#commit(gid: string | undefined): Coroutine<"committed" | "rolled-back"> {
+    this.roles.checkOwnUser();
+    this.#checkOpen();
     const block = this.#block;
     if (block === undefined) {
       this.#closeUnheld();
@@ -522,6 +524,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   #start(): void {
+    this.roles.checkOwnUser();
     this.#checkOpen();
     this.#idleTimer?.cancel();
     this.#isRunning = true;
@@ -662,6 +665,10 @@ export class Session implements SqlSession, SessionContext {
     this.#terminated = error;
     void this.close();
     this.listener.terminated?.(error);
+  }
+
+  abandon(why: string): void {
+    if (!this.#isClosed) this.terminate(internalError(this, new Error(why)));
   }
 
   async close(): Promise<void> {
