@@ -1,6 +1,8 @@
 /** Locks and queues of several processes. What each journal must do for them: `journals/shared-rows.test.ts`. */
 import { describe, expect, it } from "vitest";
+import { Deferred } from "../../base/deferred.ts";
 import { SagaAbort } from "../failure.ts";
+import type { Journal } from "../journal.ts";
 import { saga } from "../saga.ts";
 import { enqueue } from "../shared-rows.ts";
 import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
@@ -140,6 +142,81 @@ it.each([
   await rig.clock.advance(15_000);
   await rig.until(holder.signal("end"));
   await rig.until((await rig.until(engine.start(take, undefined))).result());
+});
+
+describe("saga-lock/late-abort: a process that is paused while it gives up a request", () => {
+  /** Stalls all calls from the first one that would delete `row`, until `resumed` resolves. */
+  function pausedBefore(row: string, resumed: Deferred<void>) {
+    let isPaused = false;
+    return (journal: Journal): Journal => {
+      const share: Journal["share"] = async (work) => {
+        const attempt = journal.share(async (rows) => {
+          const remove = (key: string): void => {
+            if (key !== row || isPaused) return rows.delete(key);
+            isPaused = true;
+            throw new Error("paused");
+          };
+          return await work({
+            get: (key) => rows.get(key),
+            put: (key, value) => rows.put(key, value),
+            scan: (...range) => rows.scan(...range),
+            delete: remove,
+          });
+        });
+        return await attempt.catch(() => resumed.promise.then(() => journal.share(work)));
+      };
+      return intercepted(async (name, call, [work]) => {
+        if (isPaused) await resumed.promise;
+        return await (name === "share" ? share(work as Parameters<typeof share>[0]) : call());
+      })(journal);
+    };
+  }
+
+  it("does not release the lock that its successor has acquired", async () => {
+    const rig = new SagaRig();
+    const holders: string[] = [];
+    const hold = saga("hold", async (ctx, { name, ...options }: { name: string; timeoutMs?: number }) => {
+      await ctx.lock("x", options);
+      await ctx.step("work", () => void holders.push(name));
+      await ctx.signal("end");
+    });
+    const resumed = new Deferred<void>();
+    const engine = await rig.engine([hold]);
+    const first = await rig.until(engine.start(hold, { name: "first" }));
+    await rig.when(() => holders.length === 1);
+    const paused = await rig.engine([hold], {}, pausedBefore("owner/hasty/x", resumed));
+    await rig.until(paused.start(hold, { name: "hasty", timeoutMs: 1_000 }, { id: "hasty" }));
+    await rig.clock.advance(2_500);
+    await rig.until(first.signal("end"));
+    await rig.when(() => holders.length === 2);
+    await rig.until(engine.start(hold, { name: "last" }));
+    resumed.resolve();
+    await rig.clock.advance(10_000);
+    expect(holders).toEqual(["first", "hasty"]);
+  });
+
+  it("does not leave its successor waiting for a request that is gone", async () => {
+    const rig = new SagaRig();
+    const both = saga("both", async (ctx, [a, b]: readonly [string, string]) => {
+      await ctx.lock(a);
+      await ctx.sleep(500);
+      await ctx.lock(b, a === "x" ? { timeoutMs: 1_000 } : {}).catch((error: unknown) => {
+        if (a !== "x") throw error;
+      });
+      await ctx.signal("end");
+    });
+    const resumed = new Deferred<void>();
+    const engine = await rig.engine([both], { evictAfterMs: Number.POSITIVE_INFINITY });
+    const paused = await rig.engine([both], {}, pausedBefore("owner/2/x", resumed));
+    const one = await rig.until(engine.start(both, ["x", "y"], { id: "1" }));
+    await rig.until(paused.start(both, ["y", "x"], { id: "2" }));
+    await rig.clock.advance(60_000); // the deadlock has ended, and the successor waits for x
+    resumed.resolve();
+    await rig.clock.advance(5_000);
+    for (const run of [one, engine.run("2")]) await rig.until(run.signal("end").catch(() => undefined));
+    await rig.clock.advance(30_000);
+    expect(await rig.until(engine.run("2").status())).toMatchObject({ status: "aborted" });
+  });
 });
 
 describe("a queue", () => {

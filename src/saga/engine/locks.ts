@@ -13,6 +13,9 @@
  *     children, requests or holds the lock.
  * saga-lock/withdrawn. A cancelled step ends only when its request has left the queue, whichever process made it.
  *     Otherwise a run that continues, or the parent of a cancelled child, would get a lock that no step wants.
+ * saga-lock/late-abort. A timeout or a deadlock removes a request before the run records it, so a process that was
+ *     paused may do that after another one has resumed the run. It removes nothing if the run holds the lock by then.
+ *     Otherwise the other process finds the request gone, and fails the step too.
  * saga-lock/wake-next. An evicted waiter has a row `evicted/<owner>/<name>/<run>`. The transaction that makes its owner
  *     the holder, or removes it from the queue, turns that row into a wake-up. No run in a deadlock is evicted, and
  *     its victim is woken.
@@ -93,8 +96,8 @@ export class Locks implements LockService {
       await waiting.acquired.promise;
     } catch (error) {
       // If another process resumes the run, it keeps its position in the queue.
-      if (error instanceof SagaAbort) await this.#cancelWait(owner, name, step);
-      throw error;
+      if (!(error instanceof SagaAbort)) throw error;
+      if ((await this.#giveUp(owner, name, step)) || signal.aborted) throw error;
     } finally {
       this.#waiting.delete(waiting);
       signal.removeEventListener("abort", stop);
@@ -105,7 +108,8 @@ export class Locks implements LockService {
   async withdraw(name: string, run: string, step: string, isNeeded: () => boolean): Promise<void> {
     while (isNeeded()) {
       try {
-        return await this.#cancelWait(ownerOf(run), name, step);
+        await this.#share((rows) => this.#cancelWait(rows, ownerOf(run), name, step));
+        return this.#onWake();
       } catch (error) {
         if (!isNeeded()) return;
         this.#emit({ type: "journal-failed", operation: "withdraw a lock request", error });
@@ -148,14 +152,22 @@ export class Locks implements LockService {
     this.#timer?.cancel();
   }
 
-  /** saga-lock/shared-wait */
-  async #cancelWait(owner: string, name: string, step: string): Promise<void> {
-    await this.#share(async (rows) => {
-      const others = (await stepsOf(rows, owner, name, this.#emit)).filter((other) => other !== step);
-      if (others.length > 0) rows.put(`owner/${owner}/${name}`, JSON.stringify(others));
-      else await leave(rows, owner, name);
+  /** saga-lock/late-abort. False: the run holds the lock, and nothing was changed. */
+  async #giveUp(owner: string, name: string, step: string): Promise<boolean> {
+    const hasLeft = await this.#share(async (rows) => {
+      const [holder] = await headOf(rows, waitQueueOf(name), 1);
+      if (holder !== owner) await this.#cancelWait(rows, owner, name, step);
+      return holder !== owner;
     });
     this.#onWake();
+    return hasLeft;
+  }
+
+  /** saga-lock/shared-wait */
+  async #cancelWait(rows: SharedRows, owner: string, name: string, step: string): Promise<void> {
+    const others = (await stepsOf(rows, owner, name, this.#emit)).filter((other) => other !== step);
+    if (others.length > 0) rows.put(`owner/${owner}/${name}`, JSON.stringify(others));
+    else await leave(rows, owner, name);
   }
 
   async #leave(owner: string, names: readonly string[]): Promise<void> {
@@ -202,7 +214,9 @@ export class Locks implements LockService {
     for (const one of waiting) {
       if (!this.#waiting.delete(one)) continue;
       this.#waiting.add(one); // the next call checks other waiters
-      if (!(await this.#share((rows) => isVictim(rows, one.owner)))) continue;
+      const isRemoved = async (rows: SharedRows): Promise<boolean> =>
+        (await rows.get(`owner/${one.owner}/${one.name}`)) === undefined; // saga-lock/late-abort
+      if (!(await this.#share(async (rows) => (await isRemoved(rows)) || (await isVictim(rows, one.owner))))) continue;
       one.acquired.reject(new SagaAbort(`deadlock with another run; the last lock requested was ${one.name}`));
     }
   }
