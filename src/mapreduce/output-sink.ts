@@ -41,29 +41,40 @@ export interface Delivery {
   readonly clock: Clock;
   /** Cancels the job, unless its output is complete. */
   readonly signal: AbortSignal | undefined;
-  /** Runs the withdrawal. It may retry it, or fail if this process is no longer the master. */
-  readonly asMaster: <T>(withdraw: () => Promise<T>) => Promise<T>;
+  /**
+   * Runs the withdrawal. It may retry it, or fail if this process is no longer the master. `failure` is the outcome
+   * unless the sink has the whole output.
+   */
+  readonly asMaster: <T>(withdraw: () => Promise<T>, failure: DeliveryFailure) => Promise<T>;
 }
 
-export type DeliveryOutcome =
-  | { readonly type: "done" }
-  | { readonly type: "cancelled" }
-  | { readonly type: "failed"; readonly reason: string };
+export type DeliveryFailure = { readonly type: "cancelled" } | { readonly type: "failed"; readonly reason: string };
+export type DeliveryOutcome = { readonly type: "done" } | DeliveryFailure;
 
 /** Together longer than an election and the recovery of a dead node's transactions. */
 const RETRIES = { maxAttempts: 10, initialDelayMs: 200, maxDelayMs: 10_000 } as const;
 
 /** Fails only if the withdrawal does, and the outcome is then unknown. */
 export async function deliverOutput(sink: OutputSink, delivery: Delivery): Promise<DeliveryOutcome> {
-  const { job, output, clock, signal, asMaster } = delivery;
+  const { job, output, clock, signal } = delivery;
   try {
     await withRetries(clock, () => sink.deliver(job, output, signal), signal);
     return { type: "done" };
   } catch (error) {
-    // output-sink/known-outcome
-    if ((await asMaster(() => sink.withdraw(job))) === "delivered") return { type: "done" };
-    return signal?.aborted === true ? { type: "cancelled" } : { type: "failed", reason: messageOf(error) };
+    const failure: DeliveryFailure =
+      signal?.aborted === true ? { type: "cancelled" } : { type: "failed", reason: messageOf(error) };
+    return await withdrawOutput(sink, delivery, failure);
   }
+}
+
+/** output-sink/known-outcome. Fails as `deliverOutput` does. */
+export async function withdrawOutput(
+  sink: OutputSink,
+  { job, asMaster }: Delivery,
+  failure: DeliveryFailure,
+): Promise<DeliveryOutcome> {
+  if ((await asMaster(() => sink.withdraw(job), failure)) === "delivered") return { type: "done" };
+  return failure;
 }
 
 export function withRetries<T>(clock: Clock, call: () => Promise<T>, signal?: AbortSignal): Promise<T> {

@@ -3,6 +3,7 @@
  * job. `ALTHING_LONG=1` tries every write of the job. The load itself: `src/jobs/sql-jobs.test.ts`.
  */
 import { expect, it } from "vitest";
+import { AlthingError } from "../../src/base/errors.ts";
 import { JobNodes } from "./lib/job-nodes.ts";
 import type { Fault } from "./lib/saga-processes.ts";
 
@@ -55,4 +56,35 @@ it.each([
 
 it("output-sink/known-outcome a job whose load has committed is done, although no response arrives and it is cancelled", async () => {
   expect((await load("unanswered", [], true)).status).toBe("done");
+});
+
+it("job-master/log-before-withdrawal a paused master deletes no output of a job that is done", async () => {
+  const world = new JobNodes(2);
+  const objects = new Set<string>();
+  let hasPaused = false;
+  // As a folder in S3, which cannot reject the requests of a master that was replaced.
+  world.sinkOf = (process) => ({
+    check: () => Promise.resolve(undefined),
+    deliver: () => {
+      objects.add("part-00000");
+      if (!hasPaused) return Promise.reject(new AlthingError("JOB_FAILED", "Cannot write it"));
+      objects.add("_SUCCESS");
+      return Promise.resolve();
+    },
+    withdraw: async () => {
+      if (objects.has("_SUCCESS")) return "delivered";
+      if (!hasPaused) process.pause(3_000);
+      hasPaused = true;
+      await process.awake();
+      objects.delete("part-00000");
+      return "withdrawn";
+    },
+  });
+  for (const node of ["1", "2"]) world.start(node);
+  await world.submit("a", 1, null, { loadsTable: true, sorted: -1 });
+  const { status, reason } = (await world.ended("a")).state;
+  const atEnd = [...objects];
+  await world.cluster.pass(4_000);
+  expect([...objects], status).toEqual(atEnd);
+  expect([status, reason, atEnd]).toEqual(["failed", "Cannot write it", []]);
 });

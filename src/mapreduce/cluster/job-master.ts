@@ -6,6 +6,8 @@
  * job-master/delete-reports-last. A report is deleted once its consequences are durable (work-board/reports-retained).
  * job-master/end-after-cleanup. The job ends only when its output exists and all its other data is removed.
  * job-master/log-before-cleanup. The outcome of a stage, or of writing rows, is logged before anything is removed.
+ * job-master/log-before-withdrawal. A failed delivery is logged before it is withdrawn, and the next master then
+ *     withdraws it too. S3 cannot reject a replaced master, which would delete the output of its successor.
  * job-master/no-attempt-cleanup. The master never removes the files of an individual attempt. It may have been replaced
  *     without knowing, and the attempt may be a winner by now. Its worker removes them if its report was rejected.
  * job-master/one-snapshot. All stages read rows in one snapshot. It is stored in the plans, so the next master holds
@@ -25,7 +27,15 @@ import { defaultJobRules } from "../master/job-machine.ts";
 import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "../master/stage-planner.ts";
 import { namedLocationOf, type StageLog, type StagePlan, StageRun } from "../master/stage-run.ts";
 import { type ExecutorListener, type Executors, isSkipped, type TaskCommand } from "../master/task-messages.ts";
-import { deliverOutput, type OutputSink, type SinkLocation, unknownOutcome } from "../output-sink.ts";
+import {
+  type Delivery,
+  type DeliveryFailure,
+  deliverOutput,
+  type OutputSink,
+  type SinkLocation,
+  unknownOutcome,
+  withdrawOutput,
+} from "../output-sink.ts";
 import { storeRows, withdrawRows } from "../row-output.ts";
 import type { JobHeader, JobSummary } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
@@ -152,37 +162,45 @@ export class JobMaster implements Executors {
 
   /** Writing rows or a sink is logged as an extra stage after the last one (job-master/log-before-cleanup). */
   async #publish(storage: JobStorage, ofStages: JobOutcome): Promise<JobOutcome> {
-    const { header, mastership, logs } = this.#claimed;
+    const { header, logs } = this.#claimed;
     const { rows, sink, stages } = header;
     const target = rows ?? sink;
     if (ofStages.type !== "done" || target === undefined) return ofStages;
-    const ended = logs[stages.length]?.find((entry) => entry.type === "ended");
-    if (ended !== undefined) return ended.outcome;
-    const other = typeof target === "string" ? this.#storeRows(storage, target) : this.#deliver(storage, target);
+    const logged = logs[stages.length]?.find((entry) => entry.type === "ended")?.outcome;
+    if (logged?.type === "done" || (logged !== undefined && typeof target === "string")) return logged;
+    const other =
+      typeof target === "string" ? this.#storeRows(storage, target) : this.#deliver(storage, target, logged);
     const outcome = (await other) ?? ofStages;
-    await this.#retry(() => this.#ports.workStore.append(mastership, stages.length, 0, [{ type: "ended", outcome }]));
+    await this.#logOutcome(outcome);
     return outcome;
   }
 
-  /** output-sink/known-outcome. Undefined: the output is complete. */
-  async #deliver(storage: JobStorage, location: SinkLocation): Promise<JobOutcome | undefined> {
+  /** Replaces the entry of the extra stage. */
+  #logOutcome(outcome: JobOutcome): Promise<void> {
     const { header, mastership } = this.#claimed;
-    const { workStore, clock, sinkOf } = this.#ports;
+    const { workStore } = this.#ports;
+    return this.#retry(() => workStore.append(mastership, header.stages.length, 0, [{ type: "ended", outcome }]));
+  }
+
+  /** output-sink/known-outcome. `logged`: the failure of a previous master. Undefined: the output is complete. */
+  async #deliver(
+    storage: JobStorage,
+    location: SinkLocation,
+    logged: DeliveryFailure | undefined,
+  ): Promise<JobOutcome | undefined> {
+    const { header } = this.#claimed;
+    const { clock, sinkOf } = this.#ports;
     const sink = await this.#retry(() => sinkOf(location, header.id));
-    // A replaced master must not withdraw what its successor is delivering.
-    const asMaster = async <T>(withdraw: () => Promise<T>): Promise<T> => {
-      await this.#retry(() => workStore.asMaster(mastership, () => undefined));
+    const asMaster: Delivery["asMaster"] = async (withdraw, failure) => {
+      await this.#logOutcome(failure); // job-master/log-before-withdrawal
       return await (location.type === "s3" ? withdraw() : this.#retry(withdraw)); // another S3 may never return
     };
     const output = { storage, folder: header.output.path };
+    const delivery = { job: header.id, output, clock, signal: this.#cancel.signal, asMaster };
     try {
-      const outcome = await deliverOutput(sink, {
-        job: header.id,
-        output,
-        clock,
-        signal: this.#cancel.signal,
-        asMaster,
-      });
+      const outcome = await (logged === undefined
+        ? deliverOutput(sink, delivery)
+        : withdrawOutput(sink, delivery, logged));
       return outcome.type === "done" ? undefined : outcome;
     } catch (error) {
       if (isReplaced(error) || this.#stop.signal.aborted) throw error;

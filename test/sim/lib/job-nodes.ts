@@ -106,6 +106,7 @@ export class JobNodes implements ProcessWorld {
     /** Loads fail before their commit, or their responses are lost. */
     fault: undefined as "rejected" | "unanswered" | undefined,
   };
+  sinkOf: (process: SagaProcess) => OutputSink = (process) => this.#sink(process);
   #started = 0;
 
   constructor(seed: number, faults: readonly Fault[] = []) {
@@ -142,7 +143,7 @@ export class JobNodes implements ProcessWorld {
         clock,
         random: this.random,
         storages: { at: (type) => Promise.resolve(type === "keyspace" ? this.#keyspace(process) : storage) },
-        sinkOf: () => Promise.resolve(this.#sink(process)),
+        sinkOf: () => Promise.resolve(this.sinkOf(process)),
         runs: faulty<NodeRuns>(this.#runsOf(node), process, new Set()),
         openProcesses: async ({ id }, print) => {
           await process.awake();
