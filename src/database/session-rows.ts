@@ -57,6 +57,11 @@ export class SessionRows<Data extends object> {
     await retryIdempotent(() => this.#db.put(this.#sessionKey(id), jsonText(data)));
   }
 
+  /** As `create`, when `tx` commits. */
+  createIn<V>(tx: DatabaseTransaction<V>, id: string, data: Data): void {
+    tx.withValues(textValues, "reserved").put(this.#sessionKey(id), jsonText(data));
+  }
+
   /** Returns the id of the last session that acquired the resource. That session may have ended. */
   async ownerOf(resource: Key): Promise<string | undefined> {
     return await this.#db.get(resource);
@@ -71,7 +76,7 @@ export class SessionRows<Data extends object> {
     return await this.#db.transaction(async (tx) => {
       if ((await tx.get(resource)) !== previous) return false;
       tx.put(resource, id);
-      tx.put(this.#sessionKey(id), jsonText(data));
+      this.createIn(tx, id, data);
       return true;
     });
   }
@@ -101,11 +106,17 @@ export class SessionRows<Data extends object> {
       this.#db.transaction(async (tx) => {
         const current = beat === undefined ? undefined : await this.get(id, tx);
         if (current !== undefined && current.beat !== beat) return false;
-        tx.delete(this.#sessionKey(id));
-        tx.delete(this.#heartbeatKey(id));
+        this.endIn(tx, id);
         return true;
       }),
     );
+  }
+
+  /** Ends the session when `tx` commits. */
+  endIn<V>(tx: DatabaseTransaction<V>, id: string): void {
+    const rows = tx.withValues(textValues, "reserved");
+    rows.delete(this.#sessionKey(id));
+    rows.delete(this.#heartbeatKey(id));
   }
 
   /** Undefined: the session has ended, or never existed. */

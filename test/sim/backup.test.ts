@@ -3,11 +3,12 @@
  * pages and files have one row. Clients write meanwhile, and read snapshots. Afterwards the backups must contain each
  * of these snapshots.
  */
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import type { BackupChain } from "../../src/backup/format/backup-chain.ts";
 import { BackupCollection } from "../../src/backup/format/backup-collection.ts";
 import { jobCode } from "../../src/backup/job-code.ts";
 import { DAY_MS } from "../../src/backup/jobs/backup-jobs.ts";
+import { HistoryHolds } from "../../src/backup/jobs/history-holds.ts";
 import { jobKey } from "../../src/backup/jobs/job-rows.ts";
 import type { JobView } from "../../src/backup/jobs/job-views.ts";
 import { NodeBackups } from "../../src/backup/node-backups.ts";
@@ -412,3 +413,26 @@ test("after garbage collection has passed a hold, as on a full disk, the next fu
   });
   await world.run(2, { ...calm, clock, loads: [story], durationMs: 25_000 });
 });
+
+test.each(["begin", "advance"] as const)(
+  "an attempt that resumes at `%s` after later backups leaves their history held (history-hold/fenced)",
+  async (method) => {
+    const world = new World();
+    const spy = vi.spyOn(HistoryHolds.prototype, method);
+    onTestFinished(() => spy.mockRestore());
+    const story = storyOf(async (client) => {
+      await world.backUp(client, "full");
+      // The call is repeated as by a leader that was paused just before it, while its successor finished the job.
+      const [late] = spy.mock.calls;
+      const [holds] = spy.mock.contexts;
+      for (let i = 0; i < 2; i++) {
+        await world.call(client, async () => {
+          await Promise.allSettled([Reflect.apply(spy, holds, late ?? expect.unreachable())]);
+        });
+        expect(await world.backUp(client, "incremental")).toMatchObject({ state: "succeeded", error: null });
+      }
+    });
+    await world.run(2, { ...calm, loads: [story] });
+    expect((await (await world.open()).chainFor({})).backups).toHaveLength(3);
+  },
+);

@@ -101,7 +101,6 @@ class BackupRun {
   async run(): Promise<BackupResult> {
     const job = this.#job;
     const manifest = (await this.#collection.manifest(job.id)) ?? (await this.#write());
-    await job.commit(); // backup-job/fenced: only the current attempt moves the hold
     await this.#env.holds.advance(job, this.#request.keepHistoryMs);
     try {
       await this.#removeGarbage();
@@ -151,7 +150,6 @@ class BackupRun {
 
   /** Part of the history is lost. Every later backup that began where the previous one ended would fail too. */
   async #endChain(): Promise<void> {
-    await this.#job.commit(); // backup-job/fenced
     await this.#env.holds.release(this.#job);
   }
 

@@ -7,17 +7,24 @@
  *     of its chain is complete. So no version and no blob between the two is removed before it is copied.
  * history-hold/bounded. A hold ends at its deadline, unless a job that began before is still running. So a schedule
  *     that keeps failing does not fill the disks. Its next backup is then a full one.
+ * history-hold/fenced. Only the current attempt of a job begins or ends holds. A leader that resumes after a pause
+ *     would otherwise end the hold of a later backup, and the next increment could not continue the chain.
  */
 import { hasCode } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { holdRows, newSnapshot } from "../../database/held-snapshot.ts";
+import { retryIdempotent } from "../../database/retry-idempotent.ts";
+import type { JsonCompatible } from "../../database/value-codec.ts";
 import { blobHoldRows } from "../../fs/upkeep/holds.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { ClusterTime } from "./cluster-time.ts";
 import { type BackupRows, type HoldRow, holdKey, isActive, type JobRow, type ScheduleRow } from "./job-rows.ts";
+import type { RunningJob } from "./job-run.ts";
 
 type Chain = Pick<HoldRow, "target" | "schedule">;
+type Attempt = Chain & Pick<RunningJob, "id" | "transaction">;
 
 export const HEARTBEAT_MS = 30_000;
 
@@ -43,11 +50,15 @@ export class HistoryHolds {
   }
 
   /** history-hold/overlapping. Begins the hold of a backup, and returns a timestamp that it covers. */
-  async begin({ id, target, schedule }: Chain & { readonly id: string }): Promise<Timestamp> {
+  async begin(job: Attempt): Promise<Timestamp> {
+    const { id, target, schedule } = job;
     const row: HoldRow = { id, target, schedule, sinceMs: this.#time.nowMs(), untilMs: 0 };
-    await this.#rows.db.put(holdKey(id), row);
-    await this.#blobs.create(id, {});
-    await this.#versions.create(id, { at: await newSnapshot(this.#service) });
+    const at = await newSnapshot(this.#service);
+    await job.transaction((tx) => {
+      tx.put(holdKey(id), row);
+      this.#blobs.createIn(tx, id, {});
+      this.#versions.createIn(tx, id, { at });
+    });
     return await newSnapshot(this.#service);
   }
 
@@ -60,16 +71,18 @@ export class HistoryHolds {
   }
 
   /** Called when a backup is complete. Its hold lasts for `keepMs`, and the earlier ones of its chain end. */
-  async advance(job: Chain & { readonly id: string }, keepMs: number): Promise<void> {
-    for (const hold of await this.#rows.holds()) {
-      if (!isOfChain(hold, job)) continue;
-      if (hold.id !== job.id || keepMs === 0) await this.#end(hold.id);
-      else await this.#rows.db.put(holdKey(hold.id), { ...hold, untilMs: this.#time.nowMs() + keepMs });
-    }
+  async advance(job: Attempt, keepMs: number): Promise<void> {
+    await job.transaction(async (tx) => {
+      for (const hold of await this.#rows.holds(tx)) {
+        if (!isOfChain(hold, job)) continue;
+        if (hold.id !== job.id || keepMs === 0) this.#endIn(tx, hold.id);
+        else tx.put(holdKey(hold.id), { ...hold, untilMs: this.#time.nowMs() + keepMs });
+      }
+    });
   }
 
   /** Ends all holds of a chain whose history has a gap, so that its next backup is a full one. */
-  release(job: Chain & { readonly id: string }): Promise<void> {
+  release(job: Attempt): Promise<void> {
     return this.advance(job, 0);
   }
 
@@ -110,8 +123,12 @@ export class HistoryHolds {
   }
 
   async #end(id: string): Promise<void> {
-    await this.#versions.end(id);
-    await this.#blobs.end(id);
-    await this.#rows.db.delete(holdKey(id));
+    await retryIdempotent(() => this.#rows.db.transaction((tx) => this.#endIn(tx, id)));
+  }
+
+  #endIn(tx: DatabaseTransaction<JsonCompatible>, id: string): void {
+    this.#versions.endIn(tx, id);
+    this.#blobs.endIn(tx, id);
+    tx.delete(holdKey(id));
   }
 }

@@ -34,6 +34,8 @@ export interface RunningJob extends Pick<JobRow, "id" | "target" | "schedule" | 
   readonly signal: AbortSignal;
   checkpoints(): Promise<ReadonlyMap<string, unknown>>;
   checkpoint(name: string, value: JsonCompatible): Promise<void>;
+  /** backup-job/fenced, for other rows. `work` must be idempotent. */
+  transaction(work: (tx: Transaction) => void | Promise<void>): Promise<void>;
   /** Stored about once per second. */
   progress(progress: JobProgress): void;
   /** From now on the job cannot be canceled. */
@@ -182,15 +184,20 @@ export class JobRun {
   #job(signal: AbortSignal): RunningJob {
     const { rows } = this.#options;
     const { id, target, schedule, createdAtMs, request } = this.#row;
-    const write = async (change: (row: JobRow, tx: Transaction) => JobRow): Promise<void> => {
+    const write = async (change: (row: JobRow, tx: Transaction) => JobRow | Promise<JobRow>): Promise<void> => {
       await this.#update((row, tx) => {
         if (signal === this.#stopped.signal && row.state !== "running") this.#stopped.abort();
         if (signal.aborted) throw stopped();
         return change(row, tx);
       });
     };
+    const transaction: RunningJob["transaction"] = (work) =>
+      write(async (row, tx) => {
+        await work(tx);
+        return row;
+      });
     return {
-      ...{ id, target, schedule, createdAtMs, request, signal },
+      ...{ id, target, schedule, createdAtMs, request, signal, transaction },
       secrets: rows.unseal(this.#row),
       checkpoints: async () => {
         const found = new Map<string, unknown>();
@@ -201,10 +208,7 @@ export class JobRun {
         return found;
       },
       checkpoint: async (name, value) => {
-        await write((row, tx) => {
-          tx.put([...stepsKey(id), name], value);
-          return row;
-        });
+        await transaction((tx) => tx.put([...stepsKey(id), name], value));
         this.#retries = undefined;
         this.#error = null;
       },
