@@ -1,14 +1,15 @@
 /** A view or a query as the input of a job. A node runs it (`protocols/api/job-sql.ts`), and sends JSON lines. */
 import * as v from "valibot";
 import { fromBase64, toBase64 } from "../base/base64.ts";
+import { AlthingError } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
 import type { ApiClient } from "../client/http/api-client.ts";
 import { Failover } from "../client/http/failover.ts";
-import { responseError } from "../client/http/response-error.ts";
+import { jsonOf, responseError } from "../client/http/response-error.ts";
 import { HttpTransport } from "../client/http/transport.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
-import { QUERY_FAILED } from "../mapreduce/sql-locations.ts";
+import { QUERY_SUCCEEDED, ROWS_END } from "../mapreduce/sql-locations.ts";
 import { apiOf, type NodeEndpoints } from "./cluster/job-client.ts";
 
 const RETRY_MS = 10_000;
@@ -45,13 +46,18 @@ export class QueryInput {
       if (opened.status !== 200) await opened.bytes(); // rejects with the error
       return opened;
     });
-    const failure: Uint8Array[] = [];
+    const tail: Uint8Array[] = [];
     for await (const chunk of response.chunks()) {
-      const marker = failure.length > 0 ? -1 : chunk.indexOf(QUERY_FAILED);
-      if (marker >= 0 || failure.length > 0) failure.push(chunk.subarray(marker + 1));
-      else yield chunk;
+      const end = tail.length > 0 ? 0 : chunk.indexOf(ROWS_END);
+      if (end !== 0) yield end < 0 ? chunk : chunk.subarray(0, end);
+      if (end >= 0) tail.push(chunk.subarray(end));
     }
-    if (failure.length > 0) throw responseError(this.#failover.endpoint, response.status, Buffer.concat(failure));
+    const outcome = Buffer.concat(tail).subarray(1);
+    if (outcome.toString() === QUERY_SUCCEEDED) return;
+    const { endpoint } = this.#failover;
+    if (jsonOf(outcome) !== undefined) throw responseError(endpoint, response.status, outcome);
+    // A proxy that speaks HTTP/1.0 to the node ends the body normally when the node is killed.
+    throw new AlthingError("OUTCOME_UNKNOWN", `Cannot read ${input}: the response of ${endpoint} is incomplete`);
   }
 
   close(): void {

@@ -1,5 +1,6 @@
 /** Jobs that read queries and write tables, on a real node. Their masters' crashes: `test/sim/job-sinks.test.ts`. */
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -190,6 +191,33 @@ test("COPY of JSON lines accepts psql's end marker, and no row after it", { time
   await load('{"id":1}\r\n\\.\r\n');
   await expect(load('{"id":2}\n\\.\n{"id":3}\n')).rejects.toThrow("it follows the end marker");
   expect(await select("table marked")).toEqual([1]);
+});
+
+// nginx speaks HTTP/1.0 to a node by default, so it takes the end of a killed node's connection for that of the body.
+test.each([
+  ["select generate_series(1, 3) as n", 3],
+  ["select 1 / (i - 9000) from generate_series(1, 9999) i", undefined],
+])("a response that a proxy ends early is not taken for all rows of: %s", { timeout: SLOW }, async (query, rows) => {
+  const input = `query:${query}`;
+  const at = await newSnapshot((node.server.node.keyspace ?? expect.unreachable()).service);
+  const response = await fetch(`${node.endpoint}/_althing/v1/job-sql/rows`, {
+    method: "POST",
+    headers: { authorization: `Bearer ${anna.token}`, "content-type": "application/json" },
+    body: JSON.stringify({ input, at }),
+  });
+  expect(response.status).toBe(200);
+  const whole = await response.text();
+  let length = whole.length;
+  const proxy = createHttpServer((_, out) => out.end(whole.slice(0, length)));
+  await new Promise<void>((resolve) => proxy.listen(0, "127.0.0.1", resolve));
+  const queries = new QueryInput(endpointsOf(anna, `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`));
+  const read = async (): Promise<number> => (await textOf(queries.lines(input, at, undefined))).split("\n").length - 1;
+  if (rows === undefined) await expect(read()).rejects.toThrow("division by zero");
+  else expect(await read()).toBe(rows);
+  while (length-- > Math.max(0, whole.lastIndexOf("\n") - 30))
+    await expect(read(), `${length} bytes`).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+  queries.close();
+  proxy.close();
 });
 
 test("split-query/union-of-parts query-input/one-snapshot the parts of a query are its result", {

@@ -3,8 +3,9 @@ import { AlthingError } from "../base/errors.ts";
 import { TABLE } from "./job-storage.ts";
 
 export const QUERY = "query:";
-/** In the rows of a query, this byte precedes an error. JSON does not contain it. */
-export const QUERY_FAILED = 0;
+/** This byte follows the rows of a query, and precedes `QUERY_SUCCEEDED` or an error. JSON does not contain it. */
+export const ROWS_END = 0;
+export const QUERY_SUCCEEDED = "done";
 
 const DATABASE = "althing";
 

@@ -16,7 +16,7 @@ import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { tableModes } from "../../mapreduce/output-sink.ts";
-import { QUERY_FAILED, queryOf, tableNameOf } from "../../mapreduce/sql-locations.ts";
+import { QUERY_SUCCEEDED, queryOf, ROWS_END, tableNameOf } from "../../mapreduce/sql-locations.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { JobSession, JobSessions } from "../../sql/contract/job-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
@@ -153,7 +153,7 @@ export class JobSql {
     });
   }
 
-  /** `POST job-sql/rows` responds with JSON lines. An error after the first one follows the byte `QUERY_FAILED`. */
+  /** `POST job-sql/rows` responds with JSON lines, the byte `ROWS_END`, and the outcome of the query. */
   serveRows(request: IncomingMessage, response: ServerResponse): boolean {
     if (request.method !== "POST") return false;
     const { http, budget, observer } = this.#options;
@@ -176,13 +176,14 @@ export class JobSql {
     const snapshot = await this.#snapshot(call.principal, database, at);
     const { observer } = this.#options;
     async function* pages(session: JobSession): AsyncGenerator<Uint8Array, void, undefined> {
+      let outcome = QUERY_SUCCEEDED;
       try {
         for await (const page of session.lines(sql, snapshot, range)) yield utf8(page);
       } catch (error) {
         if (!response.headersSent) throw error;
-        const { body } = apiFailure(translated(error, action), ROWS_PATH, observer);
-        yield utf8(`${String.fromCharCode(QUERY_FAILED)}${JSON.stringify(body)}`);
+        outcome = JSON.stringify(apiFailure(translated(error, action), ROWS_PATH, observer).body);
       }
+      yield utf8(`${String.fromCharCode(ROWS_END)}${outcome}`);
     }
     await this.#inSession({ ...call, database, action }, (session) =>
       sendDownload(response, pages(session), 200, BINARY_HEADERS),
