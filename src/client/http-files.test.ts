@@ -217,6 +217,19 @@ describe("HttpFiles", () => {
     await expect(another.text("box/a")).rejects.toMatchObject({ code: "CHECK_FAILED" });
   });
 
+  it.each([
+    ["ignores the start of a range", { from: 5 }, { "content-length": 10 }],
+    ["ignores the end of a range", { to: 5 }, { "content-length": 10 }],
+    ["omits the length", {}, {}],
+  ])("rejects the response of a proxy that %s", async (_, range, headers) => {
+    let requests = 0;
+    const proxy = await strangeNode((__, response) => {
+      response.writeHead(requests++ < 3 ? 200 : 404, { ...headers, etag: '"e"' }).end("0123456789");
+    });
+    await expect(filesAt([proxy]).bytes("box/a", range)).rejects.toThrow("a proxy must forward");
+    expect(requests).toBe(1);
+  });
+
   it("http-files/idempotent-retries: sends a write again when no response came, and does not repeat a rename", async () => {
     const seen: string[] = [];
     const losing = await strangeNode((request, response) => {

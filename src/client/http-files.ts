@@ -196,7 +196,15 @@ export class HttpFiles implements FileService {
     return this.#failover.run(options, async (url) => {
       const response = await this.#transport.open(url, { method: "GET", path: pathOf(path), headers, signal });
       const { status } = response;
-      if (status === 200 || status === 206 || status === 416) return response;
+      if (status === 206 || status === 416) return response;
+      if (status === 200) {
+        // The body is the whole file. Without its length, a short body could not be detected.
+        const size = Number(response.headers["content-length"]);
+        if (from === 0 && size <= (to ?? size)) return response;
+        response.close();
+        const why = `${url} ignored the range or omitted the length; a proxy must forward Range and Content-Length`;
+        throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: ${why}`);
+      }
       await response.bytes(); // rejects with the node's error
       throw new AlthingError("OUTCOME_UNKNOWN", `Cannot read ${path}: ${url} responded with HTTP status ${status}`);
     });
