@@ -1,17 +1,27 @@
 /** Reads stdin to its end, up to the size that a request may have. */
+import { createReadStream, fstatSync } from "node:fs";
+import type { Readable } from "node:stream";
 import { utf8 } from "../base/bytes.ts";
 import { asText } from "./etcd/text.ts";
 import { CliFailure } from "./failure.ts";
 
 const STDIN_BYTES_MAX: number = 64 * 1024 * 1024;
 
+/** For a block device or a directory, `process.stdin` is an empty stream that reports no error. */
+export function openStdin(): Readable {
+  const found = fstatSync(0);
+  if (found.isDirectory()) throw new CliFailure("failure", "Cannot read stdin: it is a directory; nothing was changed");
+  return found.isBlockDevice() ? createReadStream("", { fd: 0, autoClose: false }) : process.stdin;
+}
+
 export async function readStdin(signal: AbortSignal): Promise<Uint8Array> {
+  const stdin = openStdin();
   const chunks: Buffer[] = [];
   let length = 0;
-  const onAbort = (): void => void process.stdin.destroy();
+  const onAbort = (): void => void stdin.destroy();
   signal.addEventListener("abort", onAbort, { once: true });
   try {
-    for await (const chunk of process.stdin) {
+    for await (const chunk of stdin) {
       const bytes = Buffer.isBuffer(chunk) ? chunk : Buffer.from(String(chunk));
       length += bytes.length;
       if (length > STDIN_BYTES_MAX) {

@@ -16,6 +16,7 @@ import { CliFailure, toFailure } from "../failure.ts";
 import { type FilesConnection, withFiles } from "../files/connection.ts";
 import { destinationPath, localPath, nameOf } from "../files/destination.ts";
 import { TransferProgress } from "../files/transfer-progress.ts";
+import { openStdin } from "../stdin.ts";
 import type { RecursiveOptions } from "./fs.ts";
 
 type Job = CopyJob & { readonly progress: TransferProgress };
@@ -92,7 +93,7 @@ export async function put(
     const found: { readonly source: string; readonly to: string; readonly isFolder: boolean }[] = [];
     for (const source of sources) {
       if (source === "-") {
-        const { etag } = await files.write(target, counted(process.stdin, job.progress), { signal: context.signal });
+        const { etag } = await files.write(target, counted(openStdin(), job.progress), { signal: context.signal });
         job.progress.file();
         context.output.record({ path: target, etag, copied: true });
         continue;

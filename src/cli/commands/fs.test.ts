@@ -1,4 +1,6 @@
 /** `althing fs` against a real protocol server over an object store in memory. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { link, mkdir, mkdtemp, open, readdir, readFile, readlink, rm, symlink, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
@@ -8,7 +10,7 @@ import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer } from "../../server/testing/test-server.ts";
-import { type CliResult, jsonLines } from "../testing/run-cli.ts";
+import { CLI, type CliResult, jsonLines } from "../testing/run-cli.ts";
 import { runInProcess } from "../testing/run-in-process.ts";
 
 let keyspace: MemoryKeyspace;
@@ -45,6 +47,22 @@ afterEach(async () => {
   world.close();
   await rm(folder, { recursive: true, force: true });
 });
+
+test.each(["put - box/a", "append box/a"])(
+  "%s does not take a directory on stdin for empty input",
+  { timeout: 60_000 },
+  async (command) => {
+    await ok("append", "box/a", "old");
+    await using directory = await open(folder);
+    const args = [CLI, "fs", ...command.split(" "), "--endpoints", server.address];
+    const child = spawn(process.execPath, args, { stdio: [directory.fd, "ignore", "pipe"] });
+    let stderr = "";
+    child.stderr?.on("data", (chunk: Buffer) => (stderr += chunk.toString()));
+    await once(child, "close");
+    expect([child.exitCode, await ok("cat", "box/a")]).toEqual([1, "old"]);
+    expect(stderr).toContain("Cannot read stdin: it is a directory");
+  },
+);
 
 test("a file goes in, is listed and described, moves, and comes back", async () => {
   await writeFile(at("cat.txt"), "meow\n");
