@@ -15,6 +15,8 @@
  *     if they are all unchanged.
  *     So of two conflicting updates one is rejected, and an update that arrives twice is applied once. After a
  *     rejection the caller builds a new update from the current records.
+ * tablet-map/same-declaration. A leader ends a split or merge only if the tablet still has the epoch at which it read
+ *     the declaration. While it waited, its successor may have ended that change, and the next one may be declared.
  * tablet-map/unique-id. No tablet id is used twice: the update that first records an id also allocates it from the
  *     counter.
  *
@@ -262,6 +264,11 @@ function firstIndex<T>(list: readonly T[], isAbove: (item: T) => boolean): numbe
 export function nextTablet(records: TabletRecords): GroupId {
   const record = records.get(NEXT_NAME);
   return record === undefined ? FIRST_TABLET : groupId(new ByteReader(record.bytes).varint());
+}
+
+/** tablet-map/same-declaration. Nothing may be awaited between this check and building the update. */
+export function hasSameEpoch(records: TabletRecords, { tablet, epoch }: TabletDescriptor): boolean {
+  return new Draft(records).read(tablet)?.epoch === epoch;
 }
 
 /** Creates the first tablet, for all keys. Only if there never was one. */

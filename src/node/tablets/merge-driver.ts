@@ -11,10 +11,10 @@
  * cancelled.
  */
 import type { GroupId } from "../../base/ids.ts";
-import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
+import type { Directory } from "../../coordination/directory.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
-import { cancelMerge, completeMerge, type TabletMap } from "../../keyspace/tablet-map.ts";
+import { cancelMerge, completeMerge, hasSameEpoch, type TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { LeftMerge, RightMerge } from "../../txn/tablet/merge-records.ts";
 import { type MergeStep, nextMergeStep } from "../../txn/tablet/merge-steps.ts";
@@ -78,7 +78,7 @@ export class MergeDriver {
   }
 
   /** Whether the step succeeded is seen at the next call. */
-  async #execute(step: MergeStep, { tablet }: TabletDescriptor, neighbour: GroupId): Promise<void> {
+  async #execute(step: MergeStep, descriptor: TabletDescriptor, neighbour: GroupId): Promise<void> {
     const { directory, txn } = this.#options;
     switch (step.type) {
       case "to-left":
@@ -97,7 +97,9 @@ export class MergeDriver {
       case "wait":
         return;
       case "ended": {
-        const update: DirectoryUpdate | undefined = (step.isMerged ? completeMerge : cancelMerge)(directory, tablet);
+        const end = step.isMerged ? completeMerge : cancelMerge;
+        // tablet-map/same-declaration
+        const update = hasSameEpoch(directory, descriptor) ? end(directory, descriptor.tablet) : undefined;
         if (update !== undefined) await directory.update(update);
         this.#progress = undefined;
         return;

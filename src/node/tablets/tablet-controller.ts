@@ -40,7 +40,7 @@ import type { PeerStatus } from "../../consensus/contract/core.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { encodeBootstrapMeta } from "../../group/replica.ts";
 import type { TabletChange, TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
-import { completeSplit, declareMerge, declareSplit } from "../../keyspace/tablet-map.ts";
+import { completeSplit, declareMerge, declareSplit, hasSameEpoch } from "../../keyspace/tablet-map.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { LeaderPlacement } from "./leader-placement.ts";
@@ -376,6 +376,7 @@ export class TabletController {
     // could take long, because some may not respond.
     const leader = await calls.call([replica.group.nodeId], { type: "info", tablet: child }, CHECK_MS);
     if (leader === undefined) return true; // tablet-control/split-complete
+    if (!hasSameEpoch(directory, descriptor)) return true; // tablet-map/same-declaration
     const table = slotTable(directory);
     return await update(directory, completeSplit(directory, descriptor.tablet, table && nodesFor(table, child)));
   }
