@@ -7,6 +7,7 @@ import { saga } from "../saga.ts";
 import { enqueue } from "../shared-rows.ts";
 import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
 import type { QueueOptions } from "./engine-options.ts";
+import { Locks } from "./locks.ts";
 import { checkQueues } from "./queues.ts";
 
 describe("ctx.lock()", () => {
@@ -216,6 +217,66 @@ describe("saga-lock/late-abort: a process that is paused while it gives up a req
     for (const run of [one, engine.run("2")]) await rig.until(run.signal("end").catch(() => undefined));
     await rig.clock.advance(30_000);
     expect(await rig.until(engine.run("2").status())).toMatchObject({ status: "aborted" });
+  });
+});
+
+describe("saga-lock/ended-run: a process that is paused", () => {
+  const holding = (holders: string[]) =>
+    saga("hold", async (ctx, name: string) => {
+      await ctx.lock("x");
+      await ctx.step("work", () => void holders.push(name));
+      await ctx.signal("end");
+    });
+  const locksOf = (rig: SagaRig, journal: Journal): Locks =>
+    new Locks(
+      { journal, clock: rig.clock, random: rig.random },
+      (work) => journal.share(work),
+      () => undefined,
+      () => undefined,
+    );
+
+  it("before it requests a lock for a run that has ended since does not block an evicted waiter", async () => {
+    const rig = new SagaRig();
+    const holders: string[] = [];
+    const hold = holding(holders);
+    const engine = await rig.engine([hold], { evictAfterMs: 1_000 });
+    const ended = await rig.until(engine.start(hold, "ended", { id: "ended" }));
+    await rig.until(ended.signal("end"));
+    await rig.until(ended.result());
+    const first = await rig.until(engine.start(hold, "first"));
+    await rig.clock.advance(5_000);
+    const signal = AbortSignal.abort(new Error("another process has the run"));
+    await rig.failureOf(
+      locksOf(rig, rig.openJournal()).acquire("x", "ended", { step: "", signal, untilMs: undefined }),
+    );
+    await rig.until(engine.start(hold, "last"));
+    await rig.clock.advance(10_000);
+    await rig.until(first.signal("end"));
+    await rig.clock.advance(60_000);
+    expect(holders).toEqual(["ended", "first", "last"]);
+  });
+
+  it("before it releases the locks of a purged run leaves those of a new run with that id", async () => {
+    const rig = new SagaRig();
+    const holders: string[] = [];
+    const hold = holding(holders);
+    const engine = await rig.engine([hold]);
+    const resumed = new Deferred<void>();
+    const paused = intercepted(async (name, call) => {
+      const result = await call();
+      if (name === "views") await resumed.promise;
+      return result;
+    })(rig.openJournal());
+    await rig.until(paused.share((rows) => Promise.resolve(rows.put("owner/reused/x", '["purged"]'))));
+    const releasing = locksOf(rig, paused).release("reused");
+    await rig.clock.advance(100);
+    await rig.until(engine.start(hold, "reused", { id: "reused" }));
+    await rig.when(() => holders.length === 1);
+    await rig.until(engine.start(hold, "last"));
+    resumed.resolve();
+    await rig.until(releasing);
+    await rig.clock.advance(10_000);
+    expect(holders).toEqual(["reused"]);
   });
 });
 

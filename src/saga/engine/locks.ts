@@ -7,7 +7,10 @@
  * saga-lock/owned-by-run. A lock belongs to a run, not to a process. So it survives a crash, and is held until the run
  *     has ended, compensations included.
  * saga-lock/ended-run. An ended run holds no lock, even if it never released it. Its end adds an entry to the due
- *     list, and waiters in memory also check the holder's status.
+ *     list, and waiters in memory also check the holder's status. A process that was paused may request a lock after
+ *     the run has ended. So a waiter that becomes the holder gets such an entry too, if others wait behind it.
+ * saga-lock/reused-id. The locks of an ended run are released only if its requests are unchanged since before its
+ *     status was read. The run may have been purged meanwhile, and a new one with its id has other step keys.
  * saga-lock/deadlock-victim. All runs in a deadlock cycle choose the same victim: the one with the greatest id.
  * saga-lock/shared-wait. A step that stops waiting leaves the queue only if no other step of its run, or of its
  *     children, requests or holds the lock.
@@ -26,7 +29,7 @@ import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { sleep, type Timer } from "../../ports/clock.ts";
-import { firstAndRest, wakeRow } from "../admission/due-list.ts";
+import { COMMON, dueRow, firstAndRest, wakeRow } from "../admission/due-list.ts";
 import { Cancelled, SagaAbort } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import type { LockService, LockWait } from "../run/run-services.ts";
@@ -139,9 +142,7 @@ export class Locks implements LockService {
     for (;;) {
       const names = await this.#share((rows) => scanKeys(rows, `owner/${run}/`, NAMES_PAGE));
       if (names.length === 0) return;
-      const [view] = await this.#ports.journal.views([run], true);
-      if (view !== undefined && !hasEnded(view.status)) return;
-      await this.#leave(run, names);
+      if (!(await this.#leaveIfEnded(run, names))) return;
       this.#polls = 0;
       this.#schedulePoll(0);
     }
@@ -170,11 +171,19 @@ export class Locks implements LockService {
     else await leave(rows, owner, name);
   }
 
-  async #leave(owner: string, names: readonly string[]): Promise<void> {
+  /** saga-lock/reused-id. False: the run has not ended. */
+  async #leaveIfEnded(owner: string, names: readonly string[]): Promise<boolean> {
+    const requestsIn = (rows: SharedRows): Promise<readonly (string | undefined)[]> =>
+      Promise.all(names.map((name) => rows.get(`owner/${owner}/${name}`)));
+    const before = await this.#share(requestsIn);
+    const [view] = await this.#ports.journal.views([owner], true);
+    if (view !== undefined && !hasEnded(view.status)) return false;
     await this.#share(async (rows) => {
-      for (const name of names) await leave(rows, owner, name);
+      const now = await requestsIn(rows);
+      for (const [index, name] of names.entries()) if (now[index] === before[index]) await leave(rows, owner, name);
     });
     this.#onWake();
+    return true;
   }
 
   #schedulePoll(delayMs: number): void {
@@ -235,7 +244,7 @@ export class Locks implements LockService {
         if (owner === "") continue;
         heads.set(name, owner);
         if (view !== undefined && !hasEnded(view.status)) continue;
-        await this.#leave(owner, [name]);
+        await this.#leaveIfEnded(owner, [name]);
         changed.push(name);
       }
       open = changed;
@@ -245,11 +254,13 @@ export class Locks implements LockService {
 }
 
 async function leave(rows: SharedRows, owner: string, name: string): Promise<void> {
-  const [holder, next] = await headOf(rows, waitQueueOf(name), 2);
+  const [holder, next, behind] = await headOf(rows, waitQueueOf(name), 3);
   await dequeue(rows, waitQueueOf(name), owner);
   rows.delete(`owner/${owner}/${name}`);
   await wake(rows, owner, name);
-  if (holder === owner && next !== undefined) await wake(rows, next, name); // saga-lock/wake-next
+  if (holder !== owner || next === undefined) return;
+  await wake(rows, next, name); // saga-lock/wake-next
+  if (behind !== undefined) rows.put(dueRow(COMMON, 0, "locks", next), ""); // saga-lock/ended-run
 }
 
 /** Wakes the evicted runs of this owner that wait for one lock, or for any. */
