@@ -296,3 +296,18 @@ test("split-query/union-of-parts query-input/one-snapshot the parts of a query a
   expect(text, "job-sql/as-caller: policies apply").toBe('{"id":1}\n{"id":3}\n');
   for (const one of [storage, restricted, queries]) one.close();
 });
+
+test("a query can be the first use of SQL in a new cluster", { timeout: SLOW }, async () => {
+  const fresh = await SecuredNode.open();
+  const { token } = await fresh.addUser("anna", "all database:althing");
+  const storage = new KeyspaceStorage([fresh.endpoint], { token });
+  try {
+    let text = "";
+    for (const file of await storage.list("query:select 1 as n"))
+      for await (const page of storage.read(file, 0)) text += fromUtf8(page);
+    expect(text).toBe('{"n":1}\n');
+  } finally {
+    storage.close();
+    await fresh.close();
+  }
+});

@@ -194,7 +194,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
     extraRoutes: [
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
       ...(jobSql?.routes() ?? []),
-      ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
+      ...snapshotRoutes({ keyspace, db, access, tables, jobSql, ageMsMax }),
       ...[
         ...sagaRoutes(sagas),
         ...new RunRoutes(sagas, ports, services.runWaiters).routes(),

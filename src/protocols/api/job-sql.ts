@@ -16,7 +16,7 @@ import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { tableModes } from "../../mapreduce/output-sink.ts";
-import { QUERY_SUCCEEDED, queryOf, ROWS_END, tableNameOf } from "../../mapreduce/sql-locations.ts";
+import { QUERY, QUERY_SUCCEEDED, queryOf, ROWS_END, tableNameOf } from "../../mapreduce/sql-locations.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { JobSession, JobSessions } from "../../sql/contract/job-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
@@ -103,6 +103,11 @@ export class JobSql {
         return { ranges: ranges?.map(({ from, to = from }) => ({ from: toBase64(from), to: toBase64(to) })) ?? null };
       }),
     ];
+  }
+
+  /** Call it before the snapshot of a job's input. A new cluster creates its databases only for the first session. */
+  async prepareInput(call: Pick<Call, "principal" | "signal">, input: string): Promise<void> {
+    if (input.startsWith(QUERY)) await this.#inSession({ ...call, ...queryOf(input) }, () => Promise.resolve());
   }
 
   /** `PUT job-sql/load?table=…&mode=…&job=…`, with JSON lines as its body. */

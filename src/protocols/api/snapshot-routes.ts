@@ -19,6 +19,7 @@ import { OPERATE } from "../http/http-access.ts";
 import type { KeyspaceSource } from "./api.ts";
 import { boundary, fields, integer, none, parseRequest, text } from "./fields.ts";
 import { rowInput } from "./job-permissions.ts";
+import type { JobSql } from "./job-sql.ts";
 import type { ApiRoute } from "./route.ts";
 import type { TableAccess } from "./table-access.ts";
 import { UserQuota } from "./user-quota.ts";
@@ -28,6 +29,7 @@ export interface SnapshotSource {
   readonly db: Database;
   readonly access: Authorizer;
   readonly tables: TableAccess;
+  readonly jobSql: JobSql | undefined;
   /** `Timings.snapshotHoldMs`. */
   readonly ageMsMax: number;
 }
@@ -41,7 +43,8 @@ const heartbeatFields = fields({ id, beat: integer(0) });
 const releaseFields = fields({ id });
 const partsFields = fields({ from: boundary, to: boundary, at: integer(1) });
 
-export function snapshotRoutes({ keyspace, db, access, tables, ageMsMax }: SnapshotSource): readonly ApiRoute[] {
+export function snapshotRoutes(source: SnapshotSource): readonly ApiRoute[] {
+  const { keyspace, db, access, tables, jobSql, ageMsMax } = source;
   const rows = holdRows(db);
   /** held-snapshot/owned. Returns the timestamp, or undefined if there is no such hold. */
   const requireOwn = async (principal: Principal, hold: string): Promise<number | undefined> => {
@@ -74,7 +77,7 @@ export function snapshotRoutes({ keyspace, db, access, tables, ageMsMax }: Snaps
         return { holds: holds.map((one) => ({ ...one, ageMs: ageMsOf(one.at, now) })).sort((a, b) => a.at - b.at) };
       },
     },
-    route("hold", async ({ principal, input: request }) => {
+    route("hold", async ({ principal, signal, input: request }) => {
       const operation = "hold a snapshot";
       const { id: hold, input, at: given } = parseRequest(holdFields, request, operation);
       const resource = rowInput(input);
@@ -84,6 +87,7 @@ export function snapshotRoutes({ keyspace, db, access, tables, ageMsMax }: Snaps
       if (known !== undefined) return { at: known }; // a retry
       const { user } = principal;
       if (given !== undefined) await requireRecent(principal, given, operation);
+      else await jobSql?.prepareInput({ principal, signal }, input);
       const stored = async () => (await rows.scan()).sessions.filter(({ data }) => data.user === user).length;
       const at = await quota.within({ user, stored, operation, next: "retry when other jobs have ended" }, async () => {
         const snapshot = given === undefined ? await newSnapshot(keyspace.service) : timestamp(given);
