@@ -9,7 +9,7 @@ import { type TriggerFunction, triggerFunction } from "../dml/trigger-functions.
 import type { PlanContext } from "../query/query-plan.ts";
 import type { TransitionTable } from "../query/routine-call.ts";
 import type { SessionExecution } from "./session-context.ts";
-import { restricted } from "./statement-permissions.ts";
+import { restricted } from "./session-roles.ts";
 
 export interface FiringContext {
   /** Each call returns a new statement, whose catalog has been verified. */

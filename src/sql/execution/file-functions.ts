@@ -23,7 +23,8 @@ import { storageError } from "../storage/storage-errors.ts";
 import { type Arguments, althingFunction } from "./althing-function.ts";
 import { sagaClientOf } from "./saga-writes.ts";
 import type { SessionContext } from "./session-context.ts";
-import { checkWritable, restricted } from "./statement-permissions.ts";
+import { restricted } from "./session-roles.ts";
+import { checkWritable } from "./statement-permissions.ts";
 
 /** The commit writes their rows in one step. */
 const FILES_MAX = 1_000;

@@ -7,7 +7,8 @@ import { type Arguments, althingFunction } from "./althing-function.ts";
 import { warn } from "./notices.ts";
 import { sagaCallOf, sagasOf, throwAsSqlError } from "./saga-writes.ts";
 import type { SessionExecution } from "./session-context.ts";
-import { checkWritable, restricted } from "./statement-permissions.ts";
+import { restricted } from "./session-roles.ts";
+import { checkWritable } from "./statement-permissions.ts";
 import { wallMsOf } from "./wall-micros.ts";
 
 type Work = (sagas: SqlSagas, call: SagaCall, args: Arguments, execution: SessionExecution) => Promise<SqlValue>;

@@ -11,6 +11,7 @@
  * session-roles/owners-code. An index build and a refresh of a materialized view run the owner's functions as the
  *     owner, and these can leave nothing in the session that would later run as its user. Otherwise an "immutable"
  *     function that grants SUPERUSER to its author would succeed when an administrator rebuilds the index.
+ *     Nor can they use what the session has left pending: its cursors and its deferred triggers.
  * session-roles/trusted-code. A user with the permission `ddl` can change every function of the database, and have it
  *     run as another role: by a trigger, a referential action or a SECURITY DEFINER function. So a function reaches
  *     beyond its database, to roles and to other databases and their sessions, only if all these users are members of
@@ -34,6 +35,7 @@ import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
 import type { RoleClient } from "../ddl/privileges/role-changes.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
+import { type Portal, portalsCreated } from "../state/portal.ts";
 import type { RoleRules, SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
@@ -47,6 +49,7 @@ interface RoleSession {
   readonly block: TransactionBlock | undefined;
   readonly permissions: SqlPermissions | undefined;
   readonly runner: { readonly routines: { readonly isRunning: boolean; readonly isInStoredCode: boolean } };
+  closePortals(since: number): void;
   /** Reports a bug, and terminates the session. */
   abandon(why: string): void;
 }
@@ -63,7 +66,8 @@ export class SessionRoles implements RoleRules, RoleClient {
   #definer: Ownership | undefined;
   /** The number of calls of `#runAs` that have not ended. */
   #depth = 0;
-  #isRestricted = false;
+  /** In a security-restricted operation, the number of portals that were created before it. */
+  #restrictedSince: number | undefined;
   /** The serials of the roles that SET ROLE and SET SESSION AUTHORIZATION have selected. */
   readonly #assumed = new Map<string, number>();
   #catalog: RoleCatalog | undefined;
@@ -177,20 +181,26 @@ export class SessionRoles implements RoleRules, RoleClient {
     return table.owner === this.user ? work() : this.#runAs(this.#standInFor(table), work);
   }
 
-  /** session-roles/owners-code. Changes of settings end with `work`. */
+  /** session-roles/owners-code. Changes of settings, and new cursors, end with `work`. */
   async runRestricted<T>(table: Owned, work: () => MaybePromise<T>): Promise<T> {
-    const [wasRestricted, { settings }] = [this.#isRestricted, this.#session];
-    this.#isRestricted = true;
+    const [outer, since, { settings }] = [this.#restrictedSince, portalsCreated(), this.#session];
+    this.#restrictedSince = since;
     try {
       return await this.#runAs(this.#standInFor(table), work);
     } finally {
-      this.#isRestricted = wasRestricted;
+      this.#restrictedSince = outer;
+      this.#session.closePortals(since);
       if (this.#session.settings !== settings) this.#session.settings = settings;
     }
   }
 
   get isRestricted(): boolean {
-    return this.#isRestricted;
+    return this.#restrictedSince !== undefined;
+  }
+
+  /** session-roles/owners-code. Fails with 42501. */
+  checkCursor({ name, number }: Portal): void {
+    if (number <= (this.#restrictedSince ?? 0)) throw restricted(`use cursor "${name}"`);
   }
 
   /**
@@ -343,7 +353,7 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** session-roles/checked-change */
   checkChange(name: "role" | "session_authorization", value: string | undefined, sessionUser: string): void {
     if (this.#definer !== undefined) {
-      const where = this.#isRestricted ? "security-restricted operation" : "security-definer function";
+      const where = this.isRestricted ? "security-restricted operation" : "security-definer function";
       throw new SqlError("42501", `cannot set parameter "${name}" within ${where}`);
     }
     if (value === undefined || (name === "role" && value === "none")) return;
@@ -357,6 +367,9 @@ export class SessionRoles implements RoleRules, RoleClient {
     this.#assumed.set(value, serial);
   }
 }
+
+export const restricted = (what: string): SqlError =>
+  new SqlError("42501", `cannot ${what} within security-restricted operation`);
 
 const AUTHORITIES_MAX = 16;
 /** No role can have this name. */

@@ -8,11 +8,12 @@
  */
 import type { Node } from "@pgsql/types";
 import type { SqlAction } from "../contract/sql-session.ts";
-import { readOnly, SqlError } from "../sql-error.ts";
+import { readOnly } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { asOfIn } from "../syntax/as-of-clause.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import type { SessionContext } from "./session-context.ts";
+import { restricted } from "./session-roles.ts";
 
 type Session = Pick<SessionContext, "permissions" | "roles" | "database">;
 
@@ -50,6 +51,7 @@ export function checkStatement({ permissions, roles, database }: Session, node: 
 /** The statements that change the state of the session beyond its settings. */
 const sessionStatements: Readonly<Record<string, string>> = {
   ClosePortalStmt: "CLOSE",
+  ConstraintsSetStmt: "SET CONSTRAINTS",
   DeallocateStmt: "DEALLOCATE",
   DiscardStmt: "DISCARD",
   ListenStmt: "LISTEN",
@@ -65,9 +67,6 @@ function checkRestricted(node: Node): void {
   if (((as(node, "DeclareCursorStmt")?.options ?? 0) & CURSOR_HOLD) !== 0)
     throw restricted("create a cursor WITH HOLD");
 }
-
-export const restricted = (what: string): SqlError =>
-  new SqlError("42501", `cannot ${what} within security-restricted operation`);
 
 function actionOf(node: Node): SqlAction {
   if ("SelectStmt" in node || asOfIn(node) !== undefined) return "read";

@@ -88,6 +88,7 @@ function cursorIn({ slots, stack }: Frame, variable: Variable): Cursor {
   if (typeof name !== "string") throw new SqlError("22004", `cursor variable "${variable.name}" is null`);
   const cursor = stack.session.cursors.get(name);
   if (cursor === undefined) throw new SqlError("34000", `cursor "${name}" does not exist`);
+  stack.session.roles.checkCursor(cursor.portal);
   // A function of the cursor's own query would wait for itself.
   if (fetching.has(cursor)) throw new SqlError("55000", `portal "${name}" cannot be run`);
   return cursor;

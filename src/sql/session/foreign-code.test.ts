@@ -94,6 +94,60 @@ describe("session-roles/one-at-a-time", () => {
   });
 });
 
+describe("session-roles/owners-code", () => {
+  const operations = ["refresh materialized view m", "reindex table t"];
+
+  /** The operations run `body`, which has the cursor variable `c`. */
+  async function withBody(body: string) {
+    const { admin, eve } = await setUp();
+    await succeeds(
+      eve,
+      `create function act() returns int language plpgsql as 'begin return 1; end';
+       create function disguised(int) returns int language plpgsql immutable as 'begin return act(); end';
+       create table t (a int); insert into t values (1); create index on t (disguised(a));
+       create materialized view m as select act();
+       create or replace function act() returns int language plpgsql as
+         $$ declare c refcursor := 'c'; word text; begin ${body}; return 1; end $$`,
+    );
+    await succeeds(admin, "create table closed (word text); insert into closed values ('geheim')");
+    return admin;
+  }
+
+  describe.each(operations)("%s", (operation) => {
+    test.each([
+      "fetch c into word; raise exception 'has read %', word",
+      "execute 'fetch c' into word; raise exception 'has read %', word",
+      "close c; open c for select spy(1)",
+    ])("cannot use a cursor of the session: %s", async (body) => {
+      const admin = await withBody(body);
+      await succeeds(admin, "begin; declare c cursor for select word from closed");
+      expect(await admin.run(operation)).toEqual(['42501 cannot use cursor "c" within security-restricted operation']);
+    });
+
+    test("can use its own cursors, which end with it", async () => {
+      const admin = await withBody("open c for select spy(a) from generate_series(1, 3) a; fetch c into word");
+      await succeeds(admin, `begin; declare own cursor for select word from closed; ${operation}`);
+      expect(await admin.run("fetch own")).toEqual(["geheim"]);
+      expect(await admin.run("fetch c")).toEqual(['34000 cursor "c" does not exist']);
+    });
+
+    test("cannot fire the deferred triggers of the transaction", async () => {
+      const admin = await withBody("set constraints all immediate");
+      await succeeds(
+        admin,
+        `create function audit() returns trigger language plpgsql as
+           $$ begin raise exception 'runs as %', current_user; end $$;
+         create constraint trigger audit after insert on closed initially deferred
+           for each row execute function audit()`,
+      );
+      await succeeds(admin, "begin; insert into closed values ('neu')");
+      expect(await admin.run(operation)).toEqual([
+        "42501 cannot execute SET CONSTRAINTS within security-restricted operation",
+      ]);
+    });
+  });
+});
+
 describe("a partition of another owner", () => {
   async function withPartition(definition = "select") {
     const { admin, eve } = await setUp();

@@ -91,6 +91,7 @@ export async function fetchRows(
 ): Promise<StatementRun> {
   const { portalname = "", direction = "FETCH_FORWARD", howMany = 0, ismove } = statement;
   const cursor = cursorOf(session, portalname);
+  session.roles.checkCursor(cursor.portal);
   if (isSimpleQuery && ismove !== true && cursor.portal.declared?.isBinary === true)
     throw notSupported("FETCH from a BINARY cursor in a simple query", {
       hint: "Omit BINARY, or request the binary format in the extended protocol.",
