@@ -125,7 +125,7 @@ export class NewSequences implements Sequences {
    */
   async commit(): Promise<void> {
     for (const { sequence, stored } of this.#used.values())
-      await this.#shared.set(sequence, BigInt(stored.last), stored.isCalled);
+      await this.#shared.set(sequence, BigInt(stored.last), stored.isCalled, true); // sequence/private-in-ddl
   }
 
   #stored(sequence: Sequence): StoredValue {
@@ -182,13 +182,17 @@ export class SequenceValues {
     if (block !== undefined) this.#blocks.set(sequence.storage, block);
   }
 
-  /** setval. Other nodes may still return values that they reserved earlier. */
-  async set(sequence: Sequence, value: bigint, isCalled: boolean): Promise<void> {
+  /**
+   * setval. Other nodes may still return values that they reserved earlier. Fails with 40003 if the outcome is unknown:
+   * they may have continued from `value` already, and a retry would hand those values out again
+   * (sequence/unique-values). `isPrivate`: no other transaction can see the sequence yet, so a retry is safe.
+   */
+  async set(sequence: Sequence, value: bigint, isCalled: boolean, isPrivate = false): Promise<void> {
     checkBounds(sequence, value);
     const { storage } = sequence;
     // Values reserved before this commit must not be handed out after it, however late their own commit is reported.
     while (this.#reserving.has(storage)) await this.#reserving.get(storage)?.catch(() => undefined);
-    const setting = this.#change(sequence, () => ({ last: String(value), isCalled })).finally(() => {
+    const setting = this.#change(sequence, () => ({ last: String(value), isCalled }), isPrivate).finally(() => {
       this.#blocks.delete(storage);
       this.#reserving.delete(storage);
     });
@@ -208,13 +212,14 @@ export class SequenceValues {
     return { last: BigInt(last), isCalled };
   }
 
-  async #change(sequence: Sequence, change: (stored: StoredValue) => StoredValue): Promise<void> {
+  /** `mayRepeat`: the change may commit twice. The values of a reservation are then just skipped. */
+  async #change(sequence: Sequence, change: (stored: StoredValue) => StoredValue, mayRepeat = true): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#changeOnce(sequence, change);
       } catch (error) {
-        // Retry even if the commit may have succeeded: the values were not handed out, so they are just skipped.
-        if (!hasState(error, "40001", "40003") || attempt >= ATTEMPTS_MAX) throw error;
+        const mayRetry = hasState(error, "40001") || (mayRepeat && hasState(error, "40003"));
+        if (!mayRetry || attempt >= ATTEMPTS_MAX) throw error;
       }
     }
   }

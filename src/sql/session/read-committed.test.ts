@@ -393,3 +393,30 @@ test.each(["nextval", "setval"])("no value from before setval comes after it, if
   await server.until(Promise.all([earlier, c.start(calls[1] ?? "")]));
   expect(await a.run("select nextval('s') > 1000")).toEqual(["t"]);
 });
+
+describe("sequence/unique-values: after a commit with an unknown outcome", () => {
+  const lostOnce = () => {
+    const faults = ["lost-response" as const];
+    return (request: TabletRequest) => (request.type === "one-phase-commit" ? faults.pop() : undefined);
+  };
+
+  test("setval is not repeated, because another node may have continued from its value", async () => {
+    const { server, link, a, b } = await setUp();
+    await a.run("create sequence s");
+    link.onSend = lostOnce();
+    const setting = a.start("select setval('s', 1000)");
+    await server.cluster.pass(10);
+    expect(await b.run("select nextval('s')")).toEqual(["1001"]);
+    const [outcome] = await server.until(setting);
+    expect(await a.run("select nextval('s')")).toEqual(["1033"]);
+    expect(outcome).toMatch(/^40003 /);
+  });
+
+  test("the position of a sequence that no other transaction can see is stored again", async () => {
+    const { link, a, b } = await setUp();
+    await a.run("begin; alter table post add m int");
+    link.onSend = lostOnce();
+    expect(await a.run("alter table post add number serial; commit")).toEqual(["ALTER TABLE", "COMMIT"]);
+    expect(await b.run("insert into post values (4) returning number")).toEqual(["4"]);
+  });
+});
