@@ -466,7 +466,9 @@ export class DatabaseJournal implements Journal {
   }
 
   async send(run: string, message: InboxMessage): Promise<void> {
-    await retryIdempotent(() => this.#db.transaction((tx) => sendIn(this.within(tx), run, message)));
+    const send = (): Promise<void> => this.#db.transaction((tx) => sendIn(this.within(tx), run, message));
+    // A run does not remember the id of a pause, so a second copy would stop it again after it was resumed.
+    await (message.type === "pause" ? send() : retryIdempotent(send));
   }
 
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {

@@ -89,3 +89,19 @@ it("saga-journal/stable-owner: a worker that was ended while its join had no res
   engine.kill();
   expect((await cluster.until(live())).map(({ id }) => id === ended)).toEqual([false]);
 });
+
+it("does not repeat a pause whose response was lost: the copy would stop the run after it is resumed", async () => {
+  const { cluster, journal, other, hangOnce } = open();
+  await cluster.until(Promise.all([other.join("two"), other.create(header)]));
+  await cluster.until(other.claim("two", ["r"]));
+  hangOnce(async (commit) => {
+    await commit();
+    const status = { status: "paused", data: undefined, note: "stop" } as const;
+    await other.write("two", [{ ...step(0), received: ["m"], status, releases: true }]);
+  });
+  const sent = journal.send("r", { id: "m", type: "pause", name: "stop", data: undefined, sentMs: 1 });
+  const failure = await cluster.until(sent.catch((error: unknown) => error));
+  await cluster.until(other.resume("r"));
+  expect(await cluster.until(other.claim("two", ["r"]))).toMatchObject([{ messages: [] }]);
+  expect(failure).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
