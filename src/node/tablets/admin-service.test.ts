@@ -12,6 +12,8 @@ import type { DirectoryUpdate } from "../../coordination/directory.ts";
 import type { NodeCalls } from "../../group/peers/node-calls.ts";
 import {
   bootstrapUpdate,
+  cancelMerge,
+  completeMerge,
   completeSplit,
   declareMerge,
   declareSplit,
@@ -61,6 +63,7 @@ class Cluster {
   readonly busy = new Map<number, readonly GroupId[]>();
   /** The tablets that were asked for their transactions. */
   readonly surveyed: GroupId[] = [];
+  readonly clock = new ManualClock();
   readonly admin: AdminService;
   readonly members = [1, 2, 3, 4, 5].map((id) => memberOf(nodeId(id)));
 
@@ -75,7 +78,7 @@ class Cluster {
   }
 
   private constructor() {
-    const clock = new ManualClock();
+    const { clock } = this;
     const calls: NodeCalls = {
       call: async (to, _service, question) =>
         equalBytes(question, BUSY_TABLETS_CALL) ? this.#busyAt(to) : this.#respond(question),
@@ -380,6 +383,23 @@ describe("AdminService.checkRemovable() rejects a member", () => {
     await leave(cluster, LEFT, RIGHT);
     for (const tablet of [LEFT, RIGHT]) cluster.groups.set(tablet, [1, 2]);
     await expect(cluster.admin.checkRemovable(nodeId(3))).resolves.toBeUndefined();
+  });
+});
+
+describe("AdminService.merge()", () => {
+  test.each([
+    ["succeeds if the merge is completed", completeMerge, "merged"],
+    ["fails if the merge is cancelled, which raises the epoch too", cancelMerge, "CONFLICT"],
+  ])("%s", async (_, end, expected) => {
+    const cluster = await Cluster.found();
+    const outcome = cluster.admin.merge(LEFT).then(
+      () => "merged",
+      (error: unknown) => (error instanceof AlthingError ? error.code : error),
+    );
+    await cluster.clock.advance(100);
+    await cluster.declare(end(cluster.directory, LEFT));
+    await cluster.clock.advance(100);
+    expect(await outcome).toBe(expected);
   });
 });
 

@@ -134,14 +134,14 @@ export class AdminService implements KeyspaceAdmin {
 
   async merge(tablet: GroupId): Promise<void> {
     const { directory, map } = this.#options;
-    const { range, epoch } = this.#descriptorOf("merge", tablet);
+    const { range } = this.#descriptorOf("merge", tablet);
     if (range.to === undefined)
       throw invalid(`Cannot merge tablet ${tablet}: it is the last one and has no right neighbour`);
     const { descriptor: right } = map().at(range.to);
     const outcome = await this.#declare(() => declareMerge(directory, tablet, right.tablet));
     if (outcome !== "declared") throw changeInProgress("merge", tablet);
     await this.#waitUntil("merge", tablet, () => map().descriptorOf(tablet)?.change?.type !== "merge");
-    if (map().descriptorOf(tablet)?.epoch !== epoch) return;
+    if (map().descriptorOf(right.tablet) === undefined) return; // the epoch also rises if the merge is cancelled
     const reason = "together they are too large, or an old transaction in them has no outcome yet";
     throw conflict(
       `Cannot merge tablet ${tablet} with ${right.tablet}: ${reason}; nothing was changed, try again later`,
