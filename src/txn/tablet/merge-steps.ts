@@ -12,6 +12,8 @@
  *   timestamp at which the right one was read.
  * - A declaration in the directory is decided once. While the left tablet's epoch is the declared one, nothing is
  *   decided.
+ * - The declaration may be stale too. If the left tablet is in a merge with another neighbour, `right` says nothing
+ *   about that merge, and a step based on it could end the merge while that neighbour is still sealed.
  *
  * What the caller does (`node/tablets/merge-driver.ts`), until the step is `ended`:
  *
@@ -50,7 +52,7 @@ export type MergeStep =
   | { readonly type: "to-right"; readonly command: RightMergeCommand }
   /** Read the right tablet's `content` from `offset` on, and propose it to the left one as a `merge-part`. */
   | { readonly type: "transfer"; readonly merge: MergeId; readonly offset: number }
-  /** The report of the left tablet is older than the declaration: read it again. */
+  /** The report of the left tablet is older than the declaration, or is about a later merge: read both again. */
   | { readonly type: "wait" }
   /** Both tablets have the outcome. Remove the declaration and raise the left tablet's epoch in the directory. */
   | { readonly type: "ended"; readonly isMerged: boolean };
@@ -59,8 +61,10 @@ export function nextMergeStep(context: MergeContext): MergeStep {
   const { declared, left, right, shouldProceed, at } = context;
   const own = left.left;
   if (left.epoch < declared.epoch) return { type: "wait" };
-  if (own?.type === "open") return undecided(own, context);
-  if (own !== undefined && !own.isNotified) return decided(own, right);
+  if (own !== undefined && (own.type === "open" || !own.isNotified)) {
+    if (own.right !== declared.right) return { type: "wait" };
+    return own.type === "open" ? undecided(own, context) : decided(own, right);
+  }
   if (left.epoch > declared.epoch) return { type: "ended", isMerged: own?.type === "committed" };
   if (!shouldProceed) return abortMerge(at, context);
   const epoch = declared.epoch + 1;

@@ -476,6 +476,35 @@ describe("Merging", () => {
     expect(metadataOf(rig.tablet).epoch).toBe(2);
   });
 
+  test("a leader with an old declaration does not leave the neighbour of a later merge sealed", () => {
+    // The merge with RIGHT was cancelled. Then the left tablet was split at "f", and is being merged with that half.
+    const tabletOf = (id: GroupId, range: KeyRange): Tablet => {
+      const tablet = new Tablet(id, new NaiveTablet(range));
+      tablet.open(new SharedEngine(new MapEngine(nodeKernels)), range);
+      return tablet;
+    };
+    const left = tabletOf(LEFT, { from: utf8(""), to: utf8("f") });
+    const [near, far] = [tabletOf(groupId(3), { from: utf8("f"), to: utf8("m") }), tabletOf(RIGHT, from("m"))];
+    let now = 0;
+    const lead = (right: Tablet, epoch: number, steps: number, shouldProceed: boolean): void => {
+      for (let i = 0; i < steps; i++) {
+        const step = nextMergeStep({
+          ...{ declared: { epoch, right: right.id }, left: left.report(), right: right.report() },
+          ...{ shouldProceed, at: timestamp(++now), limits: defaultTxnLimits },
+        });
+        if (step.type === "to-left") left.apply(step.command);
+        if (step.type === "to-right") right.apply(step.command);
+      }
+    };
+    lead(far, 1, 5, false);
+    lead(near, 2, 2, true);
+    expect(near.report().right.type).toBe("sealed");
+    lead(far, 1, 5, true); // the directory on the next leader's node lags
+    lead(near, 2, 5, false);
+    expect(left.report().left).toMatchObject({ type: "aborted", right: near.id, isNotified: true });
+    expect(near.report().right.type).toBe("open");
+  });
+
   test("a replica that is restored from a snapshot is sealed like the others", async () => {
     const [source, copy] = [new Tablet(RIGHT, new NaiveTablet(from("m"))), new Tablet(RIGHT, new NaiveTablet())];
     for (const tablet of [source, copy]) tablet.open(new SharedEngine(new MapEngine(nodeKernels)), from("m"));
