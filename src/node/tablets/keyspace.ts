@@ -544,8 +544,11 @@ export class Keyspace {
 
   /** True if the tablet's id was allocated, and it has neither a descriptor nor a split that is to create it. */
   #isMergedAway(tablet: GroupId): boolean {
+    const { directory } = this.#options;
+    // Between the slices of a log entry, the directory may have allocated an id whose split the map lacks.
+    if (this.#map.version !== directory.version) return false;
     const isDeclared = this.#map.parentOf(tablet) !== undefined;
-    return tablet < nextTablet(this.#options.directory) && !isDeclared && this.#map.descriptorOf(tablet) === undefined;
+    return tablet < nextTablet(directory) && !isDeclared && this.#map.descriptorOf(tablet) === undefined;
   }
 
   #holdsOnlyCopy(): boolean {
