@@ -129,7 +129,10 @@ export class SegmentStore implements SegmentSource {
   hold(): () => void {
     const hold = { sweeps: this.#sweeps };
     this.#holds.add(hold);
-    return () => void this.#holds.delete(hold);
+    return () => {
+      // A sweep may have skipped segments because of this hold.
+      if (this.#holds.delete(hold) && hold.sweeps < this.#sweeps && this.#unused.size > 0) this.onWork?.();
+    };
   }
 
   /** Deletes some unused segments. Returns true if it did. One call at a time. */
