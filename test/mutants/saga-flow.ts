@@ -30,7 +30,7 @@ export const sagaFlowMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "saga-lock/wake-next",
     test: ofEvictor,
-    edits: edit("engine/locks.ts", "if (holder === owner && next", "if (holder !== owner && next"),
+    edits: edit("engine/locks.ts", "if (holder !== owner || next", "if (holder === owner || next"),
     why: "an evicted run gets its lock, never learns of it, and blocks all later runs",
   },
   {
