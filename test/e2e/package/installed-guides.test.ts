@@ -175,8 +175,10 @@ async function runExample({ page, number, code, earlier }: (typeof examples)[num
     [`${directory}/drizzle/meta/_journal.json`]: JSON.stringify({ entries: [{ tag: "0000_users", when: 1 }] }),
     [`${directory}/drizzle/0000_users.sql`]: "create table users (id serial primary key)",
     [`${directory}/example.ts`]: `import "./surroundings.ts";\n${program}`,
-    // Some examples leave a node or an engine open, as a server would.
-    [`${directory}/main.ts`]: `await import("./example.ts");\n${program.includes("node:test") ? "" : "process.exit();"}`,
+    // Some examples leave a node or an engine open, as a server would. The others end by themselves, because
+    // `process.exit` can deadlock while a background thread of V8 waits for a garbage collection (nodejs/node#54918).
+    [`${directory}/main.ts`]: `await import("./example.ts");
+      ${program.includes("node:test") ? "" : "setTimeout(() => process.exit(), 100).unref();"}`,
   });
   const { code: exit, stdout, stderr } = await project.program(`${directory}/main.ts`);
   expect(exit, stdout + stderr).toBe(0);
