@@ -185,6 +185,8 @@ export class Coordinator {
   #heartbeatAtMs = 0;
   /** commit/commit-point: recovery, or a request still in flight, may commit the transaction. */
   #mayCommit = false;
+  /** A prepare was sent twice. A rejection of the retry does not show that the original was rejected. */
+  #hasRetriedPrepare = false;
   #isReported = false;
 
   constructor(work: CommitWork, routing: Routing, options: CoordinatorOptions, ids: RequestIds) {
@@ -331,8 +333,10 @@ export class Coordinator {
 
   #count(phase: PrepareRound, id: number, response: TabletResponse, nowMs: number): boolean {
     const options = this.#options;
-    if (response.type === "unknown" && options.isBlocking === true && options.form === "staged")
+    if (response.type === "unknown" && options.isBlocking === true && options.form === "staged") {
       phase.retries ??= new RetriedPrepares(phase.sends, phase.tally, this.#ids, options);
+      this.#hasRetriedPrepare = true;
+    }
     return phase.retries?.count(id, response, nowMs) ?? count(phase.tally, id, response);
   }
 
@@ -466,9 +470,9 @@ export class Coordinator {
     if (final === undefined) return NOTHING;
     if (final.type === "decided") return this.#decided(final.decision, fallback);
     // commit/commit-point: the transaction began before the GC horizon, so the anchor may have deleted its record. But
-    // a tablet rejected its only attempt for the same reason, so it never committed.
+    // a tablet rejected its only prepare for the same reason, so it never committed.
     const isTooOld = proposed.type === "aborted" && fallback.type === "retry" && fallback.why === "forbidden";
-    if (final.type === "no" && isTooOld && this.#attempt === 1) return this.#end(fallback);
+    if (final.type === "no" && isTooOld && this.#attempt === 1 && !this.#hasRetriedPrepare) return this.#end(fallback);
     // The anchor has deleted the record, or has a record of another attempt. Only the logs determine the outcome.
     return this.#recover(nowMs);
   }

@@ -7,8 +7,10 @@ import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
+import { RecoveryDriver } from "../recovery/recovery-driver.ts";
 import type { IsolationLevel, PlainTransaction, PlainWrite, TransactionStep } from "../transaction-service.ts";
 import { defaultTxnLimits, MANY_LOCKS, TOO_MANY_LOCKS } from "../txn-limits.ts";
+import { defaultCoordinatorOptions } from "./coordinator.ts";
 import type { Gateway } from "./gateway.ts";
 
 const put = (key: string, value: string): PlainWrite => ({ key: utf8(key), value: utf8(value) });
@@ -126,6 +128,33 @@ describe("Gateway", () => {
       return "lost-response";
     };
     expect((await cluster.until(begin(cluster.gateway).commit([put("a", "1")]))).type).toBe("committed");
+  });
+
+  it("commit/commit-point: reports no retry if recovery has committed, and the record is deleted", async () => {
+    const commit = { ...defaultCoordinatorOptions, form: "staged" } as const;
+    const cluster = new MemoryCluster(["m"], { transaction: { commit } });
+    const { link, gateway } = cluster;
+    link.onSend = ({ type }) => (type === "prepare" ? "lost-response" : undefined);
+    const blocking = gateway.begin({ level: "read-committed", lockMs: 3_600_000, commitMs: 30_000 });
+    const outcome = blocking.commit([put("a", "1"), put("z", "1")]);
+    await cluster.pass(10);
+
+    link.onSend = ({ type }) => (type === "prepare" || type === "heartbeat" ? "lost" : undefined);
+    const timestamps = { next: () => link.take(1) };
+    const recoveries = new RecoveryDriver({
+      link,
+      clock: link.clock,
+      observer: { observe: () => undefined },
+      timestamps,
+    });
+    const transaction = blocking.lockStatus?.()?.id ?? expect.unreachable();
+    const decision = recoveries.settle({ transaction, anchor: utf8("a"), keys: [utf8("z")] });
+    expect(await cluster.until(decision)).toMatchObject({ type: "committed" });
+    expect([await valueOf(cluster, "a"), await valueOf(cluster, "z")]).toEqual(["1", "1"]);
+    link.collectGarbage({ deletesRecords: true });
+
+    link.onSend = () => undefined;
+    expect(await cluster.until(outcome)).toEqual({ type: "unknown" });
   });
 
   it("has a timer while a transaction is open, and none when there is none (gateway/no-idle-timer)", async () => {

@@ -187,10 +187,14 @@ export class MemoryLink implements TabletLink {
     return await work;
   }
 
-  /** Raises the GC horizon of each tablet to now, as far as its intents and runs allow. */
-  collectGarbage(): void {
+  /**
+   * Raises the GC horizon of each tablet to now, as far as its intents and runs allow. `deletesRecords`: also deletes
+   * transaction records, which is correct only if no tablet has an intent or a run.
+   */
+  collectGarbage({ deletesRecords = false } = {}): void {
     const horizon = this.#next();
-    for (const tablet of this.#tablets.values()) tablet.collectGarbage(horizon);
+    const forget = deletesRecords ? horizon : timestamp(0);
+    for (const tablet of this.#tablets.values()) tablet.collectGarbage(horizon, forget);
   }
 
   /** Each tablet gets a new leader, which knows no locks. Pending requests get `unknown`. */
@@ -248,8 +252,8 @@ class MemoryTablet {
     return new TabletLeader({ state: this.state, term: TERM, low, limits: defaultTxnLimits, latin1: keyName });
   }
 
-  collectGarbage(horizon: Timestamp): void {
-    this.#participant.apply({ type: "collect", horizon, forget: timestamp(0) }, TERM);
+  collectGarbage(horizon: Timestamp, forget: Timestamp): void {
+    this.#participant.apply({ type: "collect", horizon, forget }, TERM);
   }
 
   changeLeader(low: Timestamp): void {
