@@ -54,7 +54,8 @@ async function bodyOf(call: TabletCall, service: TabletService, self: NodeId): P
   }
   if (call.type === "admit") return Uint8Array.of(service.admitLeadership(call.work) ? 1 : 0);
   if (call.type === "may-lead") return Uint8Array.of(service.mayLead ? 1 : 0);
-  if (service.leader !== self) return undefined;
+  // A closed group still names its last leader while the store is being destroyed.
+  if (service.leader !== self || !replica.store.isReady) return undefined;
   switch (call.type) {
     case "propose": {
       const outcome = await server.propose(call.command);
