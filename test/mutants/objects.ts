@@ -133,12 +133,12 @@ export const objectMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/objects/lifecycle.ts",
-        find: "if (now?.number !== row.number || now.etag !== row.etag || now.modifiedMs !== row.modifiedMs) return;",
+        find: "if (now === undefined || !isSameVersion(now, row)) return;",
         replace: "if (now === undefined) return;",
       },
       {
         file: "src/fs/objects/lifecycle.ts",
-        find: "if ((found?.newest.number === row.number) !== isNewest) return;",
+        find: "if ((found?.newest.number === row.number) !== (keptAbove === undefined)) return;",
         replace: "if (found === undefined) return;",
       },
     ],

@@ -1,6 +1,8 @@
 /** Lifecycle rules: their verdicts, and several nodes of which one carries them out. */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { Deferred } from "../../base/deferred.ts";
+import type { TreeListing } from "../namespace/tree-list.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { type AgingVersion, DAY_MS, verdictOn } from "./lifecycle-rules.ts";
 import type { LifecycleRule } from "./object-store.ts";
@@ -202,4 +204,54 @@ test("lifecycle/current-rules: a rule that is removed during a pass deletes noth
   expect(await keysIn(world)).toEqual(left);
   expect((await world.until(other.listUploads({ bucket: "photos", limit: 9 }))).uploads).toHaveLength(1);
   await world.until(world.store.close());
+});
+
+describe("lifecycle/noncurrent-since-evaluation", () => {
+  const rules = [rule({ expireNoncurrentAfterDays: 30 })];
+
+  /** Starts a pass 100 days later, and returns a function that resumes it. It stops after it has read a page. */
+  async function pausedPass(world: ObjectWorld, pageRows: number): Promise<() => Promise<void>> {
+    const store = world.open({ tuning: { ...tuning, pageRows } });
+    const { database } = store.parts;
+    const snapshot = database.snapshot.bind(database);
+    const [paused, resumed] = [new Deferred<void>(), new Deferred<void>()];
+    database.snapshot = async (work, options) => {
+      const result = await snapshot(work, options);
+      if ((result as Partial<TreeListing> | undefined)?.files?.[0] !== undefined) {
+        paused.resolve();
+        await resumed.promise;
+      }
+      return result;
+    };
+    world.cluster.link.clock.wallOffsetMs += 100 * DAY_MS;
+    store.beginLifecycle();
+    await world.until(paused.promise);
+    return async () => {
+      resumed.resolve();
+      await pass(world, 0);
+      await world.until(store.close());
+    };
+  }
+
+  test.each([1, 2])("no version that is replaced between two pages is removed (puts: %i)", async (count) => {
+    const world = await worldWith(rules, "enabled");
+    await world.until(world.put("a", "expired"));
+    const ids = [(await world.until(world.put("a", "replaced"))).versionId];
+    const resume = await pausedPass(world, 1);
+    for (let i = 0; i < count; i++) ids.push((await world.until(world.put("a", "new"))).versionId);
+    await resume();
+    const { versions } = await world.until(world.store.listVersions({ bucket: "photos", limit: 9 }));
+    expect(versions.map(({ versionId }) => versionId)).toEqual(ids.toReversed());
+  });
+
+  test("a version that is restored and replaced again after its evaluation stays", async () => {
+    const world = await worldWith(rules, "enabled");
+    const { versionId } = await world.until(world.put("a", "restored"));
+    const marker = await world.until(world.store.delete(world.nameOf("a")));
+    const resume = await pausedPass(world, 9);
+    await world.until(world.store.delete(world.nameOf("a"), { versionId: marker.versionId ?? null }));
+    await world.until(world.put("a", "new"));
+    await resume();
+    expect(await world.text("a", versionId)).toBe("restored");
+  });
 });

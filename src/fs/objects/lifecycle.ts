@@ -12,6 +12,10 @@
  *
  * lifecycle/only-if-unchanged. A version that was changed or replaced after its evaluation is not removed. Neither is
  *     an old version that became the newest again because the delete marker above it was removed.
+ * lifecycle/noncurrent-since-evaluation. An old version is removed only while the nearest newer one that the pass has
+ *     seen and kept is still above it. Otherwise it may have become noncurrent just now, and was judged by the age of a
+ *     version that is not its successor. For example, a page ends with the newest version and a client replaces it.
+ *     The next page lists that version again, as an old one.
  * lifecycle/current-rules. A pass can take hours. Once the rules of a bucket have changed, it removes no more versions
  *     there, and the next pass applies the new rules.
  * lifecycle/buckets-isolated. A bucket whose rules fail, for example because it was deleted concurrently, does not
@@ -66,7 +70,8 @@ const PAUSE_MS = 20;
 interface Evaluated {
   readonly name: ObjectName;
   readonly row: ObjectRow;
-  readonly isNewest: boolean;
+  /** lifecycle/noncurrent-since-evaluation. Undefined: `row` was the newest version. */
+  readonly keptAbove: ObjectRow | undefined;
   readonly verdict: Exclude<LifecycleAction, "keep">;
 }
 
@@ -197,8 +202,8 @@ export class Lifecycle {
     return true;
   }
 
-  /** lifecycle/only-if-unchanged, lifecycle/current-rules */
-  async #apply({ name, row, isNewest, verdict }: Evaluated, hasRules: (bucket: BucketRow) => boolean): Promise<void> {
+  /** lifecycle/only-if-unchanged, lifecycle/noncurrent-since-evaluation, lifecycle/current-rules */
+  async #apply({ name, row, keptAbove, verdict }: Evaluated, hasRules: (bucket: BucketRow) => boolean): Promise<void> {
     const { changes, versions } = this.#options.parts;
     await changes.submit({
       objects: [name],
@@ -207,10 +212,14 @@ export class Lifecycle {
         const target = await targetIn(work.rows, name);
         if (!hasRules(target.bucket)) return;
         const now = await versions.peek(work.rows, target, row.versionId);
-        if (now?.number !== row.number || now.etag !== row.etag || now.modifiedMs !== row.modifiedMs) return;
+        if (now === undefined || !isSameVersion(now, row)) return;
         if (JSON.stringify(now.attributes.tags) !== JSON.stringify(row.attributes.tags)) return; // rules filter on tags
         const found = await versions.find(work.rows, target);
-        if ((found?.newest.number === row.number) !== isNewest) return;
+        if ((found?.newest.number === row.number) !== (keptAbove === undefined)) return;
+        if (keptAbove !== undefined) {
+          const above = await versions.peek(work.rows, target, keptAbove.versionId);
+          if (above === undefined || !isSameVersion(above, keptAbove) || above.number <= row.number) return;
+        }
         if (verdict === "remove") {
           await versions.deleteVersion(work, target, row.versionId);
           return;
@@ -236,6 +245,9 @@ export class Lifecycle {
     }
   }
 }
+
+const isSameVersion = (a: ObjectRow, b: ObjectRow): boolean =>
+  a.number === b.number && a.etag === b.etag && a.modifiedMs === b.modifiedMs;
 
 /** Returns a test of whether a bucket still has these rules. */
 function sameRules(rules: readonly LifecycleRule[]): (bucket: BucketRow) => boolean {
@@ -268,6 +280,7 @@ class RuleEvaluator {
         readonly key: string;
         readonly row: ObjectRow;
         readonly newer: ObjectRow | undefined;
+        readonly keptAbove: ObjectRow | undefined;
         readonly olderCount: number;
       }
     | undefined;
@@ -282,7 +295,9 @@ class RuleEvaluator {
     const last = this.#last;
     const evaluated = this.#evaluate(isOlder);
     const newer = isOlder && last?.key === key ? last : undefined;
-    this.#last = { key, row, newer: newer?.row, olderCount: newer === undefined ? 0 : newer.olderCount + 1 };
+    const keptAbove = evaluated[0]?.verdict === "remove" ? newer?.keptAbove : newer?.row;
+    const olderCount = newer === undefined ? 0 : newer.olderCount + 1;
+    this.#last = { key, row, newer: newer?.row, keptAbove, olderCount };
     return evaluated;
   }
 
@@ -292,7 +307,7 @@ class RuleEvaluator {
 
   #evaluate(hasOlder: boolean): readonly Evaluated[] {
     if (this.#last === undefined) return [];
-    const { key, row, newer, olderCount } = this.#last;
+    const { key, row, newer, keptAbove, olderCount } = this.#last;
     const verdict = verdictOn(
       {
         key,
@@ -306,8 +321,6 @@ class RuleEvaluator {
       this.#rules,
       this.#nowMs,
     );
-    return verdict === "keep"
-      ? []
-      : [{ name: { bucket: this.#bucket, key }, row, isNewest: newer === undefined, verdict }];
+    return verdict === "keep" ? [] : [{ name: { bucket: this.#bucket, key }, row, keptAbove, verdict }];
   }
 }
