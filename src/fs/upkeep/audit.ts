@@ -8,7 +8,8 @@
  *     the scan found none. That is so if its session had ended (blob-session/read-by-commit),
  *     or if its writer had settled it (blob-id/open-runs). Such a blob stays an orphan.
  * blob-audit/no-partial-sweep. Nothing is deleted unless the scan has seen every reference, at one snapshot, and the
- *     slot table is still the same.
+ *     slot table is still the same. A referenced copy that reaches a node other than its owners during the scan is
+ *     listed as an orphan. Under the next table that node may own it, and the old owners may have deleted theirs.
  * blob-audit/new-session. A session that starts during the audit is not touched: only sessions that had blobs here
  *     before the audit listed the live sessions are considered.
  *

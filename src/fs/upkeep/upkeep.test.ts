@@ -1,5 +1,6 @@
 /** Audits of four nodes with real blob stores. The test says what metadata name, who owns a slot, and who is silent. */
 import { beforeEach, describe, expect, it } from "vitest";
+import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import { FakeObserver, fakeKernels, fakeRandom } from "../../sim/testing/fake-ports.ts";
@@ -187,6 +188,28 @@ it("blob-upkeep/disk-change: a blob that returns during an audit is no orphan, a
   site(4).upkeep.noteDiskChange();
   await untilAudited();
   expect([placesOf(blob(6)), placesOf(blob(7))]).toEqual([[4], []]);
+});
+
+it("blob-audit/no-partial-sweep: a copy that arrives during the audit stays if its node becomes an owner", async () => {
+  owners = [1, 2];
+  name(blob(5));
+  for (const node of [1, 2]) await put(node, blob(5));
+  await untilAudited();
+  // The old owners ask nodes 3 and 4 to fetch the blob before these have received the new slot table.
+  const [scan, sweep] = [new Deferred<void>(), new Deferred<void>()];
+  [duringScan, duringSweep] = [() => scan.promise, () => sweep.promise];
+  for (const node of [3, 4]) await put(node, blob(7)); // its session is known to the audit
+  sessions++;
+  await untilAudited();
+  for (const node of [3, 4]) await put(node, blob(5));
+  scan.resolve();
+  await untilAudited();
+  [owners, version] = [[3, 4], 2];
+  await untilAudited();
+  expect(placesOf(blob(5))).toEqual([3, 4]);
+  sweep.resolve();
+  await untilAudited();
+  expect([placesOf(blob(5)), placesOf(blob(7))]).toEqual([[3, 4], []]);
 });
 
 it("updates the metrics between audits", async () => {

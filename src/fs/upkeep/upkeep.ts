@@ -402,7 +402,7 @@ export class Upkeep {
   }
 
   /** A client may still read a file that was deleted: its blobs wait for the next audit, which follows soon. */
-  async #deleteOrphans({ orphans: found }: AuditResult): Promise<void> {
+  async #deleteOrphans({ orphans: found, version }: AuditResult): Promise<void> {
     const { nodes, placement, store, ports, tuning } = this.#options;
     this.#hasLeftOrphans = found.length > 0; // even if the next call fails
     const orphans = found.length === 0 ? found : await this.#notHeld(found);
@@ -416,6 +416,7 @@ export class Upkeep {
       for (const node of placement.allNodes) {
         for (const index of await orEmpty(nodes.beingRead(node, some.map(blobOfPiece)))) busy.add(index);
       }
+      if (placement.version !== version) return; // blob-audit/no-partial-sweep
       await opened.delete(some.filter((_, index) => !busy.has(index)));
       for (const id of some) leftBytes += opened.find(id)?.bodyBytes ?? 0;
     }
