@@ -89,12 +89,8 @@ function cursorIn({ slots, stack }: Frame, variable: Variable): Cursor {
   const cursor = stack.session.cursors.get(name);
   if (cursor === undefined) throw new SqlError("34000", `cursor "${name}" does not exist`);
   stack.session.roles.checkCursor(cursor.portal);
-  // A function of the cursor's own query would wait for itself.
-  if (fetching.has(cursor)) throw new SqlError("55000", `portal "${name}" cannot be run`);
   return cursor;
 }
-
-const fetching = new WeakSet<Cursor>();
 
 export function compileFetch(
   typed: TypedBody,
@@ -107,8 +103,7 @@ export function compileFetch(
     const cursor = cursorIn(frame, variable);
     const distance = site === undefined ? count : yield* awaited(site.value(frame));
     if (typeof distance !== "number") throw new SqlError("22004", "relative or absolute cursor position is null");
-    fetching.add(cursor);
-    const rows = yield* awaited(cursor.fetch(direction, distance).finally(() => fetching.delete(cursor)));
+    const rows = yield* awaited(cursor.fetch(direction, distance));
     frame.refresh();
     yield* awaited(store?.(frame, cursor.columns, rows[0]));
     frame.rowCount = rows.length;
@@ -120,6 +115,7 @@ export function compileClose(typed: TypedBody, variable: Variable): (frame: Fram
   checkCursor(typed, variable);
   return function* (frame) {
     const { portal } = cursorIn(frame, variable);
+    portal.checkInactive();
     frame.stack.session.cursors.delete(portal.name);
     frame.stack.session.portals.delete(portal.name);
     yield* awaited(portal.close());

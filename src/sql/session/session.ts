@@ -451,15 +451,16 @@ export class Session implements SqlSession, SessionContext {
     this.#start();
     const watch = this.#enter();
     let result: SqlResult;
+    let portal: Portal | undefined;
     try {
-      let portal = this.portal(name);
+      portal = this.portal(name);
       if (portal.isStarted) portal = yield* awaited(resumePortal(this, portal, rowsMax));
       else {
         const { prepared, parameters } = portal;
         if (prepared?.statement === undefined) return { type: "empty" };
         const { statement, parameterTypes, description } = prepared;
         this.checkNotFailed(statement);
-        portal.isFailed = true; // until it has started
+        portal.isFailed = portal.isActive = true; // until it has started
         this.activity.begin(prepared.text);
         const run = this.activity.run(statement, {
           index: 0,
@@ -476,6 +477,7 @@ export class Session implements SqlSession, SessionContext {
     } catch (error) {
       throw this.#errorOf(error);
     } finally {
+      if (portal !== undefined) portal.isActive = false;
       const left = this.#leave(watch);
       if (left !== undefined) yield* awaited(left);
       this.#ended();

@@ -42,7 +42,10 @@ export class Cursor {
   #bytes = 0;
   #ownBytes = 0;
   #isComplete = false;
-  /** The query has ended with an error. The cursor may outlive it by ROLLBACK TO. */
+  /**
+   * The query has ended with an error, which the cursor may outlive by ROLLBACK TO. Also set while the query runs,
+   * because a function of it that fetched from this cursor would wait for itself.
+   */
   #hasFailed = false;
   /** 0: before the first row; n: on row n. */
   #at = 0;

@@ -83,6 +83,8 @@ export class Portal {
   declared: CursorDeclaration | undefined;
   /** Its statement has failed, so it cannot be run again, even after ROLLBACK TO. */
   isFailed = false;
+  /** Its statement is being evaluated, so the functions that it calls must not close it. */
+  isActive = false;
   /** Releases what was charged to the budget for it: its parameters, or the rows of its cursor. */
   onClose: (() => void) | undefined;
   #run: StatementRun | undefined;
@@ -123,6 +125,11 @@ export class Portal {
     if (this.isFailed || this.#run?.type !== "rows") throw new SqlError("55000", `portal "${this.name}" cannot be run`);
   }
 
+  /** For CLOSE. Fails with 24000. */
+  checkInactive(): void {
+    if (this.isActive) throw new SqlError("24000", `cannot drop active portal "${this.name}"`);
+  }
+
   /** True if the portal holds nothing that needs closing. */
   get isDone(): boolean {
     if (this.onClose !== undefined) return false;
@@ -151,7 +158,7 @@ export class Portal {
     this.#hasTaken = true;
     if (this.#buffered.length > 0) return this.#takeBuffered(limit);
     if (this.#isAtEnd || this.#run?.type !== "rows") return undefined;
-    return andThen(this.#run.rows.next(limit), (batch) => {
+    return andThen(this.#nextOf(this.#run.rows, limit), (batch) => {
       if (batch === undefined) {
         this.#isAtEnd = true;
         return undefined;
@@ -159,6 +166,17 @@ export class Portal {
       this.#buffered = batch;
       return this.#takeBuffered(limit);
     });
+  }
+
+  #nextOf(rows: QueryRows, limit: number): MaybePromise<readonly SqlRow[] | undefined> {
+    let batch: MaybePromise<readonly SqlRow[] | undefined>;
+    this.isActive = true;
+    try {
+      batch = rows.next(limit);
+      return batch instanceof Promise ? batch.finally(() => (this.isActive = false)) : batch;
+    } finally {
+      this.isActive = batch instanceof Promise;
+    }
   }
 
   #takeBuffered(limit: number): readonly SqlRow[] {

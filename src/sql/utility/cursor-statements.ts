@@ -112,14 +112,11 @@ export async function fetchRows(
 
 export async function closeCursor(session: SessionContext, name: string | undefined): Promise<string> {
   if (name === undefined) {
-    for (const [each, portal] of session.portals) {
-      session.portals.delete(each);
-      await portal.close();
-    }
-    session.cursors.clear();
+    for (const [each, { isActive }] of session.portals) if (!isActive) await closeCursor(session, each);
     return "CLOSE CURSOR ALL";
   }
   const portal = session.portals.get(name) ?? cursorOf(session, name).portal;
+  portal.checkInactive();
   session.cursors.delete(name);
   session.portals.delete(name);
   await portal.close();
