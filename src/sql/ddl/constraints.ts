@@ -107,8 +107,10 @@ const plainPart = (column: Column): IndexPart => ({
 
 async function addKey(ddl: DdlContext, table: Table, node: ConstraintNode): Promise<ConstraintResult> {
   const isPrimary = node.contype === "CONSTR_PRIMARY";
-  if (isPrimary && table.indexes.some((index) => index.isPrimary)) {
-    throw ddl.error("42P16", `multiple primary keys for table "${table.name}" are not allowed`, node.location);
+  const primary = table.indexes.find((index) => index.isPrimary);
+  if (isPrimary && primary !== undefined) {
+    const location = primary.inheritedFrom === undefined ? node.location : undefined;
+    throw ddl.error("42P16", `multiple primary keys for table "${table.name}" are not allowed`, location);
   }
   const type = isPrimary ? "primary-key" : "unique";
   if (node.indexname !== undefined) return await adoptIndex(ddl, table, node, type);

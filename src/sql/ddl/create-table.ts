@@ -65,8 +65,9 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
   if (parent !== undefined && spec !== undefined)
     table = await asPartition(ddl, parent, table, { spec, verb: "create" });
   for (const column of table.columns) checkGenerated(ddl, table, column);
-  table = await withConstraints(ddl, table, constraints, models);
-  if (parent !== undefined) ({ table } = await inheritParts(ddl, parent, table));
+  table = await (parent === undefined
+    ? withConstraints(ddl, table, constraints, models)
+    : withPartitionConstraints(ddl, table, constraints, parent));
   checkPartitioned(table);
   table = withRows(table);
   ddl.change.put(...sequences, table);
@@ -96,6 +97,24 @@ async function withConstraints(
   for (const node of nodes.filter(({ contype }) => !BEFORE_FOREIGN_KEYS.has(contype)))
     ({ table } = await addConstraint(ddl, table, node));
   return table;
+}
+
+/**
+ * As in PostgreSQL, a new partition gets the parts of its parent first, and its own constraints in addition. Only a
+ * check with the name of an inherited one is merged with it.
+ */
+async function withPartitionConstraints(
+  ddl: DdlContext,
+  created: Table,
+  constraints: readonly ConstraintNode[],
+  parent: Table,
+): Promise<Table> {
+  const isMerged = ({ contype, conname }: ConstraintNode): boolean =>
+    contype === "CONSTR_CHECK" && parent.constraints.some(({ type, name }) => type === "check" && name === conname);
+  const merged = await withConstraints(ddl, created, constraints.filter(isMerged), []);
+  const { table } = await inheritParts(ddl, parent, merged);
+  const own = constraints.filter((node) => !isMerged(node));
+  return await withConstraints(ddl, table, own, []);
 }
 
 const BEFORE_FOREIGN_KEYS: ReadonlySet<ConstraintNode["contype"]> = new Set([
