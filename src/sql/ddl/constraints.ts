@@ -22,6 +22,7 @@ import { findCast } from "../functions/casts.ts";
 import { requireOnColumns } from "../query/bind/privileges.ts";
 import { notSupported } from "../sql-error.ts";
 import { namesOf } from "../syntax/node-tag.ts";
+import { hasDomainParts } from "../values/domain-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { columnNames, namingWork, uniqueName } from "./object-names.ts";
 import { checkTablespace, withParameters } from "./storage-options.ts";
@@ -315,14 +316,17 @@ function checkWritesNothing(ddl: DdlContext, { onUpdate, onDelete }: ForeignKey)
     throw ddl.error("42601", `invalid ON ${event} action for foreign key constraint containing generated column`);
 }
 
-/** Both columns must be comparable by key: the same type, or one that casts to the parent's. */
+/**
+ * Both columns must be comparable by key: the same type, or one that casts to the parent's. A cast to an array of a
+ * domain does not count, because each change of the parent would run the domain's checks as the owner of the child.
+ */
 export function checkTypes(ddl: DdlContext, name: string, column: Column, parent: Column): void {
   const { types } = ddl.change.catalog;
   const [child, other] = [column, parent].map(({ type }) => types.byOid(type)).map((type) => type?.base ?? type);
   if (child === undefined || other === undefined || child.oid === other.oid) return;
   if (
     (integers.includes(child.oid) && integers.includes(other.oid)) ||
-    findCast(child, other, "implicit") !== undefined
+    (findCast(child, other, "implicit") !== undefined && !hasDomainParts(other))
   )
     return;
   throw ddl.error("42804", `foreign key constraint "${name}" cannot be implemented`).with({

@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, section 39.1 of its documentation, for the order.
  */
 import { ByteWriter } from "../../base/bytes.ts";
+import type { Ownership } from "../catalog/acl.ts";
 import type { Table, View } from "../catalog/relation.ts";
 import type { Trigger, TriggerOperation } from "../catalog/trigger.ts";
 import { RowFormat } from "../query/run/row-file.ts";
@@ -149,17 +150,33 @@ async function readEvents({ file, chunk, format, firings }: SpilledEvents): Prom
   });
 }
 
-/** The events of deferred constraint triggers, newest first. Immutable, so a savepoint can keep them. */
-export interface DeferredEvents {
+/** The current user of a statement, and its `search_path`. */
+export interface TriggerCaller extends Ownership {
+  readonly searchPath: string;
+}
+
+export interface DeferredBatch {
   readonly events: readonly TriggerEvent[];
+  readonly caller: TriggerCaller;
+}
+
+/** The events of deferred constraint triggers, newest first. Immutable, so a savepoint can keep them. */
+export interface DeferredEvents extends DeferredBatch {
   readonly earlier: DeferredEvents | undefined;
   /** The memory of all of them. */
   readonly bytes: number;
 }
 
-/** Oldest first. */
-export function listDeferred(deferred: DeferredEvents | undefined): readonly TriggerEvent[] {
-  const parts: (readonly TriggerEvent[])[] = [];
-  for (let part = deferred; part !== undefined; part = part.earlier) parts.push(part.events);
-  return parts.reverse().flat();
+const isSameCaller = (a: TriggerCaller, b: TriggerCaller): boolean =>
+  a.owner === b.owner && a.ownerSerial === b.ownerSerial && a.searchPath === b.searchPath;
+
+/** Oldest first. Consecutive events of one caller are in one batch. */
+export function listDeferred(deferred: DeferredEvents | undefined): readonly DeferredBatch[] {
+  const batches: { readonly caller: TriggerCaller; readonly parts: (readonly TriggerEvent[])[] }[] = [];
+  for (let part = deferred; part !== undefined; part = part.earlier) {
+    const last = batches.at(-1);
+    if (last !== undefined && isSameCaller(last.caller, part.caller)) last.parts.push(part.events);
+    else batches.push({ caller: part.caller, parts: [part.events] });
+  }
+  return batches.reverse().map(({ caller, parts }) => ({ caller, events: parts.reverse().flat() }));
 }

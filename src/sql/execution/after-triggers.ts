@@ -4,12 +4,18 @@
  */
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Trigger, TriggerConstraint } from "../catalog/trigger.ts";
-import { bytesOfEvent, type StatementEvent, type TriggerEvent } from "../dml/trigger-events.ts";
+import {
+  bytesOfEvent,
+  type DeferredEvents,
+  listDeferred,
+  type StatementEvent,
+  type TriggerEvent,
+} from "../dml/trigger-events.ts";
 import { type TriggerFunction, triggerFunction } from "../dml/trigger-functions.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { TransitionTable } from "../query/routine-call.ts";
 import type { SessionExecution } from "./session-context.ts";
-import { restricted } from "./session-roles.ts";
+import { restricted, type SessionRoles } from "./session-roles.ts";
 
 export interface FiringContext {
   /** Each call returns a new statement, whose catalog has been verified. */
@@ -43,6 +49,16 @@ export async function fireEvents(events: readonly TriggerEvent[], context: Firin
   }
 }
 
+/** session-roles/deferred-as-caller */
+export async function fireDeferred(
+  deferred: DeferredEvents | undefined,
+  roles: SessionRoles,
+  context: FiringContext,
+): Promise<void> {
+  for (const { events, caller } of listDeferred(deferred))
+    await roles.runAsCaller(caller, () => fireEvents(events, context));
+}
+
 function withoutDeferred(
   events: readonly TriggerEvent[],
   { block, environment, owner }: SessionExecution,
@@ -61,7 +77,7 @@ function withoutDeferred(
   const earlier = block.state.deferredEvents;
   const bytes = deferred.reduce((sum, event) => sum + bytesOfEvent(event), earlier?.bytes ?? 0);
   environment.budget.checkCapacity(bytes);
-  block.state = { ...block.state, deferredEvents: { events: deferred, earlier, bytes } };
+  block.state = { ...block.state, deferredEvents: { events: deferred, caller: owner.roles.caller, earlier, bytes } };
   return immediate;
 }
 

@@ -20,12 +20,13 @@ import {
 } from "../dml/constraint-check.ts";
 import { checkKeys, type KeyContext, tryChecks } from "../dml/deferrable-keys.ts";
 import { checkReferences, isDeferrableCheck } from "../dml/references.ts";
-import { listDeferred, type TriggerEvents } from "../dml/trigger-events.ts";
+import type { TriggerEvents } from "../dml/trigger-events.ts";
 import { SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
-import { type FiringContext, fireEvents } from "./after-triggers.ts";
+import { type FiringContext, fireDeferred, fireEvents } from "./after-triggers.ts";
 import { CatalogOutdated, type CheckedStatement } from "./checked-statement.ts";
 import type { SessionExecution } from "./session-context.ts";
+import type { SessionRoles } from "./session-roles.ts";
 import { afterWrites, type StatementSetup } from "./statement-setup.ts";
 
 /** The key for ALL in `constraintModes`. No constraint has this OID. */
@@ -35,6 +36,7 @@ type AfterWork = Pick<ChangeWork, "triggers" | "isAction" | "firedBefore">;
 
 export class ConstraintChecks {
   readonly #setup: StatementSetup;
+  readonly #roles: SessionRoles;
   /** Set while checks run: the checks of each referential action so far, and how many of them are new in memory. */
   #queue: (readonly ConstraintCheck[])[] | undefined;
   #queued = 0;
@@ -43,8 +45,9 @@ export class ConstraintChecks {
   /** The statement that has caused them. */
   #cause: AfterWork | undefined;
 
-  constructor(setup: StatementSetup) {
+  constructor(setup: StatementSetup, roles: SessionRoles) {
     this.#setup = setup;
+    this.#roles = roles;
   }
 
   /** Runs or defers a statement's pending checks and triggers, after its rows are written. */
@@ -92,7 +95,7 @@ export class ConstraintChecks {
       const { deferredChecks, deferredEvents } = block.state;
       block.state = { ...block.state, deferredChecks: [], deferredEvents: undefined };
       await this.#check(deferredChecks, block);
-      await fireEvents(listDeferred(deferredEvents), { ...this.#firingContext(block), isDeferred: () => false });
+      await fireDeferred(deferredEvents, this.#roles, { ...this.#firingContext(block), isDeferred: () => false });
       if (deferredEvents !== undefined) check();
     }
   }
@@ -117,9 +120,9 @@ export class ConstraintChecks {
     block.state = { ...block.state, deferredChecks: deferredChecks.filter(shouldDefer) };
     const immediate = deferredChecks.filter((check) => !shouldDefer(check));
     await this.#check(immediate, block);
-    const events = listDeferred(block.state.deferredEvents);
+    const { deferredEvents } = block.state;
     block.state = { ...block.state, deferredEvents: undefined };
-    await fireEvents(events, this.#firingContext(block));
+    await fireDeferred(deferredEvents, this.#roles, this.#firingContext(block));
   }
 
   /** Returns all constraints with this name in the first schema that has one. */

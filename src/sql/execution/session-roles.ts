@@ -12,6 +12,9 @@
  *     owner, and these can leave nothing in the session that would later run as its user. Otherwise an "immutable"
  *     function that grants SUPERUSER to its author would succeed when an administrator rebuilds the index.
  *     Nor can they use what the session has left pending: its cursors and its deferred triggers.
+ * session-roles/deferred-as-caller. As in PostgreSQL 18, a deferred trigger runs as the user of the statement that has
+ *     deferred it. Otherwise SET CONSTRAINTS in a SECURITY DEFINER function would run the triggers of the caller's
+ *     temporary tables as its owner. It also gets that statement's search path, which the current user must not choose.
  * session-roles/trusted-code. A user with the permission `ddl` can change every function of the database, and have it
  *     run as another role: by a trigger, a referential action or a SECURITY DEFINER function. So a function reaches
  *     beyond its database, to roles and to other databases and their sessions, only if all these users are members of
@@ -33,6 +36,7 @@ import { plainRole, RoleCatalog, type RoleDraft, reachesBeyondDatabase } from ".
 import type { QueryPeers } from "../contract/activity.ts";
 import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
 import type { RoleClient } from "../ddl/privileges/role-changes.ts";
+import type { TriggerCaller } from "../dml/trigger-events.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
 import { type Portal, portalsCreated } from "../state/portal.ts";
@@ -179,6 +183,27 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** Runs a referential action on the table. */
   runAsOwner<T>(table: Owned, work: () => MaybePromise<T>): MaybePromise<T> {
     return table.owner === this.user ? work() : this.#runAs(this.#standInFor(table), work);
+  }
+
+  /** session-roles/deferred-as-caller */
+  get caller(): TriggerCaller {
+    const { settings } = this.#session;
+    const { user } = settings;
+    const serial = this.#assumed.get(user) ?? this.catalog.role(user)?.serial;
+    const current = this.#definer ?? { owner: user, ownerSerial: serial === 0 ? undefined : serial };
+    return { owner: current.owner, ownerSerial: current.ownerSerial, searchPath: settings.get("search_path") };
+  }
+
+  /** session-roles/deferred-as-caller */
+  async runAsCaller(caller: TriggerCaller, work: () => Promise<void>): Promise<void> {
+    if (caller.owner === this.user && !this.catalog.isReplaced(caller)) return await work();
+    const before = this.#session.settings;
+    this.#session.settings = before.set("search_path", caller.searchPath, true);
+    try {
+      await this.#runAs(caller, work);
+    } finally {
+      this.#session.settings = this.#session.settings.withLocalsOf(before, ["search_path"]);
+    }
   }
 
   /** session-roles/owners-code. Changes of settings, and new cursors, end with `work`. */

@@ -79,9 +79,10 @@ export class StatementSetup {
   readonly #pause = (): Promise<void> | undefined => this.#session.budget.pause();
   readonly #buckets = (): SqlBuckets => this.#session.buckets();
   readonly #currentKey = (name: string, table: Table): SqlValue => {
-    const { cursors, portals } = this.#session;
+    const { cursors, portals, roles } = this.#session;
     const cursor = portals.has(name) ? cursors.get(name) : undefined;
     if (cursor === undefined) throw new SqlError("34000", `cursor "${name}" does not exist`);
+    roles.checkCursor(cursor.portal);
     return cursor.currentKey(table);
   };
 

@@ -45,6 +45,8 @@ export interface PlanContext {
   readonly parameterTypes: readonly Oid[];
   /** A simple query has no parameters, so $1 is an error in it. Default: it may have some. */
   readonly hasParameters?: boolean;
+  /** The parameters are values of stored rows, so the checks of their domains must not run again. */
+  readonly hasStoredParameters?: boolean;
   /** The `RoutineVariables` of `bind/binding.ts`, for a statement of a routine. */
   readonly variables?: object | undefined;
   /** Functions that need the session, such as nextval and set_config. */

@@ -155,7 +155,7 @@ async function attemptDdl<T>(
       : CatalogChange.beginTemporary({ database: database.oid, store, statement: plain, temporary }, shared, draft);
   if (draft === undefined && lock !== undefined) withdrawChecks(change, announced);
   for (const { table } of block.state.deferredChecks) change.markPendingChecks(table);
-  for (const { firing } of listDeferred(block.state.deferredEvents))
+  for (const { firing } of listDeferred(block.state.deferredEvents).flatMap(({ events }) => events))
     if (firing.relation.kind === "table") change.markPendingChecks(firing.relation);
   const sequences = new NewSequences(services.sequences, (storage) => change.hasCreated(storage));
   const execution: SessionExecution = {

@@ -105,7 +105,7 @@ describe("session-roles/owners-code", () => {
       `create function act() returns int language plpgsql as 'begin return 1; end';
        create function disguised(int) returns int language plpgsql immutable as 'begin return act(); end';
        create table t (a int); insert into t values (1); create index on t (disguised(a));
-       create materialized view m as select act();
+       create materialized view m as select act(); create table other (a int);
        create or replace function act() returns int language plpgsql as
          $$ declare c refcursor := 'c'; word text; begin ${body}; return 1; end $$`,
     );
@@ -118,6 +118,7 @@ describe("session-roles/owners-code", () => {
       "fetch c into word; raise exception 'has read %', word",
       "execute 'fetch c' into word; raise exception 'has read %', word",
       "close c; open c for select spy(1)",
+      "execute 'delete from other where current of c'",
     ])("cannot use a cursor of the session: %s", async (body) => {
       const admin = await withBody(body);
       await succeeds(admin, "begin; declare c cursor for select word from closed");
@@ -145,6 +146,83 @@ describe("session-roles/owners-code", () => {
         "42501 cannot execute SET CONSTRAINTS within security-restricted operation",
       ]);
     });
+  });
+});
+
+describe("session-roles/deferred-as-caller", () => {
+  async function withTrigger() {
+    const { admin, eve } = await setUp();
+    await succeeds(
+      admin,
+      `create table log (name text); grant all on log to eve;
+       create function note() returns trigger language plpgsql as
+         'begin insert into log values (current_user); return null; end';
+       create table t (a int); grant insert on t to eve;
+       create constraint trigger note after insert on t initially deferred for each row execute function note();
+       create function flush() returns void security definer language sql as 'set constraints all immediate';
+       create function add() returns void security definer set search_path = public, pg_temp language sql as
+         'insert into t values (1)'`,
+    );
+    return { admin, eve };
+  }
+
+  test("SET CONSTRAINTS in a SECURITY DEFINER function runs each trigger as the user who deferred it", async () => {
+    const { eve } = await withTrigger();
+    await succeeds(eve, "begin; insert into t values (1); select add(); insert into t values (1); select flush()");
+    expect(await eve.run("select string_agg(name, ' '), current_user from log")).toEqual(["eve althing eve|eve"]);
+  });
+
+  test("the trigger lacks the privileges of the function's owner", async () => {
+    const { admin, eve } = await withTrigger();
+    await succeeds(admin, "revoke all on log from eve");
+    await succeeds(eve, "begin; insert into t values (1)");
+    expect(await eve.run("select flush()")).toEqual(["42501 permission denied for table log"]);
+  });
+
+  test("a temporary table of the committing user does not replace a table of the trigger", async () => {
+    const { admin, eve } = await withTrigger();
+    await succeeds(eve, "create temp table log (name text)");
+    await succeeds(eve, "select add()");
+    expect(await admin.run("select name from log")).toEqual(["althing"]);
+    expect(await eve.run("select current_setting('search_path'), count(*) from log")).toEqual(['"$user", public|0']);
+  });
+
+  test("the trigger does not run as a later role with the name of its caller", async () => {
+    const { admin } = await withTrigger();
+    await succeeds(admin, "create role old superuser");
+    await succeeds(admin, "begin; set role old; insert into t values (1); reset role");
+    await succeeds(admin, "alter role old rename to other; create role old superuser");
+    expect((await admin.run("commit")).at(-1)).toMatch(/^42501 /);
+  });
+});
+
+describe("the check of a foreign key does not run the checks of a domain", () => {
+  const tables = `create domain d as int check (spy(value) > 0); create table parent (a d[] primary key);
+    create table child (a d[] references parent initially deferred, top int references top on delete set null);
+    create function orphan() returns int language sql as $$ insert into child values ('{2}'); select 1 $$`;
+
+  test.each([
+    ["create materialized view m as select orphan() with no data", "refresh materialized view m"],
+    [
+      `insert into child values (null, 1);
+       create function change() returns trigger language plpgsql as $$ begin new.a = '{2}'; return new; end $$;
+       create trigger change before update on child for each row execute function change()`,
+      "delete from top",
+    ],
+  ])("as the user of statement %#", async (script, statement) => {
+    const { admin, eve } = await setUp();
+    await succeeds(admin, "create table top (a int primary key); insert into top values (1); grant all on top to eve");
+    await succeeds(eve, `${tables}; ${script}`);
+    expect((await admin.run(statement)).at(-1)).toMatch(/^23503 /);
+  });
+
+  test("as the owner of the child, whose column must have the type of the parent", async () => {
+    const { admin, eve } = await setUp();
+    await succeeds(admin, "create table top (a int primary key); grant all on top to eve");
+    await succeeds(eve, `${tables}; insert into parent values ('{1}')`);
+    expect((await admin.run("create table plain (a int[] references parent)")).at(-1)).toMatch(/^42804 /);
+    await succeeds(admin, "create table own (a d[] references parent)");
+    expect(await eve.run("delete from parent")).toEqual(["DELETE 1"]);
   });
 });
 

@@ -102,7 +102,7 @@ export class StatementRunner implements StatementServices {
     this.routines = new RoutineRunner(session);
     this.setup = new StatementSetup(session, this);
     this.#plans = new StatementPlans(session);
-    this.constraints = new ConstraintChecks(this.setup);
+    this.constraints = new ConstraintChecks(this.setup, session.roles);
     this.#templates = new TemplatePlans(session, this.setup);
     this.#followerReads = new FollowerReads(session.services.transactions);
     this.#direct = new DirectReads(session.services.transactions, this.setup.header);
@@ -556,7 +556,11 @@ export class StatementRunner implements StatementServices {
     const attempts = new StatementAttempts(this.session, statement.node, block);
     try {
       for (;;) {
-        const context = { ...this.setup.context(block, catalog, types), authority: undefined };
+        const context = {
+          ...this.setup.context(block, catalog, types),
+          authority: undefined,
+          hasStoredParameters: true,
+        };
         const planned = planStatement(statement, 0, context, this.session.services.plans);
         const latest = isLatest ? block.transaction.statement(isLatest) : undefined;
         const execution = this.setup.execution(block, catalog, parameters, latest);

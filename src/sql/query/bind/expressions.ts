@@ -57,7 +57,8 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
     binding.checkParameter(number, location);
     while (binding.parameters.length < number) binding.parameters.push(undefined);
     const dataType = binding.parameters[number - 1] ?? binding.type("unknown");
-    return checkedInput(binding, { type: "parameter", index: number - 1, dataType, typmod: -1, location });
+    const parameter: Expression = { type: "parameter", index: number - 1, dataType, typmod: -1, location };
+    return binding.context.hasStoredParameters === true ? parameter : checkedInput(binding, parameter);
   }
   if ("BoolExpr" in node) {
     const { boolop = "AND_EXPR", args = [] } = node.BoolExpr;
