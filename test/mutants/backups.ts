@@ -44,7 +44,7 @@ export const backupMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/backup/format/backup-collection.ts",
-        find: "if ((await this.access.target.get(manifestName(id))) === undefined) await",
+        find: "if (!isComplete) await",
         replace: "await",
       },
     ],

@@ -17,7 +17,7 @@ import { verifyChain } from "../../src/backup/verify-backup.ts";
 import { assert } from "../../src/base/assert.ts";
 import { hexOf } from "../../src/base/bytes.ts";
 import { AlthingError } from "../../src/base/errors.ts";
-import type { Timestamp } from "../../src/base/timestamp.ts";
+import { type Timestamp, timestamp } from "../../src/base/timestamp.ts";
 import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import { holdRows, newSnapshot, rowsAt } from "../../src/database/held-snapshot.ts";
@@ -394,6 +394,31 @@ test("an increment continues the backup of a job that failed at its very end (ba
   });
   await world.run(2, { ...calm, loads: [story] });
   expect((await (await world.open()).chainFor({})).backups).toHaveLength(2);
+});
+
+test("a manifest that arrives after its job has failed hides no other backup (backup/late-manifest)", async () => {
+  const world = new World();
+  const put = vi.spyOn(MemoryTarget.prototype, "put");
+  onTestFinished(() => put.mockRestore());
+  const story = storyOf(async (client) => {
+    const full = await world.backUp(client, "full");
+    world.fault = (operation, name) => {
+      if (operation === "put" && name.startsWith("backups/")) throw new AlthingError("QUOTA_EXCEEDED", "Cannot write");
+    };
+    const failed = await world.backUp(client, "incremental");
+    // The write is repeated as by a leader that was paused just before it, while its successor failed.
+    const late = put.mock.calls.find(([name]) => name === `backups/${failed.id}`) ?? expect.unreachable();
+    world.fault = () => undefined;
+    const next = await world.backUp(client, "incremental");
+    await new MemoryTarget({ files: world.files }).put(...late);
+    const collection = await world.open();
+    const { manifests, damaged } = await collection.list();
+    expect(manifests.map(({ id }) => id)).toEqual([full.id, next.id]);
+    expect(damaged).toMatchObject([{ id: failed.id }]);
+    const at = timestamp((manifests[0]?.to ?? 0) + 1);
+    await verifyChain(await collection.chainFor({ at }), { kernels: nodeKernels });
+  });
+  await world.run(2, { ...calm, loads: [story] });
 });
 
 test("after garbage collection has passed a hold, as on a full disk, the next full backup succeeds", async () => {

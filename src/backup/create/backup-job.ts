@@ -143,8 +143,7 @@ class BackupRun {
       ...{ bytes: sum(all, "bytes"), rawBytes: sum(all, "rawBytes") },
       ...{ rows: sum(rows, "count"), blobs: sum(blobs, "count") },
     };
-    await job.commit();
-    await collection.publish(manifest, { rows, blobs, meta, dropped });
+    await collection.publish(manifest, { rows, blobs, meta, dropped }, () => job.commit());
     return manifest;
   }
 
@@ -262,7 +261,7 @@ class BackupRun {
     if (retainMs === undefined) return;
     let expired = this.#saved.get("expired") as readonly string[] | undefined;
     if (expired === undefined) {
-      const own = (await collection.list()).manifests.filter(({ schedule }) => schedule === job.schedule);
+      const own = (await collection.allManifests()).filter(({ schedule }) => schedule === job.schedule);
       expired = expiredBackups(own, { retainMs, nowMs: this.#env.time.earliestMs() });
       // A backup whose manifest is gone would not be found again.
       if (expired.length > 0) await job.checkpoint("expired", expired);

@@ -11,12 +11,12 @@ import { type RowMerge, segmentCursor } from "../../keyspace/runs/row-merge.ts";
 import { SegmentWriter } from "../../keyspace/runs/segment-writer.ts";
 import { startOfKey } from "../../keyspace/version-export.ts";
 import { DATA_FORMAT } from "../../node/data-directory.ts";
-import { MemoryTarget } from "../testing/memory-target.ts";
+import { MemoryTarget, type TargetFault } from "../testing/memory-target.ts";
 import type { BackupChain } from "./backup-chain.ts";
 import { BackupCollection } from "./backup-collection.ts";
 import { blobLabel, DataFileWriter, spanLabel } from "./data-file.ts";
 import { FileFrames } from "./frames.ts";
-import { MARKER_FILE, type Manifest, positionJson } from "./manifest.ts";
+import { MARKER_FILE, type Manifest, manifestName, positionJson } from "./manifest.ts";
 import { nodeCodec } from "./node-backends.ts";
 
 const OWNER = { cluster: "orders", clusterId: "c1" };
@@ -220,6 +220,25 @@ test("removeIncomplete() keeps a backup that has a manifest (backup-job/publishe
   const { collection } = await threeBackups();
   await collection.removeIncomplete(idOf(2));
   expect((await collection.chainFor({})).backups).toHaveLength(3);
+});
+
+test("a manifest that arrives at any step of a removal is not listed (backup/late-manifest)", async () => {
+  for (let steps = 2; steps <= 5; steps++) {
+    const { target, collection } = await threeBackups();
+    const name = manifestName(idOf(3));
+    const manifest = target.files.get(name) ?? expect.unreachable();
+    let stepsLeft = steps;
+    const fault: TargetFault = (operation) => {
+      if (operation === "delete" && stepsLeft-- === 0) throw new Error("crash");
+    };
+    const access = { ...collection.access, target: new MemoryTarget({ files: target.files, fault }) };
+    await Promise.allSettled([(await BackupCollection.open(access)).remove(idOf(3))]);
+    await target.put(name, manifest);
+    expect(await collection.list()).toMatchObject({ manifests: { length: 2 }, damaged: [{ id: idOf(3) }] });
+    expect(await collection.allManifests()).toHaveLength(3); // for retention
+    await collection.removeIncomplete(idOf(3));
+    expect([...target.files.keys()].filter((file) => file.includes(idOf(3)))).toEqual([]);
+  }
 });
 
 test("backup-target/bounded-reads: a frame that declares a huge content is not decompressed", async () => {

@@ -38,7 +38,7 @@ import { backupError } from "./target.ts";
 export interface BackupListing {
   /** Ordered by `to`. */
   readonly manifests: readonly Manifest[];
-  /** Backups whose manifest cannot be read. */
+  /** Backups whose manifest cannot be read, or whose files were removed. */
   readonly damaged: readonly { readonly id: string; readonly error: AlthingError }[];
 }
 
@@ -101,7 +101,16 @@ export class BackupCollection {
     throw foreign(`it has the backups of another cluster (${collection.marker.cluster})`);
   }
 
-  async list(): Promise<BackupListing> {
+  list(): Promise<BackupListing> {
+    return this.#list((id) => this.#completeManifest(id));
+  }
+
+  /** All manifests that can be read, including those whose files were removed. Ordered by `to`. */
+  async allManifests(): Promise<readonly Manifest[]> {
+    return (await this.#list((id) => this.manifest(id))).manifests;
+  }
+
+  async #list(manifestOf: (id: string) => Promise<Manifest | undefined>): Promise<BackupListing> {
     const ids: string[] = [];
     for await (const { name } of this.access.target.list(MANIFESTS)) ids.push(name.slice(MANIFESTS.length));
     const manifests: Manifest[] = [];
@@ -110,7 +119,7 @@ export class BackupCollection {
     const read = async (): Promise<void> => {
       for (const id of queue) {
         try {
-          const manifest = await this.manifest(id);
+          const manifest = await manifestOf(id);
           if (manifest !== undefined) manifests.push(manifest);
         } catch (error) {
           if (!hasCode(error, "DATA_CORRUPT")) throw error;
@@ -125,6 +134,14 @@ export class BackupCollection {
   /** Undefined: there is no such backup. */
   async manifest(id: string): Promise<Manifest | undefined> {
     return isBackupId(id) ? await this.#read(manifestSchema, manifestName(id)) : undefined;
+  }
+
+  /** backup/late-manifest. Fails with DATA_CORRUPT if the files of the backup were removed. */
+  async #completeManifest(id: string): Promise<Manifest | undefined> {
+    const manifest = await this.manifest(id);
+    if (manifest === undefined || (await this.#has(contentsName(id)))) return manifest;
+    if (!(await this.#has(manifestName(id)))) return undefined; // retention has just removed the backup
+    throw missingContents(id);
   }
 
   /**
@@ -192,12 +209,15 @@ export class BackupCollection {
     if (dataFormat !== DATA_FORMAT) throw otherFormat(`backup ${id}`, "data format", dataFormat, DATA_FORMAT);
     checkReadableVersion(`use backup ${id}`, manifest.clusterVersion);
     const contents = await this.#read(contentsSchema, contentsName(id));
-    if (contents === undefined) throw damaged(`the backup file ${contentsName(id)}`, "it is missing");
+    if (contents === undefined) throw missingContents(id);
     return new OpenBackup(this.access, manifest, contents);
   }
 
-  /** backup/manifest-last. The data files must have been written. Fails with DATA_CORRUPT if one is missing. */
-  async publish(manifest: Manifest, contents: Contents): Promise<void> {
+  /**
+   * The data files must have been written (backup/manifest-last). Fails with DATA_CORRUPT if one is missing. `fence`
+   * must fail if the removal of the files may have begun (backup/late-manifest).
+   */
+  async publish(manifest: Manifest, contents: Contents, fence?: () => Promise<void>): Promise<void> {
     const { target } = this.access;
     const folder = dataFolder(manifest.id);
     const stored = new Map<string, number>();
@@ -209,8 +229,9 @@ export class BackupCollection {
       }
       stored.delete(`${folder}${name}`);
     }
-    stored.delete(contentsName(manifest.id));
-    await this.#write(contentsName(manifest.id), contents);
+    const hasContents = stored.delete(contentsName(manifest.id)); // of an earlier attempt (backup-job/same-files)
+    if (!hasContents) await this.#write(contentsName(manifest.id), contents);
+    await fence?.();
     await this.#write(manifestName(manifest.id), manifest);
     // The files of attempts that were repeated. A target that forbids deletions keeps them.
     for (const name of stored.keys()) await target.delete(name).catch(() => undefined);
@@ -220,14 +241,20 @@ export class BackupCollection {
   async remove(id: string): Promise<void> {
     const { target } = this.access;
     await target.delete(manifestName(id)); // backup/manifest-last
+    await target.delete(contentsName(id)); // backup/late-manifest
     const names: string[] = [];
     for await (const { name } of target.list(dataFolder(id))) names.push(name);
     for (const name of names) await target.delete(name);
   }
 
-  /** backup-job/published-stays. Removes the files of a failed job, unless it has written its manifest. */
+  /** backup-job/published-stays. Removes the files of a failed job, unless its backup is complete. */
   async removeIncomplete(id: string): Promise<void> {
-    if ((await this.access.target.get(manifestName(id))) === undefined) await this.remove(id);
+    const isComplete = (await this.#has(manifestName(id))) && (await this.#has(contentsName(id)));
+    if (!isComplete) await this.remove(id);
+  }
+
+  async #has(name: string): Promise<boolean> {
+    return (await this.access.target.get(name, { offset: 0, length: 1 })) !== undefined;
   }
 
   async #read<T>(schema: v.GenericSchema<unknown, T>, name: string): Promise<T | undefined> {
@@ -250,6 +277,8 @@ function parse<T>(schema: v.GenericSchema<unknown, T>, bytes: Uint8Array, name: 
     throw damaged(`the backup file ${name}`, "its content is invalid", cause);
   }
 }
+
+const missingContents = (id: string): AlthingError => damaged(`the backup file ${contentsName(id)}`, "it is missing");
 
 function otherFormat(what: string, format: string, found: number, supported: number): AlthingError {
   return backupError(

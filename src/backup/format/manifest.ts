@@ -6,8 +6,11 @@
  *     data/ID/contents        the list of its data files
  *     data/ID/NAME            data files (`data-file.ts`): rows, blobs, or the state of the meta group
  *
- * backup/manifest-last. The manifest is written after all other files of its backup, and is deleted before them. So a
- *     backup that is listed is complete, and files without a manifest are garbage.
+ * backup/manifest-last. The manifest is written after all other files of its backup, and is deleted before them. So
+ *     files without a manifest are garbage.
+ * backup/late-manifest. A target cannot reject the manifest of a deposed leader, which may arrive after the files were
+ *     removed. So a backup is complete only if `contents` exists too. That file is written once, before the leader's
+ *     last fenced write, and is deleted before the data files.
  * backup/covers-interval. An increment has every version in (from, to], and `from` is the `to` of its parent. A full
  *     backup also has the versions that are visible at `from`. So a backup and its ancestors contain the keyspace at
  *     every timestamp in [from, to].
