@@ -260,6 +260,27 @@ describe("Election", () => {
     expect(await leader(f)).toBe("other");
   });
 
+  // The client's first node was cut off from the others, and sends the command when it has a leader again.
+  test("a cancelled campaign that is applied late does not overwrite a proclaimed value", async () => {
+    const f = await open();
+    const propose = f.group.submit.bind(f.group);
+    const held: (() => void)[] = [];
+    f.group.submit = (...proposal) => void held.push(() => propose(...proposal));
+    const controller = new AbortController();
+    const request = CampaignRequest.make({ name, lease: lease(1), value: b("one") });
+    const stale = f.coordination.elections.campaign(request, { signal: controller.signal });
+    const failing = expect(stale).rejects.toMatchObject({ grpc: 1 });
+    await settle();
+    expect(held.length).toBe(1);
+    controller.abort();
+    f.group.submit = propose;
+    const won = await campaign(f, 1, "one");
+    await f.coordination.elections.proclaim(ProclaimRequest.make({ leader: won.leader, value: b("uno") }));
+    for (const late of held) late();
+    await failing;
+    expect(await leader(f)).toBe("uno");
+  });
+
   test("a candidate that is cancelled at the moment of its election does not lead", async () => {
     const f = await open();
     const controller = new AbortController();

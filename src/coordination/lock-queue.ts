@@ -18,6 +18,9 @@
  *     revision 12   node 2 creates jobs/9 for a call, and is paused
  *     revision 13   the client repeats the call on node 1, which writes jobs/9 again and later returns with the lock
  *                   node 2 resumes and finds the connection closed. jobs/9 has changed since 12, so it stays.
+ *
+ * Replacing the value of a key takes a second command, as in etcd, which is sent only if the caller still waits. The
+ * first command of an abandoned campaign may be applied much later, and must not overwrite a value proclaimed since.
  */
 import { assert } from "../base/assert.ts";
 import { concatBytes, utf8 } from "../base/bytes.ts";
@@ -105,16 +108,25 @@ export class LockQueue {
   async #createKey(name: Uint8Array, lease: bigint, value: Uint8Array, signal: AbortSignal): Promise<LockQueueEntry> {
     const owner = lease === 0n ? await this.#newLease({ signal }) : lease;
     const key = keyOf(name, owner);
-    const request = TxnRequest.make({
-      success: [
-        { request: { type: "requestPut", value: { key, value, lease: owner } } },
-        { request: { type: "requestRange", value: { key } } },
-      ],
-    });
+    const write: RequestOpInput[] = [
+      { request: { type: "requestPut", value: { key, value, lease: owner } } },
+      { request: { type: "requestRange", value: { key } } },
+    ];
+    // False if the key does not exist.
+    const hasOtherValue = {
+      target: CompareTarget.VALUE,
+      result: CompareResult.NOT_EQUAL,
+      key,
+      targetUnion: { type: "value", value },
+    } as const;
     signal.throwIfAborted();
     // Without the signal, because a command that was sent is executed even if its caller aborts. The key must then be
     // known here, so that it can be deleted.
-    const response = await this.#kv.txn(request);
+    let response = await this.#kv.txn(TxnRequest.make({ compare: [hasOtherValue], failure: write }));
+    if (response.succeeded) {
+      signal.throwIfAborted();
+      response = await this.#kv.txn(TxnRequest.make({ success: write }));
+    }
     const [, written] = response.responses.map(onlyKey);
     assert(written !== undefined, "a transaction reads the key that it has written");
     return { key, revision: written.createRevision, lease: owner, modRevision: written.modRevision };
