@@ -13,13 +13,13 @@ import {
   type LeaseKeepAliveRequest,
   type LeaseKeepAliveResponse,
   type LeaseLeasesResponse,
-  LeaseRevokeRequest,
+  type LeaseRevokeRequest,
   type LeaseRevokeResponse,
   type LeaseTimeToLiveRequest,
   type LeaseTimeToLiveResponse,
 } from "./messages.ts";
 import { etcdErrorOf, type ReplicatedStore, resultOf } from "./replicated-store.ts";
-import { CommandTag, command, LeaseGrant } from "./store/command.ts";
+import { CommandTag, command, LeaseGrant, LeaseRevoke } from "./store/command.ts";
 import type { Lease } from "./store/lease-table.ts";
 import { FOUND_BYTES_MAX } from "./store/range.ts";
 import { bytesOfName } from "./store/record.ts";
@@ -72,8 +72,9 @@ export class LeaseService {
     return id === 0n ? 1n : id;
   }
 
-  async revoke(request: LeaseRevokeRequest, options?: CallOptions): Promise<LeaseRevokeResponse> {
-    const bytes = command(CommandTag.leaseRevoke, LeaseRevokeRequest, request);
+  /** With `owner`, a lease that another user has granted is not found. */
+  async revoke({ id }: LeaseRevokeRequest, options?: CallOptions, owner = ""): Promise<LeaseRevokeResponse> {
+    const bytes = command(CommandTag.leaseRevoke, LeaseRevoke, { id, owner });
     const { revision } = resultOf(await this.#store.propose(bytes, { ...options, urgent: true }), "lease-revoke");
     return { header: this.#store.header(revision) };
   }

@@ -20,6 +20,18 @@ class LeaseFixture extends Fixture {
   async left(id: bigint): Promise<number> {
     return (await this.coordination.leases.timeToLive(LeaseTimeToLiveRequest.make({ id }))).ttl;
   }
+  /** Advances the clock. The one command that is proposed meanwhile follows a revocation and a new grant of `id`. */
+  async regrantBeforeCommand(advanceMs: number, id: bigint, ttl: number): Promise<void> {
+    const propose = this.group.submit.bind(this.group);
+    const held: (() => void)[] = [];
+    this.group.submit = (...proposal) => void held.push(() => propose(...proposal));
+    await this.clock.advance(advanceMs);
+    expect(held.length).toBe(1);
+    this.group.submit = propose;
+    const calls = [this.coordination.leases.revoke(LeaseRevokeRequest.make({ id })), this.grant(id, ttl)];
+    for (const late of held) late();
+    await Promise.all(calls);
+  }
 }
 
 describe("granting", () => {
@@ -50,6 +62,16 @@ describe("granting", () => {
       grpc: 5,
       message: "etcdserver: requested lease not found",
     });
+  });
+
+  test("a user's late revocation does not end another user's lease with the same id", async () => {
+    const { leases } = new LeaseFixture().coordination;
+    const request = LeaseGrantRequest.make({ id: 5n, ttl: 10 });
+    await leases.grant(request, {}, "ann");
+    const calls = [leases.revoke(request, {}, "ann"), leases.grant(request, {}, "bob")];
+    await expect(leases.revoke(request, {}, "ann")).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
+    await Promise.all(calls);
+    expect(leases.find(5n)?.owner).toBe("bob");
   });
 
   test("time to live counts down, and lists the keys", async () => {
@@ -118,6 +140,16 @@ describe("expiry", () => {
     await f.grant(1n, 100);
     await f.clock.advance(10_000);
     expect(await f.left(1n)).toBe(90);
+  });
+
+  test("a late expiry does not end a new lease with the same id (lessor/same-grant)", async () => {
+    const f = new LeaseFixture();
+    await f.grant(1n, 3);
+    await f.regrantBeforeCommand(3_100, 1n, 3);
+    await f.clock.advance(2_900);
+    expect(f.store.leases.size).toBe(1);
+    await f.clock.advance(200);
+    expect(f.store.leases.size).toBe(0);
   });
 
   test("a failed revocation is retried", async () => {
@@ -249,6 +281,15 @@ describe("lease checkpoints", () => {
     f.group.stepDown();
     f.group.lead();
     expect(await f.left(1n)).toBe(60);
+  });
+
+  test("a late checkpoint does not shorten a new lease with the same id (lessor/same-grant)", async () => {
+    const f = new LeaseFixture(options);
+    await f.grant(1n, 15);
+    await f.regrantBeforeCommand(11_000, 1n, 100);
+    f.group.stepDown();
+    f.group.lead();
+    expect(await f.left(1n)).toBe(100);
   });
 
   test("a renewal withdraws the checkpoint before it is acknowledged", async () => {

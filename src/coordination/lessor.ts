@@ -7,6 +7,8 @@
  *     expire late.
  * lessor/expire-in-term. A lease expires through a command in the log that carries the leader's term. In any other term
  *     the command is a no-op, so a leader that was paused and replaced cannot expire a lease.
+ * lessor/same-grant. An expiry and a checkpoint name the serial of their lease. A client may revoke the lease and grant
+ *     its id again before the command is applied, and the command is then a no-op.
  * lessor/confirmed-renewal. A renewal is acknowledged only after confirming that this node was still the leader after
  *     the request arrived. The new TTL starts at the arrival.
  *
@@ -29,9 +31,8 @@ import type { Outcome } from "../group/outcome.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { Observer } from "../ports/observer.ts";
 import { EtcdError } from "./etcd-error.ts";
-import type { LeaseCheckpoint } from "./messages.ts";
 import { etcdErrorOf } from "./replicated-store.ts";
-import { CommandTag, command, LeaseCheckpoints, LeaseExpire } from "./store/command.ts";
+import { CommandTag, command, type LeaseCheckpoint, LeaseCheckpoints, LeaseExpire } from "./store/command.ts";
 import type { Lease, LeaseListener, LeaseTable } from "./store/lease-table.ts";
 import type { StoreResult } from "./store/store-result.ts";
 
@@ -53,6 +54,7 @@ export interface LessorOptions {
 
 interface Deadline {
   readonly id: bigint;
+  readonly serial: number;
   atMs: number;
   /** How many checkpoints of this lease were proposed, and how many of them were withdrawn. */
   checkpoints: number;
@@ -140,8 +142,8 @@ export class Lessor implements LeaseListener {
 
   /** Writes a checkpoint with a remaining time of 0, which means the full TTL. */
   async #withdrawCheckpoints(state: Leading, deadline: Deadline): Promise<void> {
-    const { checkpoints } = deadline; // later checkpoints follow the withdrawal in the log, and stay valid
-    const outcome = await this.#writeCheckpoints(state, [{ id: deadline.id, remainingTtl: 0 }]);
+    const { id, serial, checkpoints } = deadline; // later checkpoints follow the withdrawal in the log, and stay valid
+    const outcome = await this.#writeCheckpoints(state, [{ id, serial, remainingTtl: 0 }]);
     const isDone = outcome.type === "committed" && outcome.result.type !== "error" && this.#state === state;
     if (!isDone) throw new EtcdError("NO_LEADER");
     deadline.withdrawn = Math.max(deadline.withdrawn, checkpoints);
@@ -222,6 +224,7 @@ export class Lessor implements LeaseListener {
   #addDeadline(state: Leading, lease: Lease, atMs: number): void {
     const deadline: Deadline = {
       id: lease.id,
+      serial: lease.serial,
       atMs,
       checkpoints: lease.remainingTtl === 0 ? 0 : 1,
       withdrawn: 0,
@@ -266,7 +269,7 @@ export class Lessor implements LeaseListener {
   #endLease(state: Leading, deadline: Deadline): void {
     deadline.waiters ??= [];
     const { handle, observer } = this.#options;
-    const { id } = deadline;
+    const { id, serial } = deadline;
     observer.observe({ type: "lease-expired", lease: id.toString(16), term: state.term });
     const done = (outcome: Outcome<StoreResult>): void => {
       // The lease has ended, or this node no longer leads
@@ -277,7 +280,8 @@ export class Lessor implements LeaseListener {
       state.queue.push({ atMs: deadline.atMs, deadline });
       this.#scheduleExpiry(state);
     };
-    handle.submit(command(CommandTag.leaseExpire, LeaseExpire, { id, term: state.term }), done, { urgent: true });
+    const bytes = command(CommandTag.leaseExpire, LeaseExpire, { id, serial, term: state.term });
+    handle.submit(bytes, done, { urgent: true });
   }
 
   // Checkpoints
@@ -297,14 +301,14 @@ export class Lessor implements LeaseListener {
     const nowMs = clock.monotonicMs();
     const checkpoints: LeaseCheckpoint[] = [];
     for (const deadline of state.deadlines.values()) {
-      const { id, atMs, waiters } = deadline;
+      const { id, serial, atMs, waiters } = deadline;
       const lease = table.get(id);
       const remainingTtl = Math.ceil((atMs - nowMs) / 1_000);
       // Only leases that are longer than the interval, and only if their remaining time has changed.
       if (lease === undefined || waiters !== undefined || lease.ttl * 1_000 <= checkpointIntervalMs) continue;
       if (remainingTtl < 1 || remainingTtl >= lease.ttl || remainingTtl === lease.remainingTtl) continue;
       deadline.checkpoints++;
-      checkpoints.push({ id, remainingTtl });
+      checkpoints.push({ id, serial, remainingTtl });
     }
     // The results do not matter: without a checkpoint the next leader gives a lease more time, not less.
     for (let i = 0; i < checkpoints.length; i += CHECKPOINTS_PER_COMMAND) {

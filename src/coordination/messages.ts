@@ -252,12 +252,6 @@ export type LeaseRevokeRequest = Infer<typeof LeaseRevokeRequest>;
 export const LeaseRevokeResponse = message({ header: nested(1, ResponseHeader) });
 export type LeaseRevokeResponse = Infer<typeof LeaseRevokeResponse>;
 
-export const LeaseCheckpoint = message({
-  id: field(1, "int64", "ID"),
-  remainingTtl: field(2, "int53", "remaining_TTL"),
-});
-export type LeaseCheckpoint = Infer<typeof LeaseCheckpoint>;
-
 export const LeaseKeepAliveRequest = message({ id: field(1, "int64", "ID") });
 export type LeaseKeepAliveRequest = Infer<typeof LeaseKeepAliveRequest>;
 export const LeaseKeepAliveResponse = message({

@@ -4,6 +4,7 @@
  *
  * - A lease does not end before its time to live, counted from when the last acknowledged renewal was sent (lessor/never-early of
  *   `lessor.ts`).
+ * - That also holds for a lease with the id of one that was revoked just as it expired (lessor/same-grant).
  * - A lease that is revoked, or no longer renewed, ends, and its key is deleted.
  * - A counter that clients increase by compare-and-swap contains every acknowledged step, and no step that was never
  *   requested.
@@ -41,6 +42,7 @@ const ENDS_WITHIN_MS = 20_000;
 const FIRST = 2;
 const HOLDERS = 3;
 const COUNTERS = 2;
+const REUSERS = 6;
 const counterKey = utf8("counter");
 const keyOf = (id: bigint): Uint8Array => utf8(`lease/${id}`);
 
@@ -136,6 +138,32 @@ async function hold(client: Client, left: bigint[]): Promise<number> {
     if (client.random.chance(0.3)) await tenancy.revoke();
   }
   return looks;
+}
+
+/** Revokes a lease at about the time of its expiry, and grants its id again without waiting for the response. */
+async function reuse(client: Client): Promise<number> {
+  let reused = 0;
+  for (let i = 0; !client.stopping; i++) {
+    const id = BigInt(client.number * 100_000 + i + 1);
+    const request = LeaseGrantRequest.make({ id, ttl: TTL_SECONDS });
+    const first = await once(client, "grant", ({ coordination }) => coordination.leases.grant(request));
+    if (first === undefined) continue;
+    await client.sleep(TTL_MS - client.random.below(12));
+    const sentMs = client.nowMs;
+    const second = await once(client, "grant again", async ({ coordination: { leases } }) => {
+      const [, granted] = await Promise.allSettled([leases.revoke({ id }), leases.grant(request)]);
+      return granted.status;
+    });
+    if (second !== "fulfilled") continue;
+    await client.sleep(100);
+    const left = await once(client, "time to live", ({ coordination }) =>
+      coordination.leases.timeToLive({ id, keys: false }),
+    );
+    const isOver = client.nowMs >= sentMs + TTL_MS - DRIFT_MS;
+    assert(left?.ttl !== -1 || isOver, "a lease ended with the earlier one of its id", { id });
+    reused++;
+  }
+  return reused;
 }
 
 async function allEnd(client: Client, left: readonly bigint[]): Promise<void> {
@@ -238,7 +266,7 @@ async function usurp(client: Client): Promise<void> {
 }
 
 describe.each(upperLayerEngines)("coordination on %s", (consensus) => {
-  const total = { steps: 0, looks: 0, revisions: 0, turns: 0 };
+  const total = { steps: 0, looks: 0, revisions: 0, turns: 0, reused: 0 };
 
   test.each([1, 2, 3])("leases, transactions and watches survive changes of leaders, seed %i", async (seed) => {
     const faults = {
@@ -256,7 +284,7 @@ describe.each(upperLayerEngines)("coordination on %s", (consensus) => {
     const counted: number[] = [];
     const result = await runSimulation<KvSimNode>({
       ...scenario,
-      clients: HOLDERS + COUNTERS + 2,
+      clients: HOLDERS + COUNTERS + 2 + REUSERS,
       client: async (client) => {
         if (client.number <= HOLDERS) {
           seen.looks += await hold(client, left);
@@ -267,7 +295,11 @@ describe.each(upperLayerEngines)("coordination on %s", (consensus) => {
           while (last === undefined) last = await readCounter(client);
           counted.push(last.value);
         } else if (client.number === HOLDERS + COUNTERS + 1) seen.revisions += await follow(client);
-        else await usurp(client);
+        else if (client.number === HOLDERS + COUNTERS + 2) await usurp(client);
+        else {
+          const reused = await reuse(client);
+          total.reused += reused;
+        }
       },
     });
     expect(counted).toHaveLength(COUNTERS);
@@ -317,6 +349,7 @@ describe.each(upperLayerEngines)("coordination on %s", (consensus) => {
   test("the runs had leaders that changed, leases that were checked, steps and revisions", () => {
     expect(total.turns).toBeGreaterThan(30);
     expect(total.looks).toBeGreaterThan(30);
+    expect(total.reused).toBeGreaterThan(15);
     expect(total.steps).toBeGreaterThan(60);
     expect(total.revisions).toBeGreaterThan(150);
   });

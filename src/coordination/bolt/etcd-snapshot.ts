@@ -120,17 +120,24 @@ export function contentOfEtcd(file: BoltFile): SnapshotContent {
   const own = head === undefined ? undefined : decodeSnapshotHead(head);
   if (own?.state.revision === revision) {
     const state = { ...own.state, compactRevision: Math.max(own.state.compactRevision, compactRevision) };
-    const owners = new Map(own.leases.map(({ id, owner }) => [id, owner]));
-    const owned = leases.map((lease) => ({ ...lease, owner: owners.get(lease.id) ?? "" }));
+    const ownFields = new Map(own.leases.map(({ id, serial, owner }) => [id, { serial, owner }]));
+    const owned = leases.map((lease) => ({ ...lease, ...ownFields.get(lease.id) }));
     return { ...own, state, leases: owned, records: () => recordsOf(file) };
   }
-  const unset = { lastMemberId: 0, timestampBound: 0, directoryVersion: 0, directoryCount: 0, alarms: [] };
+  const unset = {
+    lastMemberId: 0,
+    lastLeaseSerial: 0,
+    timestampBound: 0,
+    directoryVersion: 0,
+    directoryCount: 0,
+    alarms: [],
+  };
   return { state: { ...unset, revision, compactRevision }, leases, directory: [], records: () => recordsOf(file) };
 }
 
 function leaseOf(value: Uint8Array): readonly [id: bigint, lease: SnapshotLease] {
   const { id, ttl, remainingTtl } = Lease.decode(value);
-  return [id, { id, ttl: Math.max(1, ttl), remainingTtl: Math.max(0, remainingTtl), owner: "" }];
+  return [id, { id, serial: 0, ttl: Math.max(1, ttl), remainingTtl: Math.max(0, remainingTtl), owner: "" }];
 }
 
 function* recordsOf(file: BoltFile): Generator<StoredRecord, void, undefined> {

@@ -49,7 +49,7 @@ export function freezeSnapshot(
   format: SnapshotFormat = "snapshot",
 ): MachineSnapshot {
   const { state, mvcc } = data;
-  const leases = data.leases.all().map(({ id, ttl, remainingTtl, owner }) => ({ id, ttl, remainingTtl, owner }));
+  const leases = data.leases.all().map(({ keys: _, ...lease }) => lease);
   const directory = data.directory.list("");
   const frozen = data.freezeHistory(mvcc.recordCount);
   const local = async function* (): AsyncGenerator<Uint8Array> {

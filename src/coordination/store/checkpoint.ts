@@ -33,6 +33,8 @@ const COMPACTED_KEY = stateKey(0x63); // "c"
 const ENTRY_PREFIX = stateKey(0x64); // "d"
 const entryBounds = { from: ENTRY_PREFIX, to: stateKey(0x65) } as const;
 const INSTALLING_KEY = stateKey(0x69); // "i"
+/** The row of a lease, without the owner. */
+const LEASE_BYTES = 24;
 const LOAD_BATCH = 5_000;
 const INSTALL_BATCH_BYTES = 4 * 1024 * 1024;
 
@@ -162,16 +164,18 @@ function loadDirectory(engine: Engine, { directoryVersion, directoryCount }: Sto
 function leaseRow(id: bigint, lease: Lease | undefined): EngineWrite {
   const key = leaseKey(id);
   if (lease === undefined) return { type: "delete", key };
-  const value = concatBytes([new Uint8Array(16), utf8(lease.owner)]);
-  const view = new DataView(value.buffer, value.byteOffset, 16);
+  const value = concatBytes([new Uint8Array(LEASE_BYTES), utf8(lease.owner)]);
+  const view = new DataView(value.buffer, value.byteOffset, LEASE_BYTES);
   view.setBigUint64(0, BigInt(lease.ttl));
   view.setBigUint64(8, BigInt(lease.remainingTtl));
+  view.setBigUint64(16, BigInt(lease.serial));
   return { type: "put", key, value };
 }
 
 function decodeLease(key: Uint8Array, value: Uint8Array): SnapshotLease {
-  if (value.length < 16) throw new AlthingError("DATA_CORRUPT", "Cannot load the store: a lease is damaged");
-  const view = new DataView(value.buffer, value.byteOffset, 16);
+  if (value.length < LEASE_BYTES) throw new AlthingError("DATA_CORRUPT", "Cannot load the store: a lease is damaged");
+  const view = new DataView(value.buffer, value.byteOffset, LEASE_BYTES);
   const [ttl, remainingTtl] = [Number(view.getBigUint64(0)), Number(view.getBigUint64(8))];
-  return { id: leaseIdOf(key), ttl, remainingTtl, owner: fromUtf8(value.subarray(16)) };
+  const serial = Number(view.getBigUint64(16));
+  return { id: leaseIdOf(key), serial, ttl, remainingTtl, owner: fromUtf8(value.subarray(LEASE_BYTES)) };
 }

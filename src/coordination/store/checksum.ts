@@ -75,6 +75,8 @@ export function hashOf(result: HashResult): number {
 
 /** The replicated state except keys and their history. */
 export function othersAsBytes({ leases, directory, state }: StoreData): Uint8Array[] {
-  const rows = leases.all().map(({ id, ttl, remainingTtl, owner }) => utf8(`${id} ${ttl} ${remainingTtl}${owner};`));
+  const rows = leases
+    .all()
+    .map(({ id, serial, ttl, remainingTtl, owner }) => utf8(`${id} ${serial} ${ttl} ${remainingTtl}${owner};`));
   return [encodeState(state), ...rows, ...directory.list("").map(encodeEntry)];
 }

@@ -2,7 +2,6 @@
 import { field, type Infer, message, repeatedNested } from "../../base/protobuf.ts";
 import { Slab } from "../../base/slab.ts";
 import type { DirectoryUpdate } from "../directory.ts";
-import { LeaseCheckpoint } from "../messages.ts";
 
 /** Never change these numbers, because logs on disk contain them. */
 export const CommandTag = {
@@ -32,8 +31,15 @@ export type CommandTag = (typeof CommandTag)[keyof typeof CommandTag];
 export const LeaseGrant = message({ ttl: field(1, "int53"), id: field(2, "int64"), owner: field(3, "string") });
 export type LeaseGrant = Infer<typeof LeaseGrant>;
 
-export const LeaseExpire = message({ id: field(1, "int64"), term: field(2, "uint53") });
+/** `LeaseRevokeRequest` with the owner that the lease must have. Empty: any. */
+export const LeaseRevoke = message({ id: field(1, "int64"), owner: field(2, "string") });
+export type LeaseRevoke = Infer<typeof LeaseRevoke>;
+
+export const LeaseExpire = message({ id: field(1, "int64"), term: field(2, "uint53"), serial: field(3, "uint53") });
 export type LeaseExpire = Infer<typeof LeaseExpire>;
+
+const LeaseCheckpoint = message({ id: field(1, "int64"), remainingTtl: field(2, "int53"), serial: field(3, "uint53") });
+export type LeaseCheckpoint = Infer<typeof LeaseCheckpoint>;
 
 /** The remaining times of leases. A no-op in any term but `term`. */
 export const LeaseCheckpoints = message({ term: field(1, "uint53"), checkpoints: repeatedNested(2, LeaseCheckpoint) });

@@ -2,8 +2,9 @@
 import { assert } from "../../base/assert.ts";
 import type { SliceMeter, Steps } from "../../base/slices.ts";
 import type { ApplyPoint } from "../../group/state-machine.ts";
-import { AlarmType, DeleteRangeRequest, LeaseRevokeRequest, TxnRequest } from "../messages.ts";
-import { CommandTag, LeaseExpire } from "./command.ts";
+import { AlarmType, DeleteRangeRequest, TxnRequest } from "../messages.ts";
+import { CommandTag, LeaseExpire, LeaseRevoke } from "./command.ts";
+import type { Lease } from "./lease-table.ts";
 import type { StoreData } from "./store-data.ts";
 import type { StoreResult } from "./store-result.ts";
 import { deleteInSlices, executeTxn, hasPut } from "./txn.ts";
@@ -32,14 +33,19 @@ export function* largeCommand(
       return yield* deleteRange(data, DeleteRangeRequest.decode(body), meter);
     case CommandTag.txn:
       return yield* transact(data, TxnRequest.decode(body), meter);
-    case CommandTag.leaseRevoke:
-      return yield* revokeLease(data, LeaseRevokeRequest.decode(body).id, meter);
+    case CommandTag.leaseRevoke: {
+      const { id, owner } = LeaseRevoke.decode(body);
+      const lease = data.leases.get(id);
+      return yield* revokeLease(data, owner === "" || lease?.owner === owner ? lease : undefined, meter);
+    }
     default: {
       assert(tag === CommandTag.leaseExpire, "a command that may be large", { tag });
       // The command carries the term of the leader whose clock expired the lease. If another leader appended this
       // entry, the client may have renewed the lease with that leader, so the command is void (etcd issue 15247).
-      const { id, term } = LeaseExpire.decode(body);
-      return term === point.term ? yield* revokeLease(data, id, meter) : { type: "error", error: "FENCED" };
+      const { id, term, serial } = LeaseExpire.decode(body);
+      if (term !== point.term) return { type: "error", error: "FENCED" };
+      const lease = data.leases.get(id);
+      return yield* revokeLease(data, lease?.serial === serial ? lease : undefined, meter); // lessor/same-grant
     }
   }
 }
@@ -56,12 +62,11 @@ function* transact({ mvcc, leases, alarms }: StoreData, request: TxnRequest, met
   return yield* executeTxn(mvcc, leases, request, meter);
 }
 
-function* revokeLease({ mvcc, leases }: StoreData, id: bigint, meter: SliceMeter): Steps<StoreResult> {
-  const lease = leases.get(id);
+function* revokeLease({ mvcc, leases }: StoreData, lease: Lease | undefined, meter: SliceMeter): Steps<StoreResult> {
   if (lease === undefined) return { type: "error", error: "LEASE_NOT_FOUND" };
   mvcc.begin();
   yield* mvcc.deleteLeased(lease.keys, meter);
   const revision = mvcc.commit();
-  leases.revoke(id);
+  leases.revoke(lease.id);
   return { type: "lease-revoke", revision };
 }

@@ -7,6 +7,8 @@ import type { KeyEntry } from "./key-index.ts";
 
 export interface Lease {
   readonly id: bigint;
+  /** The number of its grant, which distinguishes it from other leases with the same id. 0: imported from etcd. */
+  readonly serial: number;
   /** The full TTL, in seconds. */
   readonly ttl: number;
   /** The remaining time of the last lease checkpoint, in seconds. 0: there is none, so the full TTL applies. */
@@ -27,6 +29,8 @@ export interface LeaseListener {
 export class LeaseTable {
   #leases = new Map<bigint, Lease>();
   listener: LeaseListener | undefined;
+  /** The serial of the newest grant. */
+  lastSerial = 0;
   /** The ids of the leases that changed since the last checkpoint of the store. */
   #changed = new Set<bigint>();
 
@@ -54,23 +58,23 @@ export class LeaseTable {
   }
 
   grant(id: bigint, ttl: number, owner: string): Lease {
-    const lease = this.load({ id, ttl, remainingTtl: 0, owner });
+    const lease = this.load({ id, serial: ++this.lastSerial, ttl, remainingTtl: 0, owner });
     this.#changed.add(id);
     this.listener?.granted(lease);
     return lease;
   }
 
   /** Adds a lease from a checkpoint or a snapshot. The listener is not called. */
-  load({ id, ttl, remainingTtl, owner }: Omit<Lease, "keys">): Lease {
+  load({ id, serial, ttl, remainingTtl, owner }: Omit<Lease, "keys">): Lease {
     assert(!this.#leases.has(id), "a lease is granted once", { id });
-    const lease: Lease = { id, ttl, remainingTtl, owner, keys: new Set() };
+    const lease: Lease = { id, serial, ttl, remainingTtl, owner, keys: new Set() };
     this.#leases.set(id, lease);
     return lease;
   }
 
-  checkpoint(id: bigint, remainingTtl: number): void {
+  checkpoint(id: bigint, serial: number, remainingTtl: number): void {
     const lease = this.#leases.get(id);
-    if (lease === undefined) return;
+    if (lease?.serial !== serial) return; // lessor/same-grant
     lease.remainingTtl = remainingTtl;
     this.#changed.add(id);
   }

@@ -3,7 +3,7 @@
  * revision, so that the engine has the history in order.
  *
  *     0x01 main:u64 sub:u64      →  flags, create revision, version, lease, key, value
- *     0x02 lease:u64             →  ttl, remaining ttl
+ *     0x02 lease:u64             →  ttl, remaining ttl, serial, owner
  *     0x03 name                  →  the rest of a checkpoint (`checkpoint.ts`)
  *
  * Integers in the engine's keys are big-endian, so that sorted keys are sorted numbers.

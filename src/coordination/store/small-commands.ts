@@ -98,7 +98,7 @@ function checkpointLeases(
   point: ApplyPoint,
 ): StoreResult {
   if (term !== point.term) return { type: "error", error: "FENCED" };
-  for (const { id, remainingTtl } of checkpoints) leases.checkpoint(id, Math.max(remainingTtl, 0));
+  for (const { id, serial, remainingTtl } of checkpoints) leases.checkpoint(id, serial, Math.max(remainingTtl, 0));
   return { type: "lease-checkpoint", revision: mvcc.revision };
 }
 

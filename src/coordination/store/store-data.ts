@@ -63,6 +63,7 @@ export class StoreData {
       revision: this.mvcc.revision,
       compactRevision: this.mvcc.compactRevision,
       lastMemberId: this.lastMemberId,
+      lastLeaseSerial: this.leases.lastSerial,
       timestampBound: this.timestampBound,
       directoryVersion: this.directory.version,
       directoryCount: this.directory.count,
@@ -81,6 +82,7 @@ export class StoreData {
     this.timestampBound = state.timestampBound;
     this.alarms.reset(state.alarms);
     this.leases.clear();
+    this.leases.lastSerial = state.lastLeaseSerial;
     for (const lease of leases) this.leases.load(lease);
   }
 

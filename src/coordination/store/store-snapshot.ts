@@ -1,7 +1,7 @@
 /**
  * The store as a stream of bytes, for lagging replicas and for backups. Chunks may end anywhere in the stream.
  *
- *     "ALTHKV01"  block(state)  u32 leases  { block(i64 id, u53 ttl, u53 remaining, owner) }…
+ *     "ALTHKV01"  block(state)  u32 leases  { block(i64 id, u53 serial, u53 ttl, u53 remaining, owner) }…
  *     { block(directory entry) }…, as many as the state says  { block(main:u53 sub:u53 record) }…
  *     u32 0  u53 records  u32 crc         block = u32 length, bytes; crc over everything before it
  *
@@ -22,7 +22,7 @@ const CHUNK_BYTES = 256 * 1024;
 /** Spare capacity for the record that fills a chunk, so that the chunk is rarely copied. */
 const SPARE_BYTES = 16 * 1024;
 /** Without the owner. */
-const LEASE_BYTES = 24;
+const LEASE_BYTES = 32;
 /** No block is larger, because requests are limited. A larger length indicates corruption. */
 const BLOCK_BYTES_MAX = 256 * 1024 * 1024;
 
@@ -33,6 +33,7 @@ export function beginsLikeSnapshot(bytes: Uint8Array): boolean {
 
 export interface SnapshotLease {
   readonly id: bigint;
+  readonly serial: number;
   readonly ttl: number;
   readonly remainingTtl: number;
   readonly owner: string;
@@ -62,6 +63,7 @@ export function encodeSnapshotHead({ state, leases, directory }: Omit<SnapshotCo
     out
       .u32(LEASE_BYTES + owner.length)
       .u64(lease.id)
+      .u53(lease.serial)
       .u53(lease.ttl)
       .u53(lease.remainingTtl)
       .raw(owner);
@@ -87,6 +89,7 @@ export function decodeSnapshotHead(head: Uint8Array): Omit<SnapshotContent, "rec
 
 const decodeLease = (input: ByteReader): SnapshotLease => ({
   id: BigInt.asIntN(64, input.u64()),
+  serial: input.u53(),
   ttl: input.u53(),
   remainingTtl: input.u53(),
   owner: fromUtf8(input.raw(input.remaining)),

@@ -7,6 +7,8 @@ export interface StoreState {
   readonly compactRevision: number;
   /** The highest member id that was ever used. No id is allocated twice. */
   readonly lastMemberId: number;
+  /** The serial of the newest grant of a lease. 0: there was none. */
+  readonly lastLeaseSerial: number;
   /** No timestamp above this was ever issued (`timestamp-window.ts`). 0: none was. */
   readonly timestampBound: number;
   /** The version of the directory; 0 before its first change. */
@@ -24,7 +26,7 @@ export function encodeState(state: StoreState): Uint8Array {
     .u8(VERSION)
     .u53(state.revision)
     .u53(state.compactRevision + 1);
-  out.u53(state.lastMemberId).u53(state.timestampBound);
+  out.u53(state.lastMemberId).varint(state.lastLeaseSerial).u53(state.timestampBound);
   out.u53(state.directoryVersion).varint(state.directoryCount).varint(state.alarms.length);
   for (const { alarm, memberId } of state.alarms) out.varint(alarm).u64(memberId);
   return out.finish();
@@ -37,6 +39,7 @@ export function decodeState(bytes: Uint8Array): StoreState {
   const revision = input.u53();
   const compactRevision = input.u53() - 1; // −1 means never compacted
   const lastMemberId = input.u53();
+  const lastLeaseSerial = input.varint();
   const timestampBound = input.u53();
   const directoryVersion = input.u53();
   const directoryCount = input.varint();
@@ -46,7 +49,16 @@ export function decodeState(bytes: Uint8Array): StoreState {
     alarms.push({ alarm, memberId: input.u64() });
   }
   input.end();
-  return { revision, compactRevision, lastMemberId, timestampBound, directoryVersion, directoryCount, alarms };
+  return {
+    revision,
+    compactRevision,
+    lastMemberId,
+    lastLeaseSerial,
+    timestampBound,
+    directoryVersion,
+    directoryCount,
+    alarms,
+  };
 }
 
 /** Which members raised which alarms. */

@@ -378,11 +378,28 @@ describe("Store.apply()", () => {
     const bench = new Bench();
     bench.grant(4n);
     bench.put({ key: b("k"), lease: 4n });
-    const expiry = command(CommandTag.leaseExpire, LeaseExpire, { id: 4n, term: 5 });
+    const expiry = command(CommandTag.leaseExpire, LeaseExpire, { id: 4n, serial: 1, term: 5 });
     expect(bench.apply(expiry, 6)).toEqual(error("FENCED"));
     expect(bench.range(everything)).toMatchObject({ count: 1 });
     expect(bench.apply(expiry, 5)).toMatchObject({ type: "lease-revoke" });
     expect(bench.range(everything)).toMatchObject({ count: 0 });
+  });
+
+  test.each(["checkpoint", "snapshot"])("the serials of leases survive a %s (lessor/same-grant)", async (via) => {
+    const source = new Bench();
+    source.grant(3n);
+    source.grant(4n);
+    source.revoke(4n);
+    const bench = via === "checkpoint" ? source : new Bench();
+    if (via === "checkpoint") {
+      await bench.checkpoint();
+      await bench.restart();
+    } else await bench.store.restore(source.store.snapshot().chunks());
+    bench.grant(4n);
+    const expire = (id: bigint, serial: number) =>
+      bench.apply(command(CommandTag.leaseExpire, LeaseExpire, { id, serial, term: 5 }));
+    expect(expire(4n, 2)).toEqual(error("LEASE_NOT_FOUND"));
+    expect([expire(3n, 1), expire(4n, 3)]).toMatchObject([{ type: "lease-revoke" }, { type: "lease-revoke" }]);
   });
 
   test("the alarm NOSPACE rejects only what needs space", () => {
@@ -414,7 +431,7 @@ describe("Store.apply()", () => {
   test("the remaining time of a lease survives a restart", async () => {
     const bench = new Bench();
     bench.grant(8n, 100);
-    const checkpoints = [{ id: 8n, remainingTtl: 40 }];
+    const checkpoints = [{ id: 8n, serial: 1, remainingTtl: 40 }];
     const checkpoint = command(CommandTag.leaseCheckpoint, LeaseCheckpoints, { term: 5, checkpoints });
     expect(bench.apply(checkpoint, 6)).toEqual(error("FENCED"));
     expect(bench.store.leases.get(8n)).toMatchObject({ remainingTtl: 0 });

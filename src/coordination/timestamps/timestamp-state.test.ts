@@ -101,6 +101,7 @@ describe("encodeState()", () => {
     timestampBound: NOW_US,
     directoryVersion: 7,
     directoryCount: 2,
+    lastLeaseSerial: 4,
     alarms: [{ alarm: 1, memberId: 2n }],
   };
 

@@ -154,9 +154,10 @@ function leaseRpcs({ leases }: EtcdBackend): Rpcs {
       m.LeaseRevokeResponse,
       { paths: paths("revoke"), rule: onKeys((caller, q) => caller.mayUseLease(q.id, "write")) },
       async (q, o, caller) => {
-        // Otherwise another user could grant a lease with this id between the check and the revocation.
-        if (!caller.mayUseAll("write") && leases.find(q.id) === undefined) throw new EtcdError("LEASE_NOT_FOUND");
-        return await leases.revoke(q, o);
+        if (caller.mayUseAll("write")) return await leases.revoke(q, o);
+        if (leases.find(q.id) === undefined) throw new EtcdError("LEASE_NOT_FOUND"); // the rule has checked no keys
+        // The lease may end, and another user may grant its id, between the check and the revocation.
+        return await leases.revoke(q, o, caller.leaseOwner);
       },
     ),
     LeaseKeepAlive: rpc(
