@@ -378,9 +378,11 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   async #waitUntil(action: string, tablet: GroupId, isDone: () => boolean): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, directory, map } = this.#options;
     const untilMs = clock.monotonicMs() + DONE_MS;
-    while (!isDone()) {
+    // The map is refreshed after a whole log entry. Until then it lacks the declaration, as if the change had ended.
+    const { version } = directory;
+    while (map().version < version || !isDone()) {
       if (clock.monotonicMs() >= untilMs) {
         const text = `Cannot wait any longer for the ${action} of tablet ${tablet}: it was declared and continues in the background`;
         throw new AlthingError("TIMEOUT", text);

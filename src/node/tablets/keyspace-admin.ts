@@ -85,7 +85,7 @@ export interface KeyspaceAdmin {
    * first key, or the tablet has fewer than two keys), CONFLICT (another change of it is in progress), TIMEOUT.
    */
   split(tablet: GroupId, at: Uint8Array | undefined): Promise<{ readonly right: GroupId }>;
-  /** Merges a tablet with its right neighbour. Fails as `split` does, and with REQUEST_TOO_LARGE. */
+  /** Merges a tablet with its right neighbour. Fails as `split` does, and with CONFLICT if it is cancelled. */
   merge(tablet: GroupId): Promise<void>;
   /** Pins the tablet to these nodes; an empty list unpins it. Resolves when it is declared. */
   move(tablet: GroupId, to: readonly NodeId[]): Promise<void>;
