@@ -64,7 +64,7 @@ const CALL_MS = 45_000;
  * Runs a transaction at `node`.
  * Any error except `OUTCOME_UNKNOWN` promises that nothing happened, and the load relies on this.
  */
-async function transact<R>(
+export async function transact<R>(
   client: Client,
   { node = client.anyNode(), level }: { readonly node?: number; readonly level: IsolationLevel },
   work: Work<R>,
