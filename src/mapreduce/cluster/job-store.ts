@@ -4,6 +4,8 @@
  * job-submit/atomic. A job and all its rows are created atomically, so an unknown outcome can be retried.
  * job-submit/abandoned-upload. If a submitter dies before the job is created, a worker removes its upload. The job can
  *     then no longer be submitted.
+ * job-purge/same-job. Rows of an old job are deleted only while it is still listed as ended. Once another worker has
+ *     deleted it, its id may belong to a new job.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
@@ -285,23 +287,28 @@ export class JobStore {
       await this.removeInvalid(key("ended", ...old));
       return true;
     }
+    const listed = key("ended", endedMs, id);
     for (const part of ["line", "log", "plan", "report", "executor", "assignment", "task", "progress"]) {
-      while (await this.#deletePage([part, id]));
+      while (await this.#deletePage([part, id], listed));
     }
-    await this.#db.transaction((tx) => {
-      for (const part of ["job", "state", "summary", "cancel"]) tx.delete(key(part, id));
-      tx.delete(key("ended", endedMs, id));
-    });
+    await this.#deleteIfListed([...["job", "state", "summary", "cancel"].map((part) => key(part, id)), listed], listed);
     return true;
   }
 
-  async #deletePage(below: readonly (string | number)[]): Promise<boolean> {
+  async #deletePage(below: readonly (string | number)[], listed: Key): Promise<boolean> {
     const rows = await this.#db.snapshot((snapshot) => rowsBelow(snapshot, below, PAGE));
     if (rows.length === 0) return false;
-    await this.#db.transaction((tx) => {
-      for (const { rest } of rows) tx.delete(key(...below, ...rest));
+    const keys = rows.map(({ rest }) => key(...below, ...rest));
+    return (await this.#deleteIfListed(keys, listed)) && rows.length === PAGE;
+  }
+
+  /** job-purge/same-job */
+  #deleteIfListed(rows: readonly Key[], listed: Key): Promise<boolean> {
+    return this.#db.transaction(async (tx) => {
+      if ((await tx.get(listed)) === undefined) return false;
+      for (const row of rows) tx.delete(row);
+      return true;
     });
-    return rows.length === PAGE;
   }
 }
 
