@@ -48,8 +48,8 @@ export const fileSpaceMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/objects/trash.ts",
-        find: "const isAll = due.length === page.objects.length;",
-        replace: "const isAll = due.length > page.objects.length;",
+        find: 'await startOf(names, snapshot, { id }, { key, versionId }, { prefix, delimiter: "" })',
+        replace: "{ from: key, everything: { behind: [1, 0, null] } }",
       },
     ],
     why: "emptying the trash leaves older deletions of the name at the end of a step",

@@ -89,6 +89,22 @@ test.each([1, 8, 9, 10, 31, 32, 33, 70])(
   },
 );
 
+test.each(["restored", "deleted"])("the trash lists each deletion once if a page's last name is %s", async (how) => {
+  const world = await worldWith({ trashDays: 1 });
+  const { store } = world;
+  const putAndDelete = async (body: string): Promise<void> => {
+    await world.put("a", body);
+    await store.delete(world.nameOf("a"));
+  };
+  for (const body of ["x", "xx", "xxx"]) await world.until(putAndDelete(body));
+  const listed = pages<string, string>(async (next) => {
+    const page = await store.trash.list(bucket, { limit: 1, ...(next !== undefined && { next }) });
+    if (next === undefined) await (how === "restored" ? store.trash.restore(world.nameOf("a")) : putAndDelete("xxxx"));
+    return [page.objects.map(({ key, byteCount }) => `${key} ${byteCount}`), page.next];
+  });
+  expect(await world.until(listed)).toEqual(["a 3", "a 2", "a 1"]);
+});
+
 describe.each(SIZES)("with pages and steps of %d", (size) => {
   test.each([0, 1, 2, 4])("the trash removes exactly the %d oldest deletions of each name", async (due) => {
     const world = await worldWith({ trashDays: 1 }, { stepRows: size });

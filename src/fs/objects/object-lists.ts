@@ -112,10 +112,10 @@ export async function listVersions(
 type Start = Pick<TreeListOptions, "from" | "everything">;
 
 /** Where the next page of versions starts. A version deleted since the last page does not hide its successors. */
-async function startOf(
+export async function startOf(
   names: NameTree,
   reader: RowReader,
-  bucket: BucketRow,
+  bucket: Pick<BucketRow, "id">,
   { key, versionId }: NonNullable<VersionPage["next"]>,
   { prefix, delimiter }: { readonly prefix: string; readonly delimiter: string },
 ): Promise<Start | undefined> {

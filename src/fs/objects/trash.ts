@@ -17,7 +17,7 @@ import type { QueuedChange } from "./change-queue.ts";
 import { newVersionOf } from "./copies.ts";
 import { DAY_MS } from "./lifecycle-rules.ts";
 import { leaveToSnapshots } from "./lineages.ts";
-import { VERSION } from "./object-keys.ts";
+import { startOf } from "./object-lists.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
 import { type ObjectName, ObjectStoreError, type TrashedObject, type TrashStore } from "./object-store.ts";
 import { countedBucket, type FoundObject, type Target, targetIn } from "./object-versions.ts";
@@ -101,18 +101,23 @@ export class DatabaseTrash implements TrashStore {
     { prefix = "", next, limit }: Parameters<TrashStore["list"]>[1],
   ): ReturnType<TrashStore["list"]> {
     const { database, names } = this.#options;
-    const [, number = "", from = prefix] = /^(\d*) ([^]*)$/.exec(next ?? "") ?? [];
+    const [, versionId = "", key = prefix] = /^(\S*) ([^]*)$/.exec(next ?? "") ?? [];
     const page = await database.snapshot(async (snapshot) => {
-      const { id } = await bucketIn(snapshot, bucket);
-      const everything = { behind: number === "" ? [] : [VERSION, Number(number), null] };
-      return await listTree(names, snapshot, trashOf(id), { prefix, from, limit, everything });
+      const id = trashOf((await bucketIn(snapshot, bucket)).id);
+      // The position is a version, not a row: a restore or a deletion changes which one is the newest of its name.
+      const start =
+        versionId === ""
+          ? { from: key }
+          : await startOf(names, snapshot, { id }, { key, versionId }, { prefix, delimiter: "" });
+      return await listTree(names, snapshot, id, { prefix, limit, everything: {}, ...start });
     });
-    const last = page.files.at(-1);
-    const done = Number(last?.suffix[1] ?? 0); // the key of an older version has its number there
+    const objects = page.files.map(({ path, value }) => infoOf(path, decodeObjectValue(value)));
+    const last = objects.at(-1);
     return {
-      objects: page.files.map(({ path, value }) => infoOf(path, decodeObjectValue(value))),
+      objects,
       // Older ones of the same name may follow.
-      next: page.next === undefined ? undefined : `${last?.path === page.next ? String(done) : ""} ${page.next}`,
+      next:
+        page.next === undefined ? undefined : `${last?.key === page.next ? (last.versionId ?? "") : ""} ${page.next}`,
     };
   }
 
@@ -144,9 +149,7 @@ export class DatabaseTrash implements TrashStore {
         return count;
       },
     });
-    // If all are removed, an older version of the last name becomes its newest, so the next step starts at that name.
-    const isAll = due.length === page.objects.length;
-    return { removed, next: isAll ? page.next?.replace(/^\d* /, " ") : page.next };
+    return { removed, next: page.next };
   }
 
   /** trash/counted. `left`: the bytes that snapshots still retain. */
