@@ -206,6 +206,9 @@ test("lifecycle/current-rules: a rule that is removed during a pass deletes noth
   await world.until(world.store.close());
 });
 
+/** The versions in the result of a snapshot, if it is a page of a pass. */
+const filesOf = (result: unknown) => (result as Partial<TreeListing> | undefined)?.files;
+
 describe("lifecycle/noncurrent-since-evaluation", () => {
   const rules = [rule({ expireNoncurrentAfterDays: 30 })];
 
@@ -217,7 +220,7 @@ describe("lifecycle/noncurrent-since-evaluation", () => {
     const [paused, resumed] = [new Deferred<void>(), new Deferred<void>()];
     database.snapshot = async (work, options) => {
       const result = await snapshot(work, options);
-      if ((result as Partial<TreeListing> | undefined)?.files?.[0] !== undefined) {
+      if (filesOf(result)?.[0] !== undefined) {
         paused.resolve();
         await resumed.promise;
       }
@@ -254,4 +257,48 @@ describe("lifecycle/noncurrent-since-evaluation", () => {
     await resume();
     expect(await world.text("a", versionId)).toBe("restored");
   });
+});
+
+test("lifecycle/only-if-unchanged: a delete marker stays if a rename has hidden its older version from a page", async () => {
+  const world = await worldWith([rule({ removeLoneDeleteMarkers: true })], "enabled");
+  const { versionId } = await world.until(world.put("d/a", "deleted"));
+  await world.until(world.store.delete(world.nameOf("d/a")));
+  const store = world.open({ tuning: { ...tuning, pageRows: 1 } });
+  const renames = [
+    { from: "d/", to: "c/" },
+    { from: "c/", to: "d/" },
+  ];
+  const { database } = store.parts;
+  const snapshot = database.snapshot.bind(database);
+  database.snapshot = async (work, options) => {
+    const result = await snapshot(work, options);
+    const rename = filesOf(result)?.length === renames.length - 1 ? renames.shift() : undefined;
+    if (rename !== undefined) await world.store.rename("photos", rename.from, rename.to);
+    return result;
+  };
+  store.beginLifecycle();
+  await pass(world, 0);
+  expect([renames, await keysIn(world)]).toEqual([[], ["d/a marker", "d/a older"]]);
+  await world.until(world.store.delete(world.nameOf("d/a"), { versionId: versionId ?? null }));
+  await pass(world, 0);
+  expect(await keysIn(world)).toEqual([]);
+  await world.until(store.close());
+});
+
+test("lifecycle/current-rules: an upload stays if its rule is removed after its evaluation", async () => {
+  const world = await worldWith([rule({ abortUploadsAfterDays: 1 })], "never");
+  await world.until(world.store.startUpload(world.nameOf("a"), { headers: {}, metadata: {}, tags: {}, owner: "" }));
+  const store = world.open({ tuning });
+  const { changes } = store.parts;
+  const submit = changes.submit.bind(changes);
+  changes.submit = async (change) => {
+    await world.store.changeBucket("photos", (settings) => ({ ...settings, lifecycle: [] }));
+    return await submit(change);
+  };
+  world.cluster.link.clock.wallOffsetMs += 3 * DAY_MS;
+  store.beginLifecycle();
+  await pass(world, 0);
+  expect((await world.until(world.store.bucket("photos"))).settings.lifecycle).toEqual([]);
+  expect((await world.until(world.store.listUploads({ bucket: "photos", limit: 9 }))).uploads).toHaveLength(1);
+  await world.until(store.close());
 });

@@ -11,13 +11,14 @@
  * takes over.
  *
  * lifecycle/only-if-unchanged. A version that was changed or replaced after its evaluation is not removed. Neither is
- *     an old version that became the newest again because the delete marker above it was removed.
+ *     an old version that became the newest again because the delete marker above it was removed. Nor is a
+ *     delete marker that only looked alone because its folder had another name when the next page was read.
  * lifecycle/noncurrent-since-evaluation. An old version is removed only while the nearest newer one that the pass has
  *     seen and kept is still above it. Otherwise it may have become noncurrent just now, and was judged by the age of a
  *     version that is not its successor. For example, a page ends with the newest version and a client replaces it.
  *     The next page lists that version again, as an old one.
  * lifecycle/current-rules. A pass can take hours. Once the rules of a bucket have changed, it removes no more versions
- *     there, and the next pass applies the new rules.
+ *     there, and the next pass applies the new rules. An upload is aborted only under the current rules.
  * lifecycle/buckets-isolated. A bucket whose rules fail, for example because it was deleted concurrently, does not
  *     block other buckets.
  * lifecycle/majority-time. Data expires when the clocks of a majority of the voters have passed its date. So a node
@@ -221,6 +222,7 @@ export class Lifecycle {
           if (above === undefined || !isSameVersion(above, keptAbove) || above.number <= row.number) return;
         }
         if (verdict === "remove") {
+          if (found?.newest.number === row.number && (await versions.hasOlder(work.rows, found))) return;
           await versions.deleteVersion(work, target, row.versionId);
           return;
         }
@@ -236,8 +238,8 @@ export class Lifecycle {
       const page = await uploads.list({ bucket, limit, ...(after !== undefined && { after }) });
       const rules = await this.#rulesOf(bucket);
       const due = page.uploads.filter((upload) => isUploadDue(upload, rules, nowMs));
-      const abort = ({ key, uploadId }: (typeof due)[number]): Promise<void> =>
-        uploads.abort({ bucket, key, uploadId });
+      const abort = (upload: (typeof due)[number]): Promise<void> =>
+        uploads.abort({ bucket, ...upload }, ({ settings }) => isUploadDue(upload, settings.lifecycle, nowMs));
       await Promise.allSettled(due.map(abort)); // clients may have ended them concurrently
       after = page.uploads.at(-1);
       if (!page.isTruncated || after === undefined) return true;

@@ -274,6 +274,11 @@ export class ObjectVersions {
     return row?.versionId === versionId ? row : undefined;
   }
 
+  async hasOlder(reader: RowReader, { location }: FoundObject): Promise<boolean> {
+    for await (const _ of reader.scan({ ...versionsOf(location.key), limit: 1 })) return true;
+    return false;
+  }
+
   async find(reader: RowReader, source: Source): Promise<FoundObject | undefined> {
     const { bucket, key, snapshot } = source;
     const rows = snapshot === undefined ? reader : rowsOf(reader, source);

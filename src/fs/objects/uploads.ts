@@ -33,7 +33,7 @@ import { listTree } from "../namespace/tree-list.ts";
 import { encodeFile } from "../namespace/tree-rows.ts";
 import { countChange } from "./bucket-counts.ts";
 import { checkObjectKey } from "./bucket-names.ts";
-import { bucketIn } from "./bucket-table.ts";
+import { type BucketRow, bucketIn } from "./bucket-table.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { checkRead } from "./conditions.ts";
 import { addGarbage, type EndedUpload } from "./garbage-rows.ts";
@@ -374,11 +374,13 @@ export class Uploads {
     throw new ObjectStoreError("wrong-checksum", `Cannot complete the upload: ${why}`);
   }
 
-  async abort(upload: UploadName): Promise<void> {
+  /** Does nothing if the bucket fails `onlyIf` in the same transaction. */
+  async abort(upload: UploadName, onlyIf?: (bucket: BucketRow) => boolean): Promise<void> {
     await this.#parts.changes.submit({
       objects: [],
       keys: [bucketKey(upload.bucket), uploadKey(upload.uploadId)],
       run: async (work) => {
+        if (onlyIf?.(await bucketIn(work.rows, upload.bucket)) === false) return;
         await this.#end(work, upload.uploadId, await this.#find(work.rows, upload), { bucket: upload.bucket });
       },
     });
