@@ -47,7 +47,7 @@ function open() {
     await cluster.until(journal.write("one", [change], true));
     return () => cluster.until(late?.());
   };
-  return { cluster, journal, other, hangOnce, write, writeTwice };
+  return { cluster, gateway, journal, other, hangOnce, write, writeTwice };
 }
 
 it("saga-journal/atomic-write: a late write does not bring an earlier status back", async () => {
@@ -104,4 +104,15 @@ it("does not repeat a pause whose response was lost: the copy would stop the run
   await cluster.until(other.resume("r"));
   expect(await cluster.until(other.claim("two", ["r"]))).toMatchObject([{ messages: [] }]);
   expect(failure).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
+
+it("does not report that a start had no effect if its first attempt committed and the retry is rejected", async () => {
+  const { cluster, gateway, journal, other, hangOnce } = open();
+  hangOnce(async (commit) => {
+    await commit();
+    void gateway.close();
+  });
+  const failure = await cluster.failureOf(journal.create(header));
+  expect(await cluster.until(other.views(["r"]))).toMatchObject([{ id: "r", status: "running" }]);
+  expect(failure).toMatchObject({ code: "OUTCOME_UNKNOWN", cause: { code: "CLOSED" } });
 });
