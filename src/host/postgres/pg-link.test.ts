@@ -26,6 +26,20 @@ whenInstalled(postgresBinDirectory !== undefined, "PgLink (PostgreSQL, Debian: p
       await expect(link.query(one, [])).rejects.toMatchObject({ code: "CLOSED" });
     });
 
+    it("pg-link/unknown-stays-unknown: a statement commits, its connection breaks, and the retry is rejected", async () => {
+      const { url } = await sharedPostgres();
+      const admin = await PgLink.open(url);
+      await admin.script("create role lost login; create table lost_rows (n int); grant insert on lost_rows to lost");
+      const link = await PgLink.open(Object.assign(new URL(url), { username: "lost" }).href);
+      await link.query(one, []);
+      await admin.script("alter role lost nologin");
+      const text = "begin; insert into lost_rows values (1); commit; select pg_terminate_backend(pg_backend_pid())";
+      const failure = await link.script(text).catch((error: unknown) => error);
+      expect(await admin.query({ name: "rows", text: "select n from lost_rows" }, [])).toEqual([{ n: 1 }]);
+      await Promise.all([link.close(), admin.close()]);
+      expect(failure).toMatchObject({ code: "OUTCOME_UNKNOWN", cause: { code: "ACCESS_DENIED" } });
+    });
+
     it("says what is wrong with the URL", async () => {
       const { url } = await sharedPostgres();
       await expect(PgLink.open("localhost/shop")).rejects.toMatchObject({ code: "CONFIG_INVALID" });

@@ -4,6 +4,8 @@
  *
  * pg-link/retry-until-timeout. A statement is retried until the server has responded, or until it has been unavailable
  *     for `retryTimeoutMs`.
+ * pg-link/unknown-stays-unknown. If the connection broke after a statement was sent, and its retry is then denied, or
+ *     the link is closed, the statement fails with OUTCOME_UNKNOWN.
  * pg-link/no-crash. A broken connection never ends the process, whether it was in use or not.
  * pg-link/fence-lost-backend. An attempt whose connection broke takes no effect after a later statement. It may still
  *     be in flight, or wait in the server; so that connection's backend is terminated first.
@@ -139,6 +141,7 @@ export class PgLink implements PostgresLink {
         error = cause;
       }
       const classification = error instanceof AlthingError ? error : classifyError(error, sentTo !== undefined);
+      if (mayHaveRun && classification instanceof AlthingError) throw this.#unavailableError(classification, true);
       if (classification instanceof Error) throw classification;
       mayHaveRun ||= classification === "lost";
       if (classification === "lost" && sentTo !== undefined) this.#lostBackends.add(sentTo);
