@@ -84,7 +84,7 @@ const DISK_FACTOR = 2.1;
 
 /**
  * Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, ALREADY_EXISTS for the output, ABORTED or TIMEOUT.
- * There is then no output, except for rows that the message names.
+ * There is then no output, except for rows that the message names. After OUTCOME_UNKNOWN the output may exist.
  */
 export async function runJobFile(
   program: string | StreamingCommands,
@@ -497,7 +497,8 @@ class JobRun {
     try {
       const outcome = await run.run(await spark?.run(description, run.commands));
       if (outcome.type === "done") return outcome.counters;
-      if (outcome.type === "failed") throw new AlthingError("JOB_FAILED", outcome.reason);
+      if (outcome.type === "failed")
+        throw new AlthingError(run.mayBePublished ? "OUTCOME_UNKNOWN" : "JOB_FAILED", outcome.reason);
       throw new AlthingError("ABORTED", `Cannot finish ${name}: it was cancelled; there is no output`);
     } finally {
       clearInterval(timer);

@@ -6,6 +6,8 @@
  *     knows everything that others may have observed.
  * job-stage/idempotent-publish. Publishing may be requested twice, even by two masters concurrently: files that were
  *     already moved stay where they are.
+ * job-stage/unknown-publish. If publishing fails after the output may have been renamed, and the storage cannot be
+ *     inspected, the failure says that the output may exist.
  *
  * Example for job-stage/idempotent-publish: a master renames the output folder, and dies. The next one finds neither
  * the winners' files nor the folder, but finds an output. Only a master of this job moves these files, so the output is
@@ -13,11 +15,12 @@
  */
 import { constantDelay } from "../../base/backoff.ts";
 import { Deferred } from "../../base/deferred.ts";
-import { hasCode, messageOf } from "../../base/errors.ts";
+import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { retry } from "../../ports/retry.ts";
 import { counterNames } from "../engine/task.ts";
 import type { JobStorage, StorageLocation } from "../job-storage.ts";
+import { unknownOutcome } from "../output-sink.ts";
 import type { JobEffect, JobEntry, JobEvent, JobOutcome, RunningTask, TaskSpec, Winner } from "./job-events.ts";
 import { JobMachine, type JobRules } from "./job-machine.ts";
 import {
@@ -125,6 +128,7 @@ export class StageRun implements ExecutorListener {
   readonly #effects: JobEffect[] = [];
   #isActing = false;
   #isAbandoned = false;
+  #mayBePublished = false;
   #idle = new Deferred<void>();
   #timer: Timer | undefined;
 
@@ -189,6 +193,11 @@ export class StageRun implements ExecutorListener {
       bytes: all.reduce((sum, { bytes }) => sum + bytes, 0),
       records: all.reduce((sum, { records }) => sum + records, 0),
     };
+  }
+
+  /** job-stage/unknown-publish: after a failure, whether the output may exist nevertheless. */
+  get mayBePublished(): boolean {
+    return this.#mayBePublished;
   }
 
   get executorsNeeded(): number {
@@ -378,6 +387,7 @@ export class StageRun implements ExecutorListener {
     const namedFolder = named.before !== undefined ? published : named.folder;
     const badPrefix = `${BAD_FOLDER}/${named.before !== undefined ? "" : `stage-${stage}-`}`;
     const isRetry = this.#settings.log.entries.some((entry) => entry.type === "publishing");
+    this.#mayBePublished = isRetry;
     try {
       // First, because this stage adds its bad records to the same folder.
       for (const name of named.before ?? []) {
@@ -404,7 +414,11 @@ export class StageRun implements ExecutorListener {
         }
       }
       await this.#move(
-        () => this.#storage.renameFolder(published, output.path),
+        () =>
+          this.#storage.renameFolder(published, output.path).catch((error: unknown) => {
+            this.#mayBePublished ||= mayHaveMoved(error);
+            throw error;
+          }),
         async () => !(await this.#storage.exists(published)) && (await this.#storage.exists(output.path)),
       );
       this.#step({ type: "published" });
@@ -412,9 +426,10 @@ export class StageRun implements ExecutorListener {
       const detail = hasCode(error, "ALREADY_EXISTS")
         ? "it exists by now, and a job replaces nothing"
         : messageOf(error);
+      const reason = detail.startsWith("Cannot") ? detail : `Cannot write ${output.path}: ${detail}`;
       this.#step({
         type: "publish-failed",
-        reason: detail.startsWith("Cannot") ? detail : `Cannot write ${output.path}: ${detail}`,
+        reason: this.#mayBePublished ? unknownOutcome(output.path, error) : reason,
       });
     }
   }
@@ -427,7 +442,9 @@ export class StageRun implements ExecutorListener {
       { ...constantDelay(PUBLISH_PAUSE_MS), maxAttempts: PUBLISH_TRIES, retryIf },
       () =>
         move().catch(async (error: unknown) => {
-          if (!(await hasMoved())) throw error;
+          if (await hasMoved()) return;
+          this.#mayBePublished &&= mayHaveMoved(error);
+          throw error;
         }),
     );
   }
@@ -440,6 +457,8 @@ function partName({ suffix, outputs }: StageDescription, file: string, count: nu
   const name = file.slice(NAMED_FILE.length);
   return `${name}/${part}${outputs[name] ?? ""}`;
 }
+
+const mayHaveMoved = (error: unknown): boolean => error instanceof AlthingError && error.retry === "unsafe";
 
 /** The machine passes on what an executor has sent. */
 const outputOf = (winner: Winner): TaskOutput => winner.output as TaskOutput;

@@ -1,0 +1,57 @@
+import { describe, expect, it } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
+import { MemoryCluster } from "../../database/testing/memory-database.ts";
+import type { JobStorage } from "../job-storage.ts";
+import type { JobEntry } from "./job-events.ts";
+import { defaultJobRules } from "./job-machine.ts";
+import { type StagePlan, StageRun } from "./stage-run.ts";
+import type { Executors, StageDescription } from "./task-messages.ts";
+
+const unreachable = (): Promise<never> => Promise.reject(new AlthingError("UNREACHABLE", "Cannot reach the node"));
+const winner = { task: "map-00000", attempt: "map-00000.0", node: "n1", output: { files: ["part"] }, counters: {} };
+const ignore = (): void => undefined;
+
+/** Publishes the output of one map. `entries`: the log of a previous master. */
+async function publish(storage: Partial<JobStorage>, entries: readonly JobEntry[] = []) {
+  const { link } = new MemoryCluster();
+  const plan: StagePlan = {
+    ...{ stage: 0, splits: [[]], nodes: [[]], partitioning: undefined, staging: "b/staging" },
+    description: { suffix: ".txt" } as StageDescription,
+    output: { type: "cluster", path: "b/result" },
+    named: { folder: "b/named", before: [] },
+  };
+  const run = new StageRun(
+    plan,
+    {
+      ...{ params: {}, rules: defaultJobRules, runsAt: "node", compress: false, signal: undefined },
+      ...{ onRetry: ignore, onWarning: ignore, discard: ignore },
+      log: { entries, append: () => Promise.resolve() },
+    },
+    { use: ignore } as unknown as Executors,
+    { storage: { renameFile: () => Promise.resolve(), ...storage } as JobStorage, clock: link.clock },
+  );
+  return { ...(await link.until(run.run(entries.length === 0 ? [winner] : []))), isUnknown: run.mayBePublished };
+}
+
+describe("job-stage/unknown-publish", () => {
+  const unknown = { reason: expect.stringMatching(/^Cannot tell whether b\/result was written/), isUnknown: true };
+
+  it("the response to the last rename is lost, and the storage stays unreachable", async () => {
+    let attempts = 0;
+    const lost = (): Promise<never> => Promise.reject(new AlthingError("OUTCOME_UNKNOWN", "Cannot rename"));
+    const renameFolder = () => (attempts++ === 0 ? lost() : unreachable());
+    expect(await publish({ renameFolder, exists: unreachable })).toMatchObject(unknown);
+  });
+
+  it("a previous master was publishing, and the storage is unreachable", async () => {
+    const entries: JobEntry[] = [{ type: "winner", winner }, { type: "publishing" }];
+    expect(await publish({ renameFile: unreachable, exists: unreachable }, entries)).toMatchObject(unknown);
+  });
+
+  it("the failure is definite if no rename was delivered, or if the folder has not moved", async () => {
+    const failed = { type: "failed", reason: "Cannot reach the node", isUnknown: false };
+    expect(await publish({ renameFolder: unreachable, exists: unreachable })).toEqual(failed);
+    const entries: JobEntry[] = [{ type: "winner", winner }, { type: "publishing" }];
+    expect(await publish({ renameFolder: unreachable, exists: () => Promise.resolve(true) }, entries)).toEqual(failed);
+  });
+});
