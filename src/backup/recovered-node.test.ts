@@ -500,6 +500,37 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
     for (const site of crashed) expect(await recoveredValues(world, site)).toEqual(["new", "stored"]);
   });
 
+  test("recover/retained-state keys that were split off since are read from the old tablet", async () => {
+    const world = new World(10);
+    const all = await withData(world, 5);
+    const [one, , , harmed = expect.unreachable(), holder = expect.unreachable()] = all;
+    const {
+      admin,
+      descriptors: [first = expect.unreachable()],
+    } = one.node.keyspace ?? expect.unreachable();
+    await world.settled(databaseOf(one).put("deleted", "old"));
+    await world.settled(admin.move(first.tablet, [1, 2, 4].map(nodeId)));
+    await world.clock.advance(5_000);
+    await world.stop(harmed);
+    deleteLog(harmed.disk);
+    await world.settled(databaseOf(one).delete("deleted"));
+    const at = encodeKey("split", "m", 1_000);
+    const { right } = await world.settled(admin.split(first.tablet, at));
+    await world.settled(admin.move(right, [nodeId(5)]));
+    for (let i = 0; i < 40; i++) await world.settled(databaseOf(one).put("a", "x".repeat(1_000))); // trims the log
+    await world.clock.advance(5_000);
+    await world.stop(holder);
+    await stop(world, [...all.slice(0, 3), ...(await restarted(world, [harmed]))]);
+
+    const { groups, lostKeys, disk } = await recovered(harmed.disk);
+    expect(lostKeys).toEqual([]);
+    expect(groups.at(-1)).toMatchObject({ group: first.tablet, range: { from: at, to: undefined }, isDamaged: true });
+    const alone = await world.start(harmed.config, disk);
+    const values = await world.settled(databaseOf(alone).getMany(["a", "deleted", "row"]));
+    expect(values).toEqual(["x".repeat(1_000), undefined, "stored"]);
+    await world.stop(alone);
+  });
+
   test("retained-state/own-registry without the file groups, the tablets are reported as damaged", async () => {
     const world = new World(6);
     const all = await withData(world, 5, longLog);

@@ -27,6 +27,7 @@ import {
   containsRange,
   EVERY_KEY,
   type KeyRange,
+  rangesOverlap,
   successor,
 } from "../../keyspace/key-range.ts";
 import { RowKind } from "../../keyspace/runs/block.ts";
@@ -44,7 +45,11 @@ export interface SurvivingState {
   readonly tablet: GroupId;
   /** `range` may overlap with that of another tablet. */
   readonly state: TabletState;
+  /** Only these keys of the state are read. Default: all of them. */
+  readonly within?: KeyRange;
 }
+
+const rangeOf = ({ state, within }: SurvivingState): KeyRange => within ?? state.range;
 
 /** A key range, and the tablets that cover all of it. */
 interface Part {
@@ -77,11 +82,11 @@ export class SurvivingKeyspace {
 
   constructor(tablets: readonly SurvivingState[]) {
     this.#tablets = tablets;
-    this.#parts = partsOf(tablets.map(({ state }) => state));
+    this.#parts = partsOf(tablets);
     const writes: PreparedWrite[] = [];
-    for (const { state } of tablets) {
-      for (const run of state.runs) this.#addRun(state, run);
-      for (const [key, bytes] of state.rows("intent")) {
+    for (const { state, within } of tablets) {
+      for (const run of state.runs) if (rangesOverlap(run.span, within ?? EVERY_KEY)) this.#addRun(state, run);
+      for (const [key, bytes] of state.rows("intent", within)) {
         const intent = decodeIntent(bytes);
         if (!this.#isKept(intent)) continue;
         writes.push({ key: key.slice(), version: { timestamp: intent.at, value: intent.stored?.slice() } });
@@ -92,7 +97,7 @@ export class SurvivingKeyspace {
 
   /** The key ranges of which the node has no tablet. */
   get missing(): readonly KeyRange[] {
-    return this.#parts.filter(({ states }) => states.length === 0).map(({ range }) => range);
+    return missingRanges(this.#tablets);
   }
 
   /** The number of in-doubt transactions, by outcome. */
@@ -193,7 +198,7 @@ export class SurvivingKeyspace {
   }
 
   #holding(key: Uint8Array): readonly TabletState[] {
-    return this.#tablets.flatMap(({ state }) => (containsKey(state.range, key) ? state : []));
+    return this.#tablets.flatMap((one) => (containsKey(rangeOf(one), key) ? one.state : []));
   }
 }
 
@@ -285,10 +290,16 @@ class RunHead {
   }
 }
 
+/** The key ranges that none of the tablets covers. */
+export function missingRanges(tablets: readonly SurvivingState[]): readonly KeyRange[] {
+  return partsOf(tablets).flatMap(({ range, states }) => (states.length === 0 ? [range] : []));
+}
+
 /** Splits the keyspace at every tablet boundary. */
-function partsOf(states: readonly TabletState[]): readonly Part[] {
-  const cuts = states
-    .flatMap(({ range: { from, to } }) => (to === undefined ? [from] : [from, to]))
+function partsOf(tablets: readonly SurvivingState[]): readonly Part[] {
+  const cuts = tablets
+    .map(rangeOf)
+    .flatMap(({ from, to }) => (to === undefined ? [from] : [from, to]))
     .filter((cut) => cut.length > 0)
     .sort(compareBytes);
   const parts: Part[] = [];
@@ -296,7 +307,10 @@ function partsOf(states: readonly TabletState[]): readonly Part[] {
   for (const to of [...cuts, undefined]) {
     if (to !== undefined && compareBytes(from, to) === 0) continue;
     const range = { from, to };
-    parts.push({ range, states: states.filter((state) => containsRange(state.range, range)) });
+    parts.push({
+      range,
+      states: tablets.filter((one) => containsRange(rangeOf(one), range)).map(({ state }) => state),
+    });
     if (to !== undefined) from = to;
   }
   return joined(parts);

@@ -10,6 +10,8 @@
  *     only, because the node may still have to rejoin its old cluster if the other nodes return.
  * recover/retained-state. A node that has lost its log may have two states (`node/retained-state.ts`). A group is read
  *     from the one whose log ends later: a leader may have sent the node a newer state, or only a part of its log.
+ *     The older state of a tablet is still read for keys that no other tablet has. They were split off since, and no
+ *     leader has sent the node the new tablet.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type LogIndex, logIndex, META_GROUP, nodeId, term } from "../../base/ids.ts";
@@ -25,7 +27,7 @@ import { Store } from "../../coordination/store/store.ts";
 import { findDamage } from "../../group/recovery.ts";
 import { GroupReplica } from "../../group/replica.ts";
 import type { StateMachine } from "../../group/state-machine.ts";
-import { EVERY_KEY, type KeyRange } from "../../keyspace/key-range.ts";
+import { EVERY_KEY, intersectRanges, type KeyRange } from "../../keyspace/key-range.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import { TabletMap } from "../../keyspace/tablet-map.ts";
 import { TabletStore } from "../../keyspace/tablet-store.ts";
@@ -39,7 +41,7 @@ import { Wal } from "../../storage/wal/wal.ts";
 import type { WalRecovery } from "../../storage/wal/write-ahead-log.ts";
 import { TabletMachine } from "../../txn/tablet/tablet-machine.ts";
 import { noChildren } from "../first-checkpoint-meta.ts";
-import { SurvivingKeyspace, type SurvivingState } from "./surviving-keyspace.ts";
+import { missingRanges, SurvivingKeyspace, type SurvivingState } from "./surviving-keyspace.ts";
 import { SurvivingTablet } from "./surviving-tablet.ts";
 
 const readers: Readonly<Record<ConsensusEngine, SurvivingLogReader>> = {
@@ -99,7 +101,7 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
   // recover/retained-state
   const source = sources.reduce((newest, one) => (one.meta.found.last > newest.meta.found.last ? one : newest));
   const { store, meta } = source;
-  const newest = new Map<GroupId, SurvivingState & { readonly found: SurvivingGroup }>();
+  const states: FoundTablet[] = [];
   let { usedBytes } = source;
   for (const { node, replicas, tabletsDirectory } of sources) {
     if (!(await hasFiles(ports.disk, tabletsDirectory))) continue;
@@ -115,14 +117,13 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
       const machine = new TabletMachine({ store: surviving, children: noChildren });
       const { range } = surviving;
       const { found } = await readGroup(node, machine, { group: tablet, log: replica?.log, range });
-      if (found.last <= (newest.get(tablet)?.found.last ?? -1)) continue; // recover/retained-state
       const hasPromises = replica !== undefined && replica.promises !== NO_PROMISES;
       // Without the registry, the entries after the checkpoint cannot be found.
       const isDamaged = found.isDamaged || hasPromises || replicas === undefined;
-      newest.set(tablet, { tablet, state: surviving.store, found: { ...found, range: surviving.range, isDamaged } });
+      states.push({ tablet, state: surviving.store, found: { ...found, range: surviving.range, isDamaged } });
     }
   }
-  const tablets = [...newest.values()].sort((a, b) => a.tablet - b.tablet);
+  const tablets = chooseStates(states).sort((a, b) => a.tablet - b.tablet);
   const groups = [meta.found, ...tablets.map(({ found }) => found)];
   const keyspace = new SurvivingKeyspace(tablets);
   const { members } = meta.log.configuration;
@@ -131,6 +132,27 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
   const lostKeys = hasKeyspace ? keyspace.missing : [];
   const opened = scope.move();
   return { identity, members, self, store, keyspace, lostKeys, groups, usedBytes, close: () => opened.close() };
+}
+
+interface FoundTablet extends SurvivingState {
+  readonly found: SurvivingGroup;
+}
+
+/** recover/retained-state */
+function chooseStates(states: readonly FoundTablet[]): FoundTablet[] {
+  const newest = new Map<GroupId, FoundTablet>();
+  for (const one of states)
+    if (one.found.last > (newest.get(one.tablet)?.found.last ?? -1)) newest.set(one.tablet, one);
+  const chosen = [...newest.values()];
+  const older = states.filter((one) => newest.get(one.tablet) !== one);
+  for (const missing of missingRanges(chosen)) {
+    for (const one of older) {
+      const within = intersectRanges(one.state.range, missing);
+      if (within !== undefined)
+        chosen.push({ ...one, within, found: { ...one.found, range: within, isDamaged: true } });
+    }
+  }
+  return chosen;
 }
 
 interface LogSource extends Pick<Ports, "kernels"> {
