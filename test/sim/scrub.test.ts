@@ -14,6 +14,7 @@ import { encodeKey } from "../../src/database/database-key.ts";
 import { EVERY_KEY } from "../../src/keyspace/key-range.ts";
 import { storageIdOf } from "../../src/keyspace/stored-keys.ts";
 import type { ScrubStatus } from "../../src/node/scrub/tablet-scrub.ts";
+import type { TabletGroup } from "../../src/node/tablets/tablet-replicas.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
@@ -200,6 +201,51 @@ test.for([2, 3])("a tablet with two voters survives a corrupt row on node 2 whil
     expect(await rebuilt(client)).toEqual(["", "checksum,1", ""]);
   }),
 );
+
+/** Shrinks the tablet of `y` from nodes 2 and 3 to node 2. `arrange` decides when node 2 finds its replica corrupt. */
+async function shrinkToDamaged(client: Client, arrange: (group: TabletGroup, damage: () => void) => void) {
+  const { tablet } = (await call(client, 1, ({ keyspace }) => keyspace.admin.tablets()))[1] ?? expect.unreachable();
+  await call(client, 1, ({ keyspace }) => keyspace.admin.move(tablet, [2, 3].map(nodeId)));
+  await client.sleep(3_000);
+  await lead(client, tablet, 2);
+  await call(client, 2, async ({ keyspace }) => {
+    const replica = [...keyspace.replicas].find((one) => one.tablet === tablet) ?? expect.unreachable();
+    arrange(replica.group, () => replica.contains(new AlthingError("DATA_CORRUPT", "Cannot read: bad checksum")));
+  });
+  await call(client, 1, ({ keyspace }) => keyspace.admin.move(tablet, [nodeId(2)]));
+  await client.sleep(10_000);
+  expect(await call(client, 1, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
+}
+
+test.for(["raft", "paxos"] as const)(
+  "%s: a replica that is to be rebuilt does not remove the other voter",
+  (consensus) =>
+    play(consensus, async (client) => {
+      await shrinkToDamaged(client, (group, damage) => {
+        const whenReadable = group.whenReadable.bind(group);
+        group.whenReadable = (...args) => {
+          whenReadable(...args); // the controller confirms its leadership before the removal
+          damage();
+        };
+      });
+      expect(await rebuilt(client)).toEqual(["", "checksum,1", ""]);
+    }),
+);
+
+test("a replica that becomes the only voter before its rebuild is not destroyed", () =>
+  play(
+    "paxos",
+    (client) =>
+      shrinkToDamaged(client, (group, damage) => {
+        const changeMembers = group.changeMembers.bind(group);
+        group.changeMembers = (...args) => {
+          const changed = changeMembers(...args); // in Paxos the members change only when the entry is chosen
+          damage();
+          return changed;
+        };
+      }),
+    { tolerates: (event) => String(event["why"]).includes("has become the only copy") },
+  ));
 
 test("scrub/findings-stay: without a majority that agrees, a tablet is reported, and nothing is changed", () => {
   const story = async (client: Client, disks: DamagedDisks): Promise<void> => {

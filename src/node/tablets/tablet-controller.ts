@@ -20,7 +20,8 @@
  *     such locks are held (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split until
  *     the tablet has 16 times its size (ADR 51).
  * tablet-control/live-successor. A tablet accepts no write during a leadership transfer. So the leadership moves to its
- *     preferred node only if that node has just agreed, and follows the log.
+ *     preferred node only if that node has just agreed, and follows the log. So it does between two voters: if the
+ *     successor is about to be rebuilt, it loses its vote, and the other one cannot be elected again.
  *
  * Example for tablet-control/split-complete: tablet 1000 absorbs its neighbour, and is split again at "m". Node 3 has
  * the new tablet 1001, and nodes 1 and 2 have both changes only in their logs. All three restart. If the directory
@@ -250,6 +251,7 @@ export class TabletController {
     if (extra.id === group.nodeId) {
       const successor = replicas.find((id) => upToDate.has(id));
       if (successor === undefined) return true;
+      if (members.length === 2 && !(await this.#mayLead(successor))) return true; // tablet-control/live-successor
       // tablet-control/drain-locks
       if (this.#beforeTransfer.step() !== "proceed" && this.#beforeTransfer.waitedMs < MOVE_WAITS_MS) return true;
       this.#removingSinceMs = undefined; // another attempt needs new responses
@@ -257,6 +259,7 @@ export class TabletController {
       return false;
     }
     if (!replicas.every((id) => upToDate.has(id))) return true;
+    if (replica.isDamaged()) return false; // replicas/damage-is-local: the extra member may have the only intact copy
     await group.changeMembers((now) => now.filter(({ id }) => id !== extra.id));
     ports.observer.observe({ type: "tablet-replica-removed", tablet, node: extra.id });
     return true;

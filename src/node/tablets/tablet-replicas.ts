@@ -13,7 +13,8 @@
  *     not a replica that votes with half of its state.
  * replicas/damage-is-local. A replica whose rows are damaged stops serving, and is destroyed and recreated empty; the
  *     leader then sends it a snapshot. It does not vote until it has all that it has acknowledged
- *     (group-registry/promises-outlive). The only voter of a tablet is never destroyed for damage.
+ *     (group-registry/promises-outlive). The only voter of a tablet is never destroyed for damage. So a damaged leader
+ *     removes no member. If an earlier change still leaves it as the only voter, the node stops and keeps the replica.
  * replicas/one-at-a-time. One replica is created or destroyed at a time; only the children of splits are opened
  *     together. A failure for one tablet is retried later and does not delay the others.
  * replicas/never-empty. A replica that exists from the tablet's beginning is never opened empty. If a majority of them
@@ -50,6 +51,8 @@ export interface TabletReplica {
   readonly store: TabletStore;
   /** replicas/damage-is-local: true if `error` is corruption, and this replica is being rebuilt because of it. */
   readonly contains: (error: unknown) => boolean;
+  /** True from the decision to rebuild this replica. Its group runs until it is destroyed. */
+  readonly isDamaged: () => boolean;
 }
 
 /** `checksum`: a row or a segment is corrupt. `mismatch`: the replica differs from the majority. */
@@ -97,6 +100,8 @@ export class TabletReplicas<Service extends ReplicaService> {
   readonly #children = new Set<GroupId>();
   /** Replicas being destroyed. They are not opened again before they are deleted, whatever the directory says. */
   readonly #destroying = new Set<GroupId>();
+  /** Those of them that are to be rebuilt. */
+  readonly #damaged = new Set<GroupId>();
   /** replicas/bounded-work */
   readonly #unsettled = new Set<GroupId>();
   /** The tablets that have not been notified of a directory change yet, and whether there was another one since. */
@@ -134,14 +139,14 @@ export class TabletReplicas<Service extends ReplicaService> {
 
   /** replicas/damage-is-local. False: the replica is not open, or is the only copy. */
   rebuild(tablet: GroupId, reason: RebuildReason, why?: string): boolean {
-    const { nodeId, ports } = this.#options;
+    const { ports } = this.#options;
     const open = this.#replicas.get(tablet);
     if (open === undefined) return false;
     if (this.#destroying.has(tablet)) return true;
-    const voters = open.replica.group.members.filter(({ role }) => role === "voter");
-    if (voters.length === 1 && voters[0]?.id === nodeId) return false;
+    if (isOnlyVoter(open.replica.group)) return false;
     ports.observer.observe({ type: "replica-damaged", level: "warn", tablet, reason, why });
     this.rebuilt[reason]++;
+    this.#damaged.add(tablet);
     this.#destroying.add(tablet);
     this.#unsettled.add(tablet);
     this.scheduleReconcile();
@@ -370,7 +375,14 @@ export class TabletReplicas<Service extends ReplicaService> {
     };
     const opened = (group: TabletGroup): void => {
       assert(!this.#replicas.has(tablet), "a tablet is opened once", { tablet });
-      const replica: TabletReplica = { tablet, group, machine, store, contains };
+      const replica: TabletReplica = {
+        tablet,
+        group,
+        machine,
+        store,
+        contains,
+        isDamaged: () => this.#damaged.has(tablet),
+      };
       this.#replicas.set(tablet, { replica, service: serve(replica) });
       this.#unsettled.add(tablet);
       group.onChange(() => {
@@ -392,10 +404,25 @@ export class TabletReplicas<Service extends ReplicaService> {
     if (open === undefined) return;
     this.#destroying.add(tablet);
     await open.service.close();
+    if (this.#damaged.has(tablet)) {
+      await open.replica.group.close(); // replicas/damage-is-local: the members can change until then
+      if (isOnlyVoter(open.replica.group)) return this.#options.fail(onlyCopyError(tablet));
+    }
     await this.#options.host.destroy(tablet);
     await open.replica.store.destroy(); // if the disk is full, all of this is retried
     this.#replicas.delete(tablet);
     this.#destroying.delete(tablet);
+    this.#damaged.delete(tablet);
     this.#task.wake(); // the directory may list this node again by now
   }
+}
+
+export function isOnlyVoter({ members, nodeId }: TabletGroup): boolean {
+  const voters = members.filter(({ role }) => role === "voter");
+  return voters.length === 1 && voters[0]?.id === nodeId;
+}
+
+function onlyCopyError(tablet: GroupId): AlthingError {
+  const why = "its replica is damaged, and has become the only copy; it was not deleted; restore from a backup";
+  return new AlthingError("DATA_CORRUPT", `Cannot rebuild tablet ${tablet}: ${why}`);
 }

@@ -171,9 +171,9 @@ export class TabletService {
     this.#shared.placement.work.closeWindow();
   }
 
-  /** handover/no-return */
+  /** handover/no-return, replicas/damage-is-local */
   get mayLead(): boolean {
-    return !this.#shared.isShuttingDown();
+    return !this.#shared.isShuttingDown() && !this.replica.isDamaged();
   }
 
   /** As `LeaderPlacement.admit`. */
