@@ -33,13 +33,21 @@ const READY_SHARE = 0.9;
 /** The change is already done, so the response does not wait long for the member list. */
 const CATCH_UP_MS = 1_000;
 
+/** Protects the data that a member holds outside the meta group. A forced removal does not use it. */
+export interface RemovalGuard {
+  /** Fails if data would be lost with the member. */
+  check(member: NodeId): Promise<void>;
+  /** Runs `remove` while no replica can be placed on the member, which must be marked as leaving. */
+  whileFenced(member: NodeId, remove: () => Promise<void>): Promise<void>;
+}
+
 export class ClusterService {
   readonly #store: ReplicatedStore;
-  readonly #mayLeave: ((member: NodeId) => Promise<void>) | undefined;
+  readonly #guard: RemovalGuard | undefined;
 
-  constructor(store: ReplicatedStore, mayLeave?: (member: NodeId) => Promise<void>) {
+  constructor(store: ReplicatedStore, guard?: RemovalGuard) {
     this.#store = store;
-    this.#mayLeave = mayLeave;
+    this.#guard = guard;
   }
 
   async list(request: MemberListRequest, options?: CallOptions): Promise<MemberListResponse> {
@@ -109,9 +117,10 @@ export class ClusterService {
   async remove(request: MemberRemoveRequest, options?: CallOptions): Promise<MemberRemoveResponse> {
     const quorums = requestedQuorums(request.quorums);
     const leaving = this.#store.handle.members.find((member) => BigInt(member.id) === request.id);
+    const guard = request.force ? undefined : this.#guard;
     if (leaving !== undefined) {
       const mark = markLeaving({ id: leaving.id, listedAt: this.#store.handle.status().configurationIndex });
-      if (!request.force) await this.#mayLeave?.(leaving.id);
+      await guard?.check(leaving.id); // so that a member with data is not fenced
       // Marks the id as used before the member is removed. The store never allocated the ids of the initial members, so
       // without this the next new member could get the id of a removed one.
       const bytes = command(CommandTag.memberId, MemberIdRequest, { used: leaving.id });
@@ -120,10 +129,13 @@ export class ClusterService {
       const marked = await this.#store.propose(encodeDirectoryUpdate(mark), { ...options, urgent: true });
       if (resultOf(marked, "directory").outcome === "full") throw new EtcdError("NO_SPACE");
     }
-    await this.#change(request.id, (members, member) => members.filter((one) => one.id !== member.id), {
-      ...options,
-      ...quorums,
-    });
+    const remove = (): Promise<void> =>
+      this.#change(request.id, (members, member) => members.filter((one) => one.id !== member.id), {
+        ...options,
+        ...quorums,
+      });
+    if (leaving === undefined || guard === undefined) await remove();
+    else await guard.whileFenced(leaving.id, () => guard.check(leaving.id).then(remove));
     return this.#response();
   }
 

@@ -4,7 +4,6 @@
  */
 import { BytesError } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
-import type { NodeId } from "../base/ids.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Caller } from "../group/handle.ts";
 import type { BackgroundLane } from "../ports/background-lane.ts";
@@ -12,7 +11,7 @@ import type { Kernels } from "../ports/kernels.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { ReaderLane } from "../storage/engine/reader-lane.ts";
 import { AutoCompaction, type AutoCompactionMode } from "./auto-compaction.ts";
-import { ClusterService } from "./cluster-service.ts";
+import { ClusterService, type RemovalGuard } from "./cluster-service.ts";
 import { ElectionService } from "./election-service.ts";
 import { EtcdError } from "./etcd-error.ts";
 import { KvService } from "./kv-service.ts";
@@ -61,8 +60,7 @@ export interface CoordinationOptions {
   readonly watchersMax?: number;
   /** For tests: see `WatchHubOptions`. */
   readonly smallChangesMax?: number;
-  /** Called before a member is removed. Rejects, with an error for the operator, if data would be lost with it. */
-  readonly mayLeave?: (member: NodeId) => Promise<void>;
+  readonly removalGuard?: RemovalGuard;
   /** Responds to `verifyClaim` of an acceptor. Default: false. */
   readonly vouch?: (claim: Uint8Array) => Promise<boolean>;
 }
@@ -139,7 +137,7 @@ export class Coordination {
     const queue = new LockQueue({ store: replicated, kv: this.kv, leases: this.leases, watches: this.watches });
     this.locks = new LockService(replicated, this.kv, queue);
     this.elections = new ElectionService(replicated, this.kv, queue);
-    this.cluster = new ClusterService(replicated, options.mayLeave);
+    this.cluster = new ClusterService(replicated, options.removalGuard);
     this.maintenance = new MaintenanceService(replicated, { version: ETCD_VERSION, kernels });
     this.#autoCompaction = new AutoCompaction(ports, replicated, options.autoCompaction ?? { type: "off" });
     this.#clock = clock;

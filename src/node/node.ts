@@ -184,9 +184,12 @@ export class AlthingNode {
         readLevel: config.timings.leaseMs > 0 ? "lease" : "linearizable",
         ...(config.acceptor === true ? { watchersMax: 0 } : {}), // an acceptor has nothing to watch
         autoCompaction: compactionMode(config.autoCompaction),
-        mayLeave: async (member) => {
-          await keyspace?.checkRemovable(member);
-          await files?.checkRemovable(member);
+        removalGuard: {
+          check: async (member) => {
+            await keyspace?.checkRemovable(member);
+            await files?.checkRemovable(member);
+          },
+          whileFenced: (member, remove) => keyspace?.whileFenced(member, remove) ?? remove(),
         },
         vouch: (claim): Promise<boolean> => access.vouchesFor(claim),
       }),

@@ -4,7 +4,8 @@
  * blob-upkeep/safe-removal. A node may leave only if it has no blobs, or if it owns no slot and every owner has audited
  *     its disk under the current slot table and lacks nothing. This includes the owners of shards. While a backup
  *     holds the blobs, a node that responds must also have handed over its own copies and shards
- *     (blob-upkeep/held-handover, `held-repair.ts`).
+ *     (blob-upkeep/held-handover, `held-repair.ts`). The only owner of a slot never leaves, even if it is empty: a blob
+ *     that is written during the removal would be lost.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -43,14 +44,20 @@ export class FilesReporter {
   /** blob-upkeep/safe-removal. Fails with MEMBERSHIP_REJECTED. */
   async checkRemovable(leaving: NodeId): Promise<void> {
     const { placement, sessionCount, holds, erasure } = this.#options;
-    if (placement.version === 0 || (await sessionCount()) === 0) return;
+    if (placement.version === 0) return;
     const rejection = (why: string): AlthingError =>
       new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${leaving}: ${why}`);
+    const slotOwners = Array.from({ length: BLOB_SLOTS }, (_, slot) => placement.owners(slot));
+    if (slotOwners.some((ids) => ids.length === 1 && ids[0] === leaving))
+      throw rejection(
+        `it gets the only copy of some new files; run \`althing member drain ${leaving}\` once, and try again`,
+      );
+    if ((await sessionCount()) === 0) return;
     const need = await erasure?.whyNeeded(leaving); // erasure/placeable
     if (need !== undefined) throw rejection(`${need}; first add a node, or change the bucket's policy`);
     const [own] = await this.#statesOf([leaving]);
     if (own?.state?.blobs === 0) return;
-    const owners = new Set(Array.from({ length: BLOB_SLOTS }, (_, slot) => placement.owners(slot)).flat());
+    const owners = new Set(slotOwners.flat());
     for (const node of (await erasure?.shardNodes()) ?? []) owners.add(node);
     if (owners.has(leaving)) {
       throw rejection(

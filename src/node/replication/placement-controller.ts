@@ -13,11 +13,12 @@ import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
+import { DIRECTORY_CHANGES_MAX } from "../../coordination/store/directory-state.ts";
 import { placeTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { NodeSpec } from "../../ring/ring-node.ts";
 import type { SlotTable } from "../../ring/slot-table.ts";
-import { eligibleNodes } from "../tablets/node-records.ts";
+import { eligibleNodes, expectNodeRecord, isFenced } from "../tablets/node-records.ts";
 import { nextSlotTable, slotHolders, slotTable, slotTableUpdate } from "../tablets/placement.ts";
 import { halvingsUpdate, nextHalvings, storedHalvings, withShares } from "./blob-shares.ts";
 import { isDead } from "./node-liveness.ts";
@@ -147,14 +148,27 @@ export class PlacementController {
 
   async #declare(planned: readonly PlannedMove[], signal: AbortSignal): Promise<void> {
     const { directory, map, ports } = this.#options;
-    // placement/planned-from-current. The update expects the versions that are current now.
-    const moves = planned.filter(({ descriptor }) => map().descriptorOf(descriptor.tablet) === descriptor);
+    const moves: PlannedMove[] = [];
+    const receivers = new Set<NodeId>();
+    for (const move of planned) {
+      const { descriptor, replicas } = move;
+      // placement/planned-from-current. The update expects the versions that are current now.
+      if (map().descriptorOf(descriptor.tablet) !== descriptor) continue;
+      const added = replicas.filter((id) => !descriptor.replicas.includes(id));
+      if (added.some((id) => isFenced(directory, id))) continue; // tablet-admin/removal-fenced
+      if (moves.length + receivers.size + added.length >= DIRECTORY_CHANGES_MAX) break; // the rest is planned again
+      moves.push(move);
+      for (const id of added) receivers.add(id);
+    }
     const updates = moves.flatMap(
       ({ descriptor, replicas }) => placeTablet(directory, descriptor.tablet, { replicas, pinned: false }) ?? [],
     );
     if (updates.length === 0) return;
     const update = {
-      expect: updates.flatMap(({ expect }) => expect),
+      expect: [
+        ...updates.flatMap(({ expect }) => expect),
+        ...[...receivers].map((id) => expectNodeRecord(directory, id)),
+      ],
       changes: updates.flatMap(({ changes }) => changes),
     };
     if (!(await directory.update(update, { signal }))) return; // the concurrent change wakes the task

@@ -10,18 +10,22 @@
  *     copies, in as many zones, as now. A dead node holds none now. A node is removed only when it has no replicas.
  *     Even a dead or empty node is neither drained nor removed while an earlier drain relies on it: the planner would
  *     then delete the copies on the drained node without a replacement.
+ * tablet-admin/removal-fenced. A node that is marked as leaving and is drained gets no new replica. A removal puts its
+ *     node into that state, and only then makes the check on which it relies. Otherwise the only replica of a tablet
+ *     could move to the node between the check and the change of the members.
  *
  * Example for tablet-admin/records-unchanged: nodes 1 and 2 are the last ones that may hold tablets. One operator
  * drains node 1 and another one node 2 at the same time. Each request relies on the other node, so each update expects
  * that node's record to be unchanged. The second update is rejected, and one node stays.
  */
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { ZONE_PATTERN, ZONE_RULE } from "../../config/node-config.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { storedSetting } from "../../coordination/replicated-settings.ts";
+import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { declareMerge, placeTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
@@ -40,7 +44,14 @@ import type {
   TransactionInfo,
   TransactionSurvey,
 } from "./keyspace-admin.ts";
-import { eligibleNodes, expectNodeRecord, type NodeRecord, nodeRecord, nodeRecordUpdate } from "./node-records.ts";
+import {
+  eligibleNodes,
+  expectNodeRecord,
+  isFenced,
+  type NodeRecord,
+  nodeRecord,
+  nodeRecordUpdate,
+} from "./node-records.ts";
 import { SplitDeclarer } from "./split-declarer.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 import { decodeSettled, decodeSummaries, decodeTabletLeaderInfo, type TabletCall } from "./tablet-call-wire.ts";
@@ -161,7 +172,12 @@ export class AdminService implements KeyspaceAdmin {
     const pinned = to.length > 0;
     const outcome = await this.#declare(() => {
       const { replicas } = this.#descriptorOf("move", tablet);
-      return placeTablet(directory, tablet, { replicas: pinned ? to : replicas, pinned });
+      const added = to.filter((id) => !replicas.includes(id));
+      const fenced = added.find((id) => isFenced(directory, id)); // tablet-admin/removal-fenced
+      if (fenced !== undefined)
+        throw conflict(`Cannot move tablet ${tablet}: node ${fenced} is being removed; choose another node`);
+      const update = placeTablet(directory, tablet, { replicas: pinned ? to : replicas, pinned });
+      return update && { ...update, expect: [...update.expect, ...added.map((id) => expectNodeRecord(directory, id))] };
     });
     if (outcome === "rejected") throw changeInProgress("move", tablet);
   }
@@ -181,6 +197,11 @@ export class AdminService implements KeyspaceAdmin {
   async drain(node: NodeId, drained: boolean, { force = false }: DrainOptions = {}): Promise<void> {
     const { directory, nodes, whyNeeded } = this.#options;
     const need = drained && !force ? await whyNeeded?.(node) : undefined;
+    // tablet-admin/removal-fenced
+    if (!drained && !force && isFenced(directory, node)) {
+      const next = `repeat \`althing member remove ${node}\`, or use --force if no such command is still running`;
+      throw conflict(`Cannot undo the drain of node ${node}: its removal has begun; nothing was changed; ${next}`);
+    }
     const eligible = eligibleNodes(directory, nodes()).map(({ id, zone }) => ({ id: nodeId(Number(id)), zone }));
     const before = eligible.filter(({ id }) => !isDead(directory, id));
     const after = before.filter(({ id }) => id !== node);
@@ -222,11 +243,7 @@ export class AdminService implements KeyspaceAdmin {
       return replicas.includes(node) || leading === undefined || leading.members.some(({ id }) => id === node);
     });
     const [first] = held;
-    if (first === undefined) {
-      const reliance = this.#relianceOn(node);
-      if (reliance === undefined) return;
-      throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reliance}`);
-    }
+    if (first === undefined) return this.#checkSpare(node, this.#isEligible(node));
     const isLost = first.leading === undefined && !first.replicas.includes(node);
     const reason = isLost
       ? `tablet ${first.tablet} has no leader now, so it is unknown whether the node has a replica of it`
@@ -237,16 +254,53 @@ export class AdminService implements KeyspaceAdmin {
     throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reason}; ${next}`);
   }
 
+  /**
+   * tablet-admin/removal-fenced: drains the node, and runs `remove`. The drain is undone only if the removal is
+   * rejected, because after another error it may still take effect.
+   */
+  async whileFenced(node: NodeId, remove: () => Promise<void>): Promise<void> {
+    const { directory } = this.#options;
+    let before = nodeRecord(directory, node);
+    let wasEligible = false;
+    // Even if the node is drained: the new version rejects the moves and the undos that are already on their way.
+    const outcome = await this.#declare(() => {
+      before = nodeRecord(directory, node);
+      wasEligible = this.#isEligible(node);
+      return nodeRecordUpdate(directory, node, { ...before, drained: true });
+    });
+    if (outcome !== "declared") throw nodesChanged("remove", node);
+    const undo = nodeRecordUpdate(directory, node, before); // rejected if another removal has fenced the node since
+    try {
+      this.#checkSpare(node, wasEligible); // `checkRemovable` cannot, because the node is drained now
+      await remove();
+    } catch (error) {
+      if (!before.drained && hasCode(error, "MEMBERSHIP_REJECTED"))
+        await directory.update(undo).catch(ignoreOperatingError);
+      throw error;
+    }
+  }
+
+  #checkSpare(node: NodeId, isEligible: boolean): void {
+    const reliance = this.#relianceOn(node, isEligible);
+    if (reliance !== undefined)
+      throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reliance}`);
+  }
+
   /** tablet-admin/redundancy-kept. Undefined: no drained node needs this one as its successor. */
-  #relianceOn(node: NodeId): string | undefined {
+  #relianceOn(node: NodeId, isEligible = this.#isEligible(node)): string | undefined {
     const { directory, nodes, map } = this.#options;
-    const eligible = eligibleNodes(directory, nodes());
-    const isSpare = eligible.length > storedSetting(directory, "replication.factor");
-    if (isSpare || !map().isBootstrapped || !eligible.some(({ id }) => id === String(node))) return undefined;
-    const drained = nodes().find(({ id }) => nodeRecord(directory, id).drained && !isDead(directory, id))?.id;
+    const others = nodes().filter(({ id }) => id !== node);
+    const isSpare = eligibleNodes(directory, others).length >= storedSetting(directory, "replication.factor");
+    if (isSpare || !map().isBootstrapped || !isEligible) return undefined;
+    const drained = others.find(({ id }) => nodeRecord(directory, id).drained && !isDead(directory, id))?.id;
     if (drained === undefined) return undefined;
     const next = `first add a node or run \`althing member drain ${drained} --undo\`, or use --force`;
     return `no other node can take the copies of the drained node ${drained}; nothing was changed; ${next}`;
+  }
+
+  #isEligible(node: NodeId): boolean {
+    const { directory, nodes } = this.#options;
+    return eligibleNodes(directory, nodes()).some(({ id }) => id === String(node));
   }
 
   async place(node: NodeId, place: { readonly zone?: string; readonly weight?: number }): Promise<void> {
@@ -275,10 +329,7 @@ export class AdminService implements KeyspaceAdmin {
     }
     const { expect, changes } = nodeRecordUpdate(directory, node, change(nodeRecord(directory, node)));
     const others = unchanged.map((id) => expectNodeRecord(directory, id));
-    if (!(await directory.update({ expect: [...expect, ...others], changes }))) {
-      const reason = "another request has changed the nodes meanwhile; list them and retry";
-      throw conflict(`Cannot ${action} node ${node}: ${reason}`);
-    }
+    if (!(await directory.update({ expect: [...expect, ...others], changes }))) throw nodesChanged(action, node);
   }
 
   // Transactions
@@ -424,5 +475,7 @@ const weight: Readonly<Record<TransactionInfo["state"], number>> = {
 const invalid = (text: string): AlthingError => new AlthingError("REQUEST_INVALID", text);
 const notFound = (text: string): AlthingError => new AlthingError("NOT_FOUND", text);
 const conflict = (text: string): AlthingError => new AlthingError("CONFLICT", text);
+const nodesChanged = (action: string, node: NodeId): AlthingError =>
+  conflict(`Cannot ${action} node ${node}: another request has changed the nodes meanwhile; list them and retry`);
 const changeInProgress = (action: string, tablet: GroupId): AlthingError =>
   conflict(`Cannot ${action} tablet ${tablet}: another change of it is in progress; try again when it is complete`);

@@ -69,7 +69,7 @@ export interface TransactionSurvey {
 }
 
 export interface DrainOptions {
-  /** Drain the node even if the data then has fewer copies, or is in fewer zones. */
+  /** Drain the node even if the data then has fewer copies, or is in fewer zones. Undo it even during a removal. */
   readonly force?: boolean;
 }
 

@@ -55,14 +55,14 @@ import { GcWorker } from "./gc-worker.ts";
 import type { KeyspaceAdmin } from "./keyspace-admin.ts";
 import { LeaderPlacement } from "./leader-placement.ts";
 import { LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
-import { eligibleNodes } from "./node-records.ts";
+import { eligibleNodes, expectNodeRecord } from "./node-records.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "./placement.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import { serveTabletCalls } from "./tablet-call-server.ts";
 import { defaultTabletControllerLimits, type TabletControllerLimits } from "./tablet-controller.ts";
 import { TabletEngine } from "./tablet-engine.ts";
 import { handOverTablets } from "./tablet-handover.ts";
-import { type TabletReplica, TabletReplicas } from "./tablet-replicas.ts";
+import { isOnlyVoter, type TabletReplica, TabletReplicas } from "./tablet-replicas.ts";
 import { TabletRouter } from "./tablet-router.ts";
 import { TabletService } from "./tablet-service.ts";
 import { openVersions, type VersionRequest, type VersionSource } from "./version-reader.ts";
@@ -113,6 +113,7 @@ export class Keyspace {
   readonly admin: KeyspaceAdmin;
   /** Fails with MEMBERSHIP_REJECTED if data would be lost with the member. */
   readonly checkRemovable: (member: NodeId) => Promise<void>;
+  readonly whileFenced: AdminService["whileFenced"];
   readonly database: Database;
   /** Calls and streams between nodes that belong to no group. */
   readonly calls: PeerCalls;
@@ -303,6 +304,7 @@ export class Keyspace {
     const admin = new AdminService({ directory, map, nodes: shared.nodes, calls: tabletCalls, clock, whyNeeded });
     this.admin = admin;
     this.checkRemovable = (member) => admin.checkRemovable(member);
+    this.whileFenced = (member, remove) => admin.whileFenced(member, remove);
     this.database = openDatabase(this.service, ports);
     this.#holds = new SnapshotHolds(this.database, ports);
   }
@@ -517,7 +519,8 @@ export class Keyspace {
     const first = bootstrapUpdate(directory, { replicas, bootstrap });
     if (first === undefined) return undefined;
     const slots = slotTableUpdate(directory, table);
-    return { expect: [...slots.expect, ...first.expect], changes: [...slots.changes, ...first.changes] };
+    const records = replicas.map((id) => expectNodeRecord(directory, id)); // tablet-admin/removal-fenced
+    return { expect: [...slots.expect, ...first.expect, ...records], changes: [...slots.changes, ...first.changes] };
   }
 
   /** A transaction whose first call waits until the keyspace was created. */
@@ -552,10 +555,7 @@ export class Keyspace {
   }
 
   #holdsOnlyCopy(): boolean {
-    const isAlone = [...this.#replicas.open].some(({ group }) => {
-      const voters = group.members.filter(({ role }) => role === "voter");
-      return voters.length === 1 && voters[0]?.id === group.nodeId;
-    });
+    const isAlone = [...this.#replicas.open].some(({ group }) => isOnlyVoter(group));
     const { mayBeAlone, nodeId } = this.#options.runtime;
     // No replica is open yet while the engine is checked at the start.
     return isAlone || mayBeAlone || this.#map.hasOnlyReplica(nodeId);

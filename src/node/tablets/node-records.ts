@@ -7,6 +7,7 @@ import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
+import { isMarkedLeaving } from "../../coordination/leaving-members.ts";
 import type { NodeSpec } from "../../ring/ring-node.ts";
 
 export interface NodeRecord {
@@ -34,6 +35,13 @@ export function expectNodeRecord(directory: Directory, node: NodeId): DirectoryU
   const name = nameOf(node);
   return { name, version: directory.get(name)?.version ?? 0 };
 }
+
+/**
+ * No replica may be placed on such a node (tablet-admin/removal-fenced). An update that gives a node a replica must
+ * therefore expect the node's record to be unchanged.
+ */
+export const isFenced = (directory: Pick<Directory, "get">, node: NodeId): boolean =>
+  nodeRecord(directory, node).drained && isMarkedLeaving(directory, node);
 
 /** An update that replaces a node's record. It is rejected if the record has changed concurrently. */
 export function nodeRecordUpdate(directory: Directory, node: NodeId, record: NodeRecord): DirectoryUpdate {

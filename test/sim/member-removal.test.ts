@@ -1,0 +1,161 @@
+/** `althing member remove` while replicas are placed concurrently (tablet-admin/removal-fenced). */
+import { expect, test } from "vitest";
+import { Deferred } from "../../src/base/deferred.ts";
+import { nodeId } from "../../src/base/ids.ts";
+import { FIRST_TABLET, TABLET_PREFIX } from "../../src/keyspace/tablet-map.ts";
+import { at, type LargeClient, runLargeCluster } from "./lib/large-cluster.ts";
+
+const remove = (client: LargeClient, quorums = ""): Promise<unknown> =>
+  at(client, 1, ({ node }) => node.coordination.cluster.remove({ id: 4n, quorums, force: false }));
+const move = (client: LargeClient, to: number): Promise<void> =>
+  at(client, 2, ({ keyspace }) => keyspace.admin.move(FIRST_TABLET, [nodeId(to)]));
+const drain = (client: LargeClient, id: number, drained: boolean, force = false): Promise<void> =>
+  at(client, 2, ({ keyspace }) => keyspace.admin.drain(nodeId(id), drained, { force }));
+const isDrained = (client: LargeClient): Promise<boolean | undefined> =>
+  at(client, 1, ({ keyspace }) => keyspace.admin.nodes().find(({ node }) => node === 4)?.drained);
+const firstReplicas = (client: LargeClient): Promise<readonly number[] | undefined> =>
+  at(client, 2, ({ keyspace }) => keyspace.descriptors[0]?.replicas);
+const messageOf = (request: Promise<unknown>): Promise<string> => request.then(() => "accepted", String);
+
+/** Four nodes, and one tablet whose only replica is on node 3. The row must survive the story. */
+function play(story: (client: LargeClient) => Promise<void>): Promise<void> {
+  return runLargeCluster({ nodes: 4 }, async (client) => {
+    await at(client, 1, ({ database }) => database.put("row", "stored"));
+    await move(client, 3);
+    await client.sleep(5_000);
+    await story(client);
+    await client.sleep(5_000);
+    expect(await at(client, 1, ({ database }) => database.get("row"))).toBe("stored");
+  });
+}
+
+/** Removes node 4 through node 1, which pauses after its first check, or just before it changes the members. */
+async function removeWithPause(
+  client: LargeClient,
+  pause: "checked" | "changing",
+  meanwhile: () => Promise<void>,
+  thenMs = 5_000,
+) {
+  const resumed = new Deferred<void>();
+  await at(client, 1, ({ node: { group, files = expect.unreachable() } }) => {
+    const [check, change] = [files.checkRemovable.bind(files), group.changeMembers.bind(group)];
+    if (pause === "checked") files.checkRemovable = (node) => check(node).then(() => resumed.promise);
+    else group.changeMembers = (...args) => resumed.promise.then(() => change(...args));
+  });
+  const removal = messageOf(remove(client));
+  await client.sleep(500);
+  await meanwhile();
+  await client.sleep(thenMs);
+  await at(client, 1, () => resumed.resolve());
+  return await removal;
+}
+
+/** Delays the updates of tablet descriptors that a node has built. */
+async function holdPlacements(client: LargeClient, node: number, until: Deferred<void>): Promise<void> {
+  await at(client, node, ({ node: { coordination } }) => {
+    const { directory } = coordination;
+    const update = directory.update.bind(directory);
+    directory.update = async (request, options) => {
+      if (request.changes.some(({ name }) => name.startsWith(TABLET_PREFIX))) await until.promise;
+      return await update(request, options);
+    };
+  });
+}
+
+test("a removal is rejected if a replica has moved to the node since the first check", () =>
+  play(async (client) => {
+    expect(await removeWithPause(client, "checked", () => move(client, 4))).toContain("it has replicas of 1 tablet");
+    expect(await isDrained(client)).toBe(false);
+  }));
+
+test("an operator cannot move a replica to a node whose removal has passed its checks", () =>
+  play(async (client) => {
+    const outcome = await removeWithPause(client, "changing", async () => {
+      expect(await messageOf(drain(client, 4, false))).toContain("its removal has begun");
+      expect(await messageOf(move(client, 4))).toContain("node 4 is being removed");
+    });
+    expect(outcome).toBe("accepted");
+  }));
+
+test("the planner moves no replica to a node whose removal has passed its checks", () =>
+  play(async (client) => {
+    const outcome = await removeWithPause(client, "changing", async () => {
+      for (const id of [1, 2]) await drain(client, id, true, true);
+      await messageOf(drain(client, 3, true, true)); // node 4 would be the only successor
+    });
+    expect(outcome).toBe("accepted");
+  }));
+
+test("a move that was planned before the removal began is not declared", () =>
+  play(async (client) => {
+    const planned = new Deferred<void>();
+    const leader = await at(client, 1, ({ node }) => node.group.leader ?? expect.unreachable());
+    await holdPlacements(client, leader, planned);
+    await drain(client, 3, true, true);
+    await client.sleep(3_000);
+    await drain(client, 3, false);
+    const outcome = await removeWithPause(client, "changing", async () => {
+      await at(client, leader, () => planned.resolve());
+      await client.sleep(500);
+      expect(await firstReplicas(client)).toEqual([3]);
+    });
+    expect(outcome).toBe("accepted");
+  }));
+
+test("the keyspace is not created on a node whose removal has passed its checks", () =>
+  runLargeCluster({ nodes: 4 }, async (client) => {
+    const chosen = new Deferred<void>();
+    await client.sleep(2_000);
+    for (const id of [1, 2, 3]) await drain(client, id, true, true);
+    await holdPlacements(client, 2, chosen);
+    const created = at(client, 2, ({ keyspace }) => keyspace.bootstrap());
+    await client.sleep(500);
+    for (const id of [1, 2, 3]) await drain(client, id, false);
+    const outcome = await removeWithPause(client, "changing", async () => {
+      await at(client, 2, () => chosen.resolve());
+      await created;
+      expect(await firstReplicas(client)).not.toContain(4);
+    });
+    expect(outcome).toBe("accepted");
+  }));
+
+test("tablet-admin/redundancy-kept: a removal is rejected if a drain has relied on the node since the first check", () =>
+  runLargeCluster({ nodes: 4 }, async (client) => {
+    await at(client, 1, ({ database }) => database.put("row", "stored"));
+    await at(client, 1, ({ keyspace }) => keyspace.admin.move(FIRST_TABLET, [1, 2, 3].map(nodeId)));
+    await client.sleep(5_000);
+    expect(await removeWithPause(client, "checked", () => drain(client, 3, true), 0)).toContain("drain 3 --undo");
+    expect(await isDrained(client)).toBe(false);
+  }));
+
+test("blob-upkeep/safe-removal: a node that would get the only copies of new files must be drained first", () =>
+  play(async (client) => {
+    await at(client, 1, ({ node }) => node.coordination.settings.set("replication.factor", "1"));
+    await client.sleep(3_000);
+    const names = Array.from({ length: 80 }, (_, i) => `file-${i}`);
+    await at(client, 2, ({ node }) => node.files?.objects.createBucket("bucket", { owner: "" }));
+    const write = (): Promise<void> =>
+      at(client, 2, async ({ node }) => {
+        const { objects } = node.files ?? expect.unreachable();
+        const put = async (key: string): Promise<void> => {
+          const writer = objects.contents.write();
+          await writer.write(new Uint8Array(6_000));
+          const content = await writer.finish();
+          await objects.put({ bucket: "bucket", key, content, etag: key, headers: {}, metadata: {}, tags: {} });
+        };
+        await Promise.all(names.map(put));
+      });
+    const outcome = await removeWithPause(client, "changing", write, 0);
+    await client.sleep(5_000);
+    const blobsAt = (id: number) => at(client, id, async ({ node }) => (await node.files?.state())?.blobs ?? 0);
+    const counts = await Promise.all((outcome === "accepted" ? [1, 2, 3] : [1, 2, 3, 4]).map(blobsAt));
+    expect(counts.reduce((a, b) => a + b)).toBe(names.length);
+    expect(outcome).toContain("member drain 4");
+  }));
+
+test("a removal that the group rejects does not leave the node drained", () =>
+  play(async (client) => {
+    await expect(remove(client, "sizes:1,1")).rejects.toMatchObject({ code: "MEMBERSHIP_REJECTED" });
+    expect(await isDrained(client)).toBe(false);
+    await move(client, 4);
+  }));
