@@ -8,6 +8,7 @@
 import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { ALL_ETCD_KEYS } from "../../access/principal.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { FolderRow } from "../../coordination/store/folder-page.ts";
 import type { Lease } from "../../coordination/store/lease-table.ts";
 import { bytesOfName } from "../../coordination/store/record.ts";
@@ -69,6 +70,7 @@ export function keyRoutes(store: Store, access: Authorizer): readonly ApiRoute[]
         const { prefix, from, limit = ROWS_MAX } = parseRequest(pageFields, input, "list the keys");
         const keys = prefix === "" ? ALL_ETCD_KEYS : { type: "etcd" as const, ...prefixRange(bytesOfName(prefix)) };
         access.require(principal, "read", keys, "list the keys");
+        requireComplete(store, "list the keys");
         const page = store.folder({ prefix, from, limit: Math.min(limit, ROWS_MAX) });
         const { publishedRevision: revision, keyCount: total } = store;
         return { rows: page.rows.map(rowOf), next: page.next ?? null, revision, total };
@@ -80,11 +82,19 @@ export function keyRoutes(store: Store, access: Authorizer): readonly ApiRoute[]
       rule: ["read", ALL_ETCD_KEYS],
       handle: async ({ input }): Promise<LeasePage> => {
         parseRequest(none, input, "list the leases");
+        requireComplete(store, "list the leases");
         const { leases } = store;
         return { leases: leases.first(LEASES_MAX).map(leaseOf), total: leases.size };
       },
     },
   ];
+}
+
+/** kv-store/no-read-in-install */
+function requireComplete(store: Store, action: string): void {
+  if (store.isComplete) return;
+  const why = "this node is installing a snapshot; try again later, or on another node";
+  throw new AlthingError("UNREACHABLE", `Cannot ${action}: ${why}`);
 }
 
 function rowOf(row: FolderRow): KeyRow {

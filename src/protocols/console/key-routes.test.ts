@@ -1,0 +1,35 @@
+import { IncomingMessage } from "node:http";
+import { Socket } from "node:net";
+import { expect, test } from "vitest";
+import { NODE } from "../../access/principal.ts";
+import { memoryAccess } from "../../access/testing/memory-access.ts";
+import { Deferred } from "../../base/deferred.ts";
+import { Store } from "../../coordination/store/store.ts";
+import { fakePorts } from "../../sim/testing/fake-ports.ts";
+import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { memoryEngineOpener } from "../../storage/engine/memory-engine.ts";
+import { keyRoutes } from "./key-routes.ts";
+
+test.each(["console/keys", "console/leases"])(
+  "kv-store/no-read-in-install: %s fails with a retryable error while a snapshot is being installed",
+  async (path) => {
+    const ports = fakePorts({ clock: new ManualClock() });
+    const newStore = async (name: string) =>
+      new Store({ ...ports, engine: await memoryEngineOpener(ports).open(name) });
+    const [leader, store] = [await newStore("leader"), await newStore("follower")];
+    const route = keyRoutes(store, memoryAccess().access).find((one) => one.path === path);
+    const [request, { signal }] = [new IncomingMessage(new Socket()), new AbortController()];
+    const list = () => route?.handle({ names: [], input: {}, signal, principal: NODE, request });
+    const arrival = new Deferred<void>();
+    const installed = store.restore(
+      (async function* () {
+        await arrival.promise;
+        yield* leader.snapshot().chunks();
+      })(),
+    );
+    await expect(list()).rejects.toMatchObject({ code: "UNREACHABLE", retry: "safe" });
+    arrival.resolve();
+    await installed;
+    expect(await list()).toMatchObject({ total: 0 });
+  },
+);
