@@ -386,7 +386,7 @@ export class Keyspace {
 
   /** Free space inside the tablets' file. */
   get reusableBytes(): number {
-    return this.#engine.opened?.reusableBytes() ?? 0;
+    return this.#engine.readable?.reusableBytes() ?? 0;
   }
 
   get map(): TabletMap {

@@ -3,7 +3,7 @@
  * Owns    which calls only the leader serves.
  * Source  the calls of `tablet-call-wire.ts`.
  */
-import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
+import { equalBytes } from "../../base/bytes.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import { encodeResult } from "../../txn/tablet/tablet-command-codec.ts";
@@ -71,7 +71,7 @@ async function bodyOf(call: TabletCall, service: TabletService, self: NodeId): P
     case "close-locks":
       return Uint8Array.of(service.closeLocksIfFree() ? 1 : 0);
     case "middle":
-      return (await replica.store.measure()).splitKey ?? EMPTY_BYTES;
+      return await service.middleKey();
     case "transactions":
       return encodeSummaries(server.transactions(call.limit));
     case "settle":

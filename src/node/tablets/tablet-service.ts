@@ -68,6 +68,9 @@ export class TabletService {
   readonly #shared: SharedTabletServices;
   readonly #controller: TabletController;
   readonly #closedTimestamp: ClosedTimestamp;
+  /** The calls of `middleKey` in progress. They read the storage engine, so `close` waits for them. */
+  readonly #measuring = new Set<Promise<unknown>>();
+  #isClosed = false;
 
   constructor(replica: TabletReplica, shared: SharedTabletServices) {
     const { ports, timestamps, link, recoveries, txn } = shared;
@@ -222,6 +225,18 @@ export class TabletService {
     return { node, members, sizeBytes, requestsPerSecond: this.load.requestsLastSecond, locks, waiting, intents };
   }
 
+  /** The key that halves the tablet. Empty: it has fewer than two keys. Undefined: the replica is closed. */
+  async middleKey(): Promise<Uint8Array | undefined> {
+    if (this.#isClosed) return undefined;
+    const measure = this.replica.store.measure();
+    this.#measuring.add(measure);
+    try {
+      return (await measure).splitKey ?? EMPTY_BYTES;
+    } finally {
+      this.#measuring.delete(measure);
+    }
+  }
+
   closeLocksIfFree(): boolean {
     return new LockDrain(this.server, this.#shared.ports.clock).closeIfFree();
   }
@@ -231,9 +246,11 @@ export class TabletService {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#shared.followerSnapshots.forget(this.#closedTimestamp);
     await this.#controller.close();
     this.server.close();
+    for (const measure of this.#measuring) await measure.catch(() => undefined); // its caller gets the error
   }
 }
 
