@@ -1,5 +1,5 @@
-/** A node closes while it serves a peer's call. LMDB's engine fails an assertion if it is used after it was closed. */
-import { expect, test } from "vitest";
+/** A node closes while it serves a peer's call. The engine fails an assertion if it is used after it was closed. */
+import { expect, onTestFinished, test } from "vitest";
 import { assert } from "../base/assert.ts";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
@@ -8,39 +8,15 @@ import { CallService } from "../group/peers/node-calls.ts";
 import { FakeDisk, fakePorts } from "../sim/testing/fake-ports.ts";
 import { configOf } from "../sim/testing/group-scenario.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
-import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { AlthingNode } from "./node.ts";
 import { encodeTabletCall } from "./tablets/tablet-call-wire.ts";
 
-/** A node with one tablet. `lateUses` lists what LMDB's engine would not allow. */
+/** A node with one tablet. `lateUses` lists the failed assertions that would end its process. */
 async function openNode(rowCount: number) {
   const [clock, disk] = [new ManualClock(), new FakeDisk()];
   const ports = fakePorts({ clock, disk });
-  const lateUses: string[] = [];
-  const watched = (engine: Engine): Engine => {
-    const [snapshot, close] = [engine.snapshot.bind(engine), engine.close.bind(engine)];
-    const snapshots = new Set<unknown>();
-    let isClosed = false;
-    engine.snapshot = () => {
-      const opened = snapshot();
-      snapshots.add(opened);
-      return { ...opened, close: () => void (snapshots.delete(opened) && opened.close()) };
-    };
-    engine.reusableBytes = () => {
-      if (isClosed) lateUses.push("reusableBytes()");
-      return 0;
-    };
-    engine.close = () => {
-      isClosed = true;
-      if (snapshots.size > 0) lateUses.push("a snapshot is still being read");
-      return close();
-    };
-    return engine;
-  };
-  const memory = memoryEngineOpener(ports);
-  const engines: EngineOpener = { ...memory, open: async (directory) => watched(await memory.open(directory)) };
-  const node = await AlthingNode.open(ports, engines, configOf(1, 1));
+  const node = await AlthingNode.open(ports, memoryEngineOpener(ports), configOf(1, 1));
   const { keyspace } = node;
   assert(keyspace !== undefined, "the node is no acceptor");
   const run = async (work: Promise<unknown>): Promise<void> => {
@@ -54,6 +30,10 @@ async function openNode(rowCount: number) {
   );
   const call = (service: CallService, request: Uint8Array) =>
     keyspace.calls.call(nodeId(1), service, request).catch(() => undefined); // the caller closes too
+  const lateUses: unknown[] = [];
+  const onRejection = (error: unknown): void => void lateUses.push(error);
+  process.on("unhandledRejection", onRejection);
+  onTestFinished(() => void process.off("unhandledRejection", onRejection));
   return { node, keyspace, clock, disk, lateUses, run, call };
 }
 

@@ -76,6 +76,7 @@ export interface Engine extends EngineReader {
   size(): { readonly fileBytes: number; readonly usedBytes: number };
   /** How much new data fits into the file before it grows. 0 for an engine that only appends. */
   reusableBytes(): number;
+  /** Any later use of the engine, or of a snapshot or range that it returned, is a bug and may fail an assertion. */
   close(): Promise<void>;
 }
 

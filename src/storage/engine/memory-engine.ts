@@ -109,7 +109,7 @@ export class MemoryEngine implements Engine {
 
   range(range: EngineRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {
     this.#checkOpen();
-    return readRange(this.#map, this.#kernels, range);
+    return readRange(this.#map, this.#kernels, range, () => this.#checkOpen());
   }
 
   readPart(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array {
@@ -144,11 +144,12 @@ export class MemoryEngine implements Engine {
     let view: MapView | undefined = this.#map.view();
     const open = (): MapView => {
       assert(view !== undefined, "a closed snapshot is not read");
+      this.#checkOpen();
       return view;
     };
     return {
       get: (key) => open().get(this.#kernels.latin1(key))?.value.slice(),
-      range: (range) => readRange(open(), this.#kernels, range),
+      range: (range) => readRange(open(), this.#kernels, range, open),
       readPart: (key, offset, length, buffer) => this.readPart(key, offset, length, buffer),
       close: () => {
         view = undefined;
@@ -157,11 +158,13 @@ export class MemoryEngine implements Engine {
   }
 
   size(): { readonly fileBytes: number; readonly usedBytes: number } {
+    this.#checkOpen();
     return { fileBytes: this.#log.bytes, usedBytes: Math.min(this.#map.bytes, this.#log.bytes) };
   }
 
   /** The log only grows until it is compacted (memory-engine/compaction). */
   reusableBytes(): number {
+    this.#checkOpen();
     return 0;
   }
 
@@ -248,16 +251,20 @@ export class MemoryEngine implements Engine {
   }
 }
 
+/** Calls `checkOpen` at every step, because the iterator may outlive its engine or snapshot. */
 function* readRange(
   view: MapView,
   kernels: Kernels,
   range: EngineRange,
+  checkOpen: () => void,
 ): Generator<readonly [key: Uint8Array, value: Uint8Array], void, undefined> {
+  checkOpen();
   let left = range.limit ?? Number.POSITIVE_INFINITY;
   const to = range.to === undefined ? undefined : kernels.latin1(range.to);
   for (const { key, value } of view.range(kernels.latin1(range.from), to, range.reverse ?? false)) {
     if (left-- <= 0) return;
     yield [key.slice(), value.slice()];
+    checkOpen();
   }
 }
 

@@ -4,7 +4,7 @@
  * tested here, because they depend on the implementation.
  */
 import fc from "fast-check";
-import { assert } from "../../../base/assert.ts";
+import { AssertionError, assert } from "../../../base/assert.ts";
 import { compareBytes, equalBytes, utf8 } from "../../../base/bytes.ts";
 import type { Engine, EngineOpener, EngineRange, EngineReader, EngineWrite } from "../engine.ts";
 
@@ -322,4 +322,58 @@ export const engineCases: readonly EngineCase[] = [
         await moved.close();
       }),
   },
+  {
+    name: "fails an assertion if it is used after close, also through a snapshot or a range in progress",
+    run: (opener) =>
+      withEngine(opener, async (engine) => {
+        await engine.write([put("a", "1"), put("b", "2")]);
+        const snapshot = engine.snapshot();
+        const uses = {
+          ...readsOf(engine, "engine"),
+          ...readsOf(snapshot, "snapshot"),
+          write: () => engine.write([put("c", "3")]),
+          snapshot: () => engine.snapshot(),
+          readPart: () => engine.readPart(utf8("a"), 0, 1),
+          size: () => engine.size(),
+          reusableBytes: () => engine.reusableBytes(),
+        };
+        await engine.close();
+        await allFailAssertions(uses);
+        snapshot.close(); // its owner may close it late
+        await engine.close();
+      }),
+  },
+  {
+    name: "fails an assertion if a snapshot is used after close, also through a range in progress",
+    run: (opener) =>
+      withEngine(opener, async (engine) => {
+        await engine.write([put("a", "1"), put("b", "2")]);
+        const snapshot = engine.snapshot();
+        const uses = readsOf(snapshot, "snapshot");
+        snapshot.close();
+        await allFailAssertions(uses);
+        await engine.close();
+      }),
+  },
 ];
+
+type Uses = Readonly<Record<string, () => unknown>>;
+
+/** Reads to be made later, including the next step of two ranges that are created now. */
+function readsOf(reader: EngineReader, name: string): Uses {
+  const [unread, begun] = [reader.range(ALL)[Symbol.iterator](), reader.range(ALL)[Symbol.iterator]()];
+  begun.next();
+  return {
+    [`${name}: get`]: () => reader.get(utf8("a")),
+    [`${name}: range`]: () => reader.range(ALL),
+    [`${name}: the first row of a range`]: () => unread.next(),
+    [`${name}: the second row of a range`]: () => begun.next(),
+  };
+}
+
+async function allFailAssertions(uses: Uses): Promise<void> {
+  for (const [name, use] of Object.entries(uses)) {
+    const outcome = await (async () => await use())().catch((error: unknown) => error);
+    assert(outcome instanceof AssertionError, "a use after close fails an assertion", { name });
+  }
+}
