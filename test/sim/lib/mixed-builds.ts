@@ -27,6 +27,7 @@ export type BuildName = "old" | "new";
 export interface MixedNode {
   readonly build: BuildName;
   readonly node: AlthingNode;
+  readonly ports: Ports;
   readonly sql: SqlServer;
   readonly stopped: Promise<unknown>;
   /** Kills the process. The simulator starts it again. */
@@ -156,6 +157,7 @@ export class MixedCluster {
     return {
       build,
       node,
+      ports,
       get sql() {
         sql ??= openSql();
         return sql;
