@@ -104,7 +104,7 @@ const slow: readonly string[] = [
   "src/server/{access-limits,access-matrix,access-records,inode-access,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
   "src/server/{sql-sagas,sql-steps}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
-  "src/server/{events,file-transactions}.test.ts",
+  "src/server/{events,file-transactions,reads-in-install}.test.ts",
   "src/cli/commands/session.test.ts",
   "src/sql/execution/slow-statements.test.ts",
   "src/sim/replicated-group.test.ts",
