@@ -368,7 +368,8 @@ export class QueryGenerator {
     }
     if (this.#chance(8)) {
       const name = this.#name("z");
-      const join = this.#chance(50) ? `, ${name} AS o` : "";
+      // Without the limit, the square of a join of five tables has billions of rows.
+      const join = this.#chance(50) ? `, (SELECT FROM ${name} LIMIT 20) AS o` : "";
       sql = `WITH ${name} AS ${this.#pick(["", "MATERIALIZED ", "NOT MATERIALIZED "])}(${sql}) SELECT ${columns.map((column) => `${name}.${column.sql}`).join(", ")} FROM ${name}${join}`;
     }
     if (!this.#chance(40)) return { sql, isOrdered: false };
