@@ -143,4 +143,18 @@ describe("SurvivingKeyspace", () => {
     const space = keyspace(new Tablet(range("m")).put("x", 1, "old").prepare("x", 1, "a"));
     expect(rowsOf(space)).toEqual({ x: "by 1" });
   });
+
+  test("recover/prepared-writes: a state from before a split does not show that a transaction has not committed", () => {
+    const left = new Tablet(range("", "m")).prepare("a", 1, "z").flush({ b: 2 }, 2, "z", true);
+    left.prepare("c", 3, "c");
+    left.decide(3, "c", { type: "staging", attempt: 1, at: timestamp(300), keys: [utf8("c"), utf8("z")] });
+    left.prepare("d", 4, "z").flush({ e: 5 }, 5, "z", true);
+    const old = new Tablet(range("")).decide(4, "z", { type: "aborted" }).decide(5, "z", { type: "aborted" });
+    const tablet = groupId(1_000);
+    const space = new SurvivingKeyspace([
+      { tablet, state: left },
+      { tablet, state: old, within: range("m") },
+    ]);
+    expect(rowsOf(space)).toEqual({ a: "by 1", b: "2", c: "by 3" });
+  });
 });

@@ -45,7 +45,7 @@ export interface SurvivingState {
   readonly tablet: GroupId;
   /** `range` may overlap with that of another tablet. */
   readonly state: TabletState;
-  /** Only these keys of the state are read. Default: all of them. */
+  /** The state is outdated, and only these keys are read. Default: all of them. */
   readonly within?: KeyRange;
 }
 
@@ -150,10 +150,10 @@ export class SurvivingKeyspace {
   /** recover/prepared-writes. */
   #addRun(state: TabletState, run: ProvisionalRun): void {
     const owner = ownerOf(run);
-    const anchors = this.#holding(anchorOf(run));
-    const [record] = anchors.flatMap((one) => recordOf(one, owner)?.state ?? []);
+    const anchor = anchorOf(run);
+    const [record] = this.#holding(anchor).flatMap((one) => recordOf(one, owner)?.state ?? []);
     const at = record?.type === "committed" ? record.at : undefined;
-    const isKept = at !== undefined || (anchors.length === 0 && isSealed(run));
+    const isKept = at !== undefined || (record?.type !== "aborted" && this.#isLost(anchor) && isSealed(run));
     this.#outcomes.set(owner, isKept);
     if (isKept) this.#runs.push({ state, owner, at });
   }
@@ -171,30 +171,32 @@ export class SurvivingKeyspace {
 
   /** Returns false if the transaction did not commit, or cannot have committed. */
   #wasCommitted({ transaction, attempt, at, anchor }: Intent): boolean {
-    const anchors = this.#holding(anchor);
-    if (anchors.length === 0) return true; // the decision was in a tablet that is lost
-    const records = anchors.flatMap((state) => recordOf(state, transaction)?.state ?? []);
+    const records = this.#holding(anchor).flatMap((state) => recordOf(state, transaction)?.state ?? []);
     const isThis = (one: { readonly attempt: number; readonly at: Timestamp }): boolean =>
       one.attempt === attempt && one.at === at;
     const decided = records.find(({ type }) => type !== "staging");
     if (decided !== undefined) return decided.type === "committed" && isThis(decided);
     const staged = records.find((record) => record.type === "staging" && isThis(record));
-    if (staged?.type !== "staging") return false;
+    if (staged?.type !== "staging") return this.#isLost(anchor); // the decision may have been there
     return staged.keys.every((key) => this.#isPrepared(key, { transaction, attempt, at }));
   }
 
   /** Also true if the key's tablet is lost, or resolved the write so long ago that no trace remains. */
   #isPrepared(key: Uint8Array, write: { transaction: TransactionId; attempt: number; at: Timestamp }): boolean {
     const { transaction, attempt, at } = write;
-    const states = this.#holding(key);
     return (
-      states.length === 0 ||
-      states.some((state) => {
+      this.#isLost(key) ||
+      this.#holding(key).some((state) => {
         const intent = intentOn(state, key);
         if (intent?.transaction === transaction && intent.attempt === attempt && intent.at === at) return true;
         return at <= state.horizon || state.get(key, at)?.timestamp === at;
       })
     );
+  }
+
+  /** A state that is read only in part is outdated, so the absence of a record or an intent in it shows nothing. */
+  #isLost(key: Uint8Array): boolean {
+    return !this.#tablets.some(({ state, within }) => within === undefined && containsKey(state.range, key));
   }
 
   #holding(key: Uint8Array): readonly TabletState[] {
