@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { Deferred } from "../../src/base/deferred.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { FIRST_TABLET, TABLET_PREFIX } from "../../src/keyspace/tablet-map.ts";
+import { SLOTS_NAME, slotTable } from "../../src/node/tablets/placement.ts";
 import { at, type LargeClient, runLargeCluster } from "./lib/large-cluster.ts";
 
 const remove = (client: LargeClient, quorums = ""): Promise<unknown> =>
@@ -50,13 +51,13 @@ async function removeWithPause(
   return await removal;
 }
 
-/** Delays the updates of tablet descriptors that a node has built. */
-async function holdPlacements(client: LargeClient, node: number, until: Deferred<void>): Promise<void> {
+/** Delays the directory updates that a node has built: by default, those of tablet descriptors. */
+async function holdPlacements(client: LargeClient, node: number, until: Deferred<void>, prefix = TABLET_PREFIX) {
   await at(client, node, ({ node: { coordination } }) => {
     const { directory } = coordination;
     const update = directory.update.bind(directory);
     directory.update = async (request, options) => {
-      if (request.changes.some(({ name }) => name.startsWith(TABLET_PREFIX))) await until.promise;
+      if (request.changes.some(({ name }) => name.startsWith(prefix))) await until.promise;
       return await update(request, options);
     };
   });
@@ -151,6 +152,27 @@ test("blob-upkeep/safe-removal: a node that would get the only copies of new fil
     const counts = await Promise.all((outcome === "accepted" ? [1, 2, 3] : [1, 2, 3, 4]).map(blobsAt));
     expect(counts.reduce((a, b) => a + b)).toBe(names.length);
     expect(outcome).toContain("member drain 4");
+  }));
+
+test("blob-upkeep/safe-removal: a delayed slot table gives no slots to a node that is being removed", () =>
+  play(async (client) => {
+    await at(client, 1, ({ node }) => node.coordination.settings.set("replication.factor", "1"));
+    await drain(client, 4, true);
+    await client.sleep(3_000);
+    const planned = new Deferred<void>();
+    const leader = await at(client, 1, ({ node }) => node.group.leader ?? expect.unreachable());
+    const holders = () =>
+      at(client, leader, ({ node }) => slotTable(node.coordination.directory)?.nodes.map(({ id }) => id));
+    await holdPlacements(client, leader, planned, SLOTS_NAME);
+    await drain(client, 4, false);
+    await client.sleep(3_000);
+    const outcome = await removeWithPause(client, "changing", async () => {
+      await holdPlacements(client, leader, new Deferred(), SLOTS_NAME); // the correction of the next round
+      await at(client, leader, () => planned.resolve());
+      await client.sleep(500);
+      expect(await holders()).toEqual(["1", "2", "3"]);
+    });
+    expect(outcome).toBe("accepted");
   }));
 
 test("a removal that the group rejects does not leave the node drained", () =>

@@ -16,8 +16,9 @@ export function unreachableRemedy(id: bigint, report: ReplicationReport | undefi
   const node = report?.nodes.find((one) => BigInt(one.node) === id);
   if (report === undefined || node === undefined) return `start it, or ${remove}`;
   const hasTarget = canRepair(report);
+  // With one copy, even an empty node must be drained (blob-upkeep/safe-removal).
   const ownsBlobs =
-    report.blobs.total > 0 && !node.drained && !(node.state === "dead" && hasTarget && report.factor > 1);
+    !node.drained && (report.factor === 1 || (report.blobs.total > 0 && !(node.state === "dead" && hasTarget)));
   if (node.replicas === 0 && !ownsBlobs) return `start it, or ${remove}`;
   if (report.tablets.unavailable + report.blobs.unavailable > 0) return "start it";
   if (node.drained) return `start it, or ${remove} when its data has been re-replicated`;

@@ -9,7 +9,7 @@
  * placement/planned-from-current. A move is declared only if the tablet's descriptor is still the one that it was
  *     planned from. So it never overwrites an operator's move, or one of another leader.
  */
-import type { GroupId, NodeId } from "../../base/ids.ts";
+import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
@@ -130,8 +130,14 @@ export class PlacementController {
     const inputJson = JSON.stringify([factor, holders]);
     if (this.#checked?.table === table && this.#checked.inputJson === inputJson) return;
     const next = nextSlotTable(table, holders, factor);
-    if (next === table) this.#checked = { table, inputJson };
-    else await directory.update(slotTableUpdate(directory, next), { signal });
+    if (next === table) {
+      this.#checked = { table, inputJson };
+      return;
+    }
+    const { expect, changes } = slotTableUpdate(directory, next);
+    // tablet-admin/removal-fenced: a late update must not make a node that is being removed the only owner of a slot.
+    const records = holders.map(({ id }) => expectNodeRecord(directory, nodeId(Number(id))));
+    await directory.update({ expect: [...expect, ...records].slice(0, DIRECTORY_CHANGES_MAX), changes }, { signal });
   }
 
   #smoothLoads({ tablets }: Survey): ReadonlyMap<GroupId, number> {
