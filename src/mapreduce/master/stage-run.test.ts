@@ -12,13 +12,13 @@ const winner = { task: "map-00000", attempt: "map-00000.0", node: "n1", output: 
 const ignore = (): void => undefined;
 
 /** Publishes the output of one map. `entries`: the log of a previous master. */
-async function publish(storage: Partial<JobStorage>, entries: readonly JobEntry[] = []) {
+async function publish(storage: Partial<JobStorage>, entries: readonly JobEntry[] = [], isLast = true) {
   const { link } = new MemoryCluster();
   const plan: StagePlan = {
     ...{ stage: 0, splits: [[]], nodes: [[]], partitioning: undefined, staging: "b/staging" },
     description: { suffix: ".txt" } as StageDescription,
     output: { type: "cluster", path: "b/result" },
-    named: { folder: "b/named", before: [] },
+    named: { folder: "b/named", before: isLast ? [] : undefined },
   };
   const run = new StageRun(
     plan,
@@ -41,6 +41,15 @@ describe("job-stage/unknown-publish", () => {
     const lost = (): Promise<never> => Promise.reject(new AlthingError("OUTCOME_UNKNOWN", "Cannot rename"));
     const renameFolder = () => (attempts++ === 0 ? lost() : unreachable());
     expect(await publish({ renameFolder, exists: unreachable })).toMatchObject(unknown);
+  });
+
+  it("the last rename may still be in flight when its retries are rejected", async () => {
+    let attempts = 0;
+    const lost = (): Promise<never> => Promise.reject(new AlthingError("OUTCOME_UNKNOWN", "Cannot rename"));
+    const renameFolder = () => (attempts++ === 0 ? lost() : unreachable());
+    expect(await publish({ renameFolder, exists: () => Promise.resolve(true) })).toMatchObject(unknown);
+    attempts = 0;
+    expect(await publish({ renameFolder, exists: unreachable }, [], false)).toMatchObject({ isUnknown: false });
   });
 
   it("a previous master was publishing, and the storage is unreachable", async () => {

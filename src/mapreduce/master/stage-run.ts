@@ -6,8 +6,8 @@
  *     knows everything that others may have observed.
  * job-stage/idempotent-publish. Publishing may be requested twice, even by two masters concurrently: files that were
  *     already moved stay where they are.
- * job-stage/unknown-publish. If publishing fails after the output may have been renamed, and the storage cannot be
- *     inspected, the failure says that the output may exist.
+ * job-stage/unknown-publish. If publishing fails after the output may have been renamed, or while a rename
+ *     may be in flight, the failure says that the output may exist.
  *
  * Example for job-stage/idempotent-publish: a master renames the output folder, and dies. The next one finds neither
  * the winners' files nor the folder, but finds an output. Only a master of this job moves these files, so the output is
@@ -128,7 +128,10 @@ export class StageRun implements ExecutorListener {
   readonly #effects: JobEffect[] = [];
   #isActing = false;
   #isAbandoned = false;
-  #mayBePublished = false;
+  /** A previous master was publishing, and the storage has not shown since that the output is missing. */
+  #mayHaveBeenPublished = false;
+  /** A rename of this master has an unknown outcome. It may take effect even after the storage was inspected. */
+  #mayBeRenaming = false;
   #idle = new Deferred<void>();
   #timer: Timer | undefined;
 
@@ -197,7 +200,8 @@ export class StageRun implements ExecutorListener {
 
   /** job-stage/unknown-publish: after a failure, whether the output may exist nevertheless. */
   get mayBePublished(): boolean {
-    return this.#mayBePublished;
+    const isLastStage = this.#plan.named.before !== undefined;
+    return isLastStage && (this.#mayHaveBeenPublished || this.#mayBeRenaming);
   }
 
   get executorsNeeded(): number {
@@ -387,7 +391,7 @@ export class StageRun implements ExecutorListener {
     const namedFolder = named.before !== undefined ? published : named.folder;
     const badPrefix = `${BAD_FOLDER}/${named.before !== undefined ? "" : `stage-${stage}-`}`;
     const isRetry = this.#settings.log.entries.some((entry) => entry.type === "publishing");
-    this.#mayBePublished = isRetry;
+    this.#mayHaveBeenPublished = isRetry;
     try {
       // First, because this stage adds its bad records to the same folder.
       for (const name of named.before ?? []) {
@@ -416,7 +420,7 @@ export class StageRun implements ExecutorListener {
       await this.#move(
         () =>
           this.#storage.renameFolder(published, output.path).catch((error: unknown) => {
-            this.#mayBePublished ||= mayHaveMoved(error);
+            this.#mayBeRenaming ||= error instanceof AlthingError && error.retry === "unsafe";
             throw error;
           }),
         async () => !(await this.#storage.exists(published)) && (await this.#storage.exists(output.path)),
@@ -429,7 +433,7 @@ export class StageRun implements ExecutorListener {
       const reason = detail.startsWith("Cannot") ? detail : `Cannot write ${output.path}: ${detail}`;
       this.#step({
         type: "publish-failed",
-        reason: this.#mayBePublished ? unknownOutcome(output.path, error) : reason,
+        reason: this.mayBePublished ? unknownOutcome(output.path, error) : reason,
       });
     }
   }
@@ -443,7 +447,7 @@ export class StageRun implements ExecutorListener {
       () =>
         move().catch(async (error: unknown) => {
           if (await hasMoved()) return;
-          this.#mayBePublished &&= mayHaveMoved(error);
+          this.#mayHaveBeenPublished = false;
           throw error;
         }),
     );
@@ -457,8 +461,6 @@ function partName({ suffix, outputs }: StageDescription, file: string, count: nu
   const name = file.slice(NAMED_FILE.length);
   return `${name}/${part}${outputs[name] ?? ""}`;
 }
-
-const mayHaveMoved = (error: unknown): boolean => error instanceof AlthingError && error.retry === "unsafe";
 
 /** The machine passes on what an executor has sent. */
 const outputOf = (winner: Winner): TaskOutput => winner.output as TaskOutput;
