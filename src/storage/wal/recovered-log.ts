@@ -119,6 +119,8 @@ export interface AssembledLog {
   readonly torn: readonly RecordLocation[];
   /** Numbers of segments with damage. Nothing more is written to them. */
   readonly damagedSegments: ReadonlySet<number>;
+  /** A durable record is unreadable, even if a later record has made that harmless. */
+  readonly hasUnreadable: boolean;
 }
 
 export class RecoveredLog {
@@ -142,6 +144,7 @@ export class RecoveredLog {
   #isClipped = false;
   #end: { readonly segment: number; readonly offset: number };
   #hasRecords = false;
+  #hasUnreadable = false;
 
   /** `oldest`: the lowest segment number in the directory; `segmentBytes`: the usual length of a segment. */
   constructor(oldest: number, segmentBytes: number) {
@@ -244,6 +247,7 @@ export class RecoveredLog {
       undecided,
       torn,
       damagedSegments: new Set(this.#found.map((f) => f.segment)),
+      hasUnreadable: this.#hasUnreadable,
     };
   }
 
@@ -365,6 +369,7 @@ export class RecoveredLog {
   }
 
   #damageRecord({ lsn, group, record, isCarried, segment, offset, end }: Read): void {
+    this.#hasUnreadable = true;
     const { kind, index } = record;
     this.#segment(segment.number, end).addRecord(group, kind, index);
     const records = this.#recordsOf(group);
@@ -396,6 +401,7 @@ export class RecoveredLog {
   }
 
   #damageHole(hole: Hole): void {
+    this.#hasUnreadable = true;
     this.#segment(hole.segment, hole.offset);
     const records = hole.lsn - hole.first + 1;
     const { lsn, segment, offset, why, isTruncated } = hole;

@@ -9,13 +9,26 @@
  *
  * wal/unreadable-log-kept. If files have content but no valid header, the salt may be wrong. Recovery removes none of
  *     them, so that the right salt still reads the log.
+ * wal/watermark-kept. The headers of a torn batch may be the only proof that the batch before it was durable. If the
+ *     log has an unreadable record, a note with their watermark is synced behind them before they are overwritten.
+ *
+ * Without wal/watermark-kept: record 5 of the batch 4–6 is damaged, and the batch 7–8 is torn. The first start reports
+ * record 5, and erases 7 and 8. The second start takes record 5 for a torn tail, and silently drops 5 and 6.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { bodyCrc32 } from "./crc32.ts";
-import { HEADER_BYTES, type HeaderCodec, nextMagic, RECORD_ALIGNMENT, recordBytes } from "./record-header.ts";
+import {
+  alignUp,
+  HEADER_BYTES,
+  type HeaderCodec,
+  nextMagic,
+  RECORD_ALIGNMENT,
+  recordBytes,
+  SECTOR_BYTES,
+} from "./record-header.ts";
 import { type AssembledLog, type RecordLocation, RecoveredLog, type ScannedSegment } from "./recovered-log.ts";
 import type { Segment } from "./segment.ts";
 import { findSegments, segmentName } from "./segment-files.ts";
@@ -80,7 +93,7 @@ async function recoverWith(
     reader.files.delete(number);
     await file.close();
   }
-  const tornBytes = await repair(disk, directory, log);
+  const tornBytes = await repair(disk, directory, log, codec);
 
   const active = log.segments.at(-1);
   const isUsable = active !== undefined && !log.damagedSegments.has(active.number);
@@ -139,7 +152,7 @@ async function lengthen(disk: Disk, directory: string, { number, fileBytes }: Se
 }
 
 /** Overwrites torn records, rewrites undecided ones, and syncs. Returns the number of bytes discarded. */
-async function repair(disk: Disk, directory: string, log: AssembledLog): Promise<number> {
+async function repair(disk: Disk, directory: string, log: AssembledLog, codec: HeaderCodec): Promise<number> {
   let tornBytes = 0;
   const numbers = new Set([...log.torn, ...log.undecided].map((location) => location.segment.number));
   for (const number of [...numbers].sort((a, b) => a - b)) {
@@ -156,6 +169,12 @@ async function repair(disk: Disk, directory: string, log: AssembledLog): Promise
       const first = torn[0];
       const last = torn.at(-1);
       if (first !== undefined && last !== undefined) {
+        // wal/watermark-kept. Undecided records stay, and have the watermark in their headers.
+        if (log.hasUnreadable && log.undecided.length === 0) {
+          const note = codec.note({ segment: number, durable: log.nextLsn - 1, batch: log.lastBatch });
+          await file.write([note], alignUp(last.end, SECTOR_BYTES));
+          await file.sync();
+        }
         const from = log.damagedSegments.has(number) ? first.offset : tailOf(log, number);
         await file.write([new Uint8Array(last.end - from)], from);
         tornBytes += last.end - from;

@@ -423,6 +423,39 @@ describe("recovery", () => {
     expect((await reopen()).damage).toEqual([]);
   });
 
+  it.each([
+    ["the same segment", 1_000],
+    ["the next segment", 7_000],
+  ])("wal/watermark-kept: reports damage again that only a torn batch in %s has proven", async (_, tornBytes) => {
+    await world.write(GROUP_A, ...[1, 2, 3].map((index) => world.record(command, index, 300)));
+    await world.write(GROUP_A, world.record(command, 4, tornBytes));
+    world.disk.rot(`${DIRECTORY}/000000000001.wal`, 600, 1); // the body of entry 2
+    world.disk.rot(`${DIRECTORY}/00000000000${tornBytes > 1_000 ? 2 : 1}.wal`, 2_000, 1); // the body of entry 4
+    const damaged = world.disk.copy();
+    for (let operations = 0, isOpen = false; !isOpen; operations++) {
+      world.disk = damaged.copy();
+      world.disk.losePowerAfter(operations);
+      void world.open().then(() => (isOpen = true));
+      await settle();
+      const recovery = await powerCut(operations);
+      expect(recovery.damage, `after ${operations} operations`).toMatchObject([{ record: { index: 2 } }]);
+      expect(entries(recovery)).toEqual([1, 3]);
+    }
+  });
+
+  it("wal/watermark-kept: keeps the record that has replaced a damaged one before a torn batch", async () => {
+    const votes = [world.record(vote, 0, 300, 1), world.record(vote, 0, 300, 2)];
+    await world.write(GROUP_A, ...votes);
+    await fill(1, 1);
+    for (const offset of [200, 1_500]) world.disk.rot(`${DIRECTORY}/000000000001.wal`, offset, 1);
+    for (const recovery of [await powerCut(), await powerCut()]) {
+      expect(recovery.damage).toEqual([]);
+      expect(newest(recovery, vote)?.term).toBe(2);
+    }
+    await fill(1, 3);
+    expect(entries(await powerCut())).toEqual([1, 2, 3]);
+  });
+
   it("writes nothing more to a segment with damage", async () => {
     await fill(1, 3);
     await world.wal.close();
