@@ -447,6 +447,27 @@ test("Peers drop frames of the older process also if it was they who had dialled
   expect(world.of(1)).not.toContain("read-grant of 2");
 });
 
+test("Peers reject an older process whose handshake ends after that of the newer one (peers/newest-process-only)", async () => {
+  const world = new World();
+  const one = await world.start(1);
+  const two = await world.start(2);
+  two.setPeers([member(1), member(2)]);
+  const old = world.linkTo("n1");
+  while (old.sent.length === 0) await Promise.resolve();
+  old.isHeld = true; // after its hello
+  await world.clock.advance(100);
+  expect(two.send(nodeId(1), GROUP, { type: "read-grant", context: 1, index: logIndex(9) })).toBe(true);
+  old.onClose = () => undefined; // it ends without notice, and will not dial again
+
+  const again = await world.start(2);
+  again.setPeers([member(1), member(2)]);
+  await world.clock.advance(100);
+  old.release();
+  await world.clock.advance(100);
+  expect(world.of(1)).toEqual(["connected 2 (200)"]);
+  expect(one.isConnected(nodeId(2))).toBe(true);
+});
+
 test("Peers report a connection as broken if the other side has replaced it, because frames may be lost", async () => {
   const world = new World();
   await world.start(1);

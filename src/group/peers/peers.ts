@@ -479,8 +479,12 @@ export class Peers {
 
   /** `called`: the address that this node has dialled. */
   #link(connection: Connection, onHandshake: (from: RemoteProcess) => void, called?: string): PeerLink {
+    const bootIdBefore = this.bootIdOf(connection.certified?.nodeId as NodeId); // only a key
     const link = new PeerLink(connection, this.#linkParts, {
       accepted: (from, knownAs) => {
+        // peers/newest-process-only: another process has connected during this handshake, so this one may be older.
+        const newest = this.bootIdOf(from.id);
+        if (newest !== bootIdBefore && newest !== from.bootId) return connection.close();
         // peers/one-directory-per-id
         if (knownAs !== 0 && knownAs !== this.#self.incarnation) this.#noteReplaced(from.id);
         onHandshake(from);
