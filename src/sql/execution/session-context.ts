@@ -109,6 +109,8 @@ export interface SessionContext {
   /** The currval of each sequence, and the sequence that lastval refers to. */
   readonly sequenceValues: Map<number, bigint>;
   lastSequence: number;
+  /** feed/consumed-once: the number of calls that have consumed changes of a replication slot. */
+  slotConsumptions: number;
 
   readonly block: TransactionBlock | undefined;
   /** After BEGIN, or in a simple query with several statements. The messages before a Sync are not a block. */

@@ -2,9 +2,13 @@
  * Undoes the side effects of a statement's failed attempt in its session: advisory/counted-once, routines/notices-once,
  * and the changes that wait for the commit. Queries, DML, DDL, DO, CALL and EXPLAIN all retry through it.
  * Leaves  which errors are retried to the caller, and the statement's rows to `nested-effects.ts`.
+ *
+ * feed/consumed-once. A statement that has consumed changes of a replication slot is not retried. The next attempt
+ *     would find the slot empty, and succeed without them.
  */
 import type { Node } from "@pgsql/types";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import { SqlError } from "../sql-error.ts";
 import type { BlockState, TransactionBlock } from "../state/transaction-block.ts";
 import type { SessionContext } from "./session-context.ts";
 import { Attempts, afterWrites } from "./statement-setup.ts";
@@ -16,6 +20,7 @@ export class StatementAttempts {
   readonly #session: SessionContext;
   readonly #before: BlockState;
   readonly #noticeMark: number | undefined;
+  readonly #slotConsumptions: number;
   #failed: Attempts | undefined;
 
   /** Create it before the first attempt, and call `end` after the last. */
@@ -23,11 +28,13 @@ export class StatementAttempts {
     this.#session = session;
     this.#before = block.state;
     this.#noticeMark = session.runner.notices.hold(statement);
+    this.#slotConsumptions = session.slotConsumptions;
     session.advisoryLocks.beginStatement();
   }
 
   /** Undoes the attempt that failed with `error`. Throws instead if `Attempts` does not allow another. */
   prepareRetry(error: unknown, block: TransactionBlock, catalog: CatalogVersion | undefined): void {
+    if (this.#session.slotConsumptions !== this.#slotConsumptions) throw consumedChanges(); // feed/consumed-once
     if (!(this.#failed ??= new Attempts()).allowsAnother(error, catalog)) throw afterWrites(error);
     this.#session.runner.notices.discard(this.#noticeMark);
     this.#session.advisoryLocks.undoAttempt();
@@ -40,3 +47,10 @@ export class StatementAttempts {
     this.#session.advisoryLocks.endStatement();
   }
 }
+
+/** Not 40001, because clients retry that on their own. */
+const consumedChanges = (): SqlError =>
+  new SqlError("55000", "cannot retry a statement that has consumed changes from a replication slot", {
+    detail: "The statement was rolled back after a conflict, but the slot does not return these changes again.",
+    hint: "Use pg_logical_slot_peek_binary_changes, and call pg_replication_slot_advance after the commit.",
+  });

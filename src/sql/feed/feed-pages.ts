@@ -1,4 +1,9 @@
-/** The server side of `sql.changes()`: one call returns one page of a slot as JSON, and waits if there is none. */
+/**
+ * The server side of `sql.changes()`: one call returns one page of a slot as JSON, and waits if there is none.
+ *
+ * feed/same-slot. A client continues only in the slot of its previous page. A new slot with the same name lacks the
+ *     transactions before its creation.
+ */
 import { endOfCommit, type LogPosition } from "../../database/changes/log-rows.ts";
 import type { FeedChanges, FeedCommit, FeedPage } from "../contract/feed-pages.ts";
 import type { RowChange, TextRow } from "../contract/table-changes.ts";
@@ -25,6 +30,7 @@ export async function readFeedPage(
   const slots = slotsOfSession(session);
   const slot = await slots.find(name);
   const start = await parseStart(session, after);
+  if (start.log !== undefined && start.log !== slot.log) throw replacedSlot(name); // feed/same-slot
   if (![...session.advisoryLocks.held].some(({ key }) => key === slotLock(slot).key)) await slots.acquire(slot);
   const reader = new SlotReader(session, slot, publications, start.position, start.isOpen);
   const items: (FeedChanges | FeedCommit)[] = [];
@@ -42,19 +48,25 @@ export async function readFeedPage(
     await read();
   }
   const { position = start.position, isOpen } = reader.end;
-  const next = `${positionText(position.at)} ${position.id} ${isOpen ? "open" : "closed"}`;
+  const next = `${positionText(position.at)} ${slot.log} ${position.id} ${isOpen ? "open" : "closed"}`;
   return { items, next, completed: positionText(reader.completedAt) };
 }
 
 async function parseStart(
   { services }: SessionContext,
   after: string,
-): Promise<{ readonly position: LogPosition; readonly isOpen: boolean }> {
-  const [, lsn, id, state] = /^(\S{1,17})(?: ([\w~]{0,64}) (open|closed))?$/.exec(after) ?? [];
+): Promise<{ readonly position: LogPosition; readonly isOpen: boolean; readonly log: string | undefined }> {
+  const [, lsn, log, id, state] = /^(\S{1,17})(?: (\w{1,64}) ([\w~]{0,64}) (open|closed))?$/.exec(after) ?? [];
   if (lsn === undefined) throw new SqlError("22023", `invalid position in a change feed: "${after.slice(0, 100)}"`);
   const at = await issuedBefore(services.transactions, parseLsn(lsn));
-  return { position: id === undefined ? endOfCommit(at) : { at, id }, isOpen: state === "open" };
+  return { position: id === undefined ? endOfCommit(at) : { at, id }, isOpen: state === "open", log };
 }
+
+const replacedSlot = (name: string): SqlError =>
+  new SqlError("42704", `replication slot "${name}" was dropped while it was being read`, {
+    detail: "The slot that now has this name lacks the changes before its creation.",
+    hint: "Copy the tables again, and then read the new slot.",
+  });
 
 function jsonOf(item: FeedItem): FeedChanges | FeedCommit {
   if (item.type === "commit") return { type: "commit", position: positionText(item.at), timeMs: item.at / 1_000 };

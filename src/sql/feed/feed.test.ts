@@ -287,6 +287,45 @@ describe("the change feed", () => {
     expect(await storedRows()).toBe(0);
   });
 
+  it("feed/whole-transactions: no commit follows a part of a transaction that another consumer has acknowledged", async () => {
+    const { reader, ok, last, replica } = await setUp(SCHEMA);
+    await ok(createSlot("s"));
+    await ok(`begin; ${[1, 2, 3, 4, 5].map((id) => `insert into t values (${id});`).join(" ")} commit`);
+    replica.add(await ok(replica.query("s", "p")));
+    expect(replica.after).toMatch(/ open$/);
+    await ok("select althing_release_slot('s')"); // as after a lost connection
+    expect(await last(peek("p", "get"), reader)).toBe("BRIIIIIC");
+    expect(await last(replica.query("s", "p"))).toMatch(/^55000 replication slot "s" was advanced past a transaction/);
+  });
+
+  it("feed/same-slot: a consumer does not continue in a new slot with the same name", async () => {
+    const { ok, last, replica } = await setUp(SCHEMA);
+    await ok(createSlot("s"));
+    replica.add(await ok(replica.query("s", "p")));
+    await ok("select althing_release_slot('s')");
+    await ok("insert into t values (1)");
+    await ok("select pg_drop_replication_slot('s')");
+    await ok(createSlot("s"));
+    expect(await last(replica.query("s", "p"))).toMatch(/^42704 replication slot "s" was dropped/);
+  });
+
+  it("feed/consumed-once: a statement that has consumed changes is not retried without them", async () => {
+    const { server, reader, ok } = await setUp(`create table t (id int); create publication p for table t;
+      create table sink (id int primary key, seen text); insert into sink values (1, '')`);
+    await ok(createSlot("s"));
+    const afterConflict = async (verb: string): Promise<string | undefined> => {
+      await ok("begin; update sink set seen = ''");
+      const waiting = reader.start(`update sink set seen = (${peek("p", verb)}) returning seen`);
+      await server.cluster.pass(500);
+      await ok("commit");
+      return (await server.until(waiting)).at(-1);
+    };
+    await ok("insert into t values (1)");
+    expect(await afterConflict("peek")).toBe("BRIC");
+    expect(await afterConflict("get")).toMatch(/^55000 cannot retry a statement that has consumed changes/);
+    expect(await afterConflict("get"), "the slot is empty").toBe("∅");
+  });
+
   it("invalidates an abandoned slot, and its writers continue", async () => {
     const { ok, last, replica, storedRows } = await setUp(SCHEMA);
     await ok(`set max_slot_wal_keep_size = '2kB'; ${createSlot("s")}`);

@@ -2,13 +2,14 @@
  * Reads a slot page by page, and selects what some publications include.
  *
  * feed/whole-transactions. The selected changes of a transaction are followed by its commit, even if they span pages. A
- *     slot is acknowledged only up to a commit, so a new reader starts at the beginning of a transaction.
+ *     slot is acknowledged only up to a commit, so a new reader starts at the beginning of a transaction. A reader
+ *     fails if another session acknowledges the transaction that it has returned in part.
  * feed/bounded-reader. A reader holds one page. It reads the next one only when its consumer asks for it.
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { LogPage } from "../../database/changes/change-logs.ts";
-import { endOfCommit, type LogPosition } from "../../database/changes/log-rows.ts";
+import { comparePositions, endOfCommit, type LogPosition } from "../../database/changes/log-rows.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Subscriber } from "../catalog/publication.ts";
 import {
@@ -76,7 +77,7 @@ export class SlotReader {
 
   /**
    * Reads a page. The caller consumes all items before the next call; they are decoded one entry at a time. Fails, as
-   * does the iteration, with 42501, 42704, 55000 (the slot is invalid) and the errors of transactions.
+   * does the iteration, with 42501, 42704, 55000 (the slot is invalid, or has advanced) and the errors of transactions.
    */
   async next(): Promise<Iterable<FeedItem>> {
     const { services, database } = this.#session;
@@ -88,6 +89,8 @@ export class SlotReader {
       }),
       services.store.current(database.oid),
     ]);
+    if (this.#open !== undefined && this.#after !== undefined && comparePositions(page.from, this.#after) > 0)
+      throw advancedSlot(this.#slot.name); // feed/whole-transactions
     [this.#page, this.#after] = [{ ...page, entries: [] }, page.end];
     return this.#items(page, catalog, publicationOids(catalog, this.#names));
   }
@@ -154,6 +157,12 @@ function columnsOf({ columns, schema, name }: ChangedTable, via: readonly Publis
     `cannot use different column lists for table "${schema}.${name}" in different publications`,
   );
 }
+
+const advancedSlot = (name: string): SqlError =>
+  new SqlError("55000", `replication slot "${name}" was advanced past a transaction that is still being read`, {
+    detail: "Another session has acknowledged the transaction, so its remaining changes are not available.",
+    hint: "Discard the changes that were received since the last commit, and read the slot again.",
+  });
 
 export const invalidSlot = (name: string): SqlError =>
   new SqlError("55000", `can no longer get changes from replication slot "${name}"`, {

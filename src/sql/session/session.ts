@@ -81,6 +81,7 @@ export class Session implements SqlSession, SessionContext {
   readonly cursors: Map<string, Cursor> = new Map();
   readonly sequenceValues: Map<number, bigint> = new Map();
   lastSequence = 0;
+  slotConsumptions = 0;
   readonly prepared: Map<string, Prepared>;
   readonly portals: Map<string, Portal> = new Map();
   readonly #closed: () => void;

@@ -101,6 +101,7 @@ async function binaryChanges(
       }
       owner.check();
     } while (stream.hasMore);
+    if (consumes && rows.length > 0) owner.slotConsumptions++; // feed/consumed-once
     if (consumes) stream.confirm(reached);
     await stream.store();
     return rows;
