@@ -16,8 +16,9 @@ interface PollResult<T> {
   readonly error: string | undefined;
 }
 
-export interface PollingOptions {
-  readonly intervalMs?: number;
+export interface PollingOptions<T = unknown> {
+  /** A function receives the response, or undefined after a failure. It must not change between renders. */
+  readonly intervalMs?: number | ((response: T | undefined) => number);
   /** If set, the request is a POST with this JSON body. */
   readonly body?: unknown;
   /** Shows the previous path's response until the new one arrives, so that a list does not flicker while paging. */
@@ -26,7 +27,7 @@ export interface PollingOptions {
 
 export function usePolling<T>(
   path: string,
-  { intervalMs = 2_000, body, keepPrevious = false }: PollingOptions = {},
+  { intervalMs = 2_000, body, keepPrevious = false }: PollingOptions<T> = {},
 ): Polled<T> {
   const key = body === undefined ? path : `${path} ${JSON.stringify(body)}`;
   const [result, setResult] = useState<PollResult<T>>({ path: key, value: undefined, error: undefined });
@@ -36,9 +37,10 @@ export function usePolling<T>(
     let timer = 0;
     const poll = async (): Promise<void> => {
       clearTimeout(timer);
+      let value: T | undefined;
       if (!document.hidden) {
         try {
-          const value = await request<T>(path, { signal: abort.signal, ...(body === undefined ? {} : { body }) });
+          value = await request<T>(path, { signal: abort.signal, ...(body === undefined ? {} : { body }) });
           if (!abort.signal.aborted) setResult({ path: key, value, error: undefined });
         } catch (error) {
           if (!abort.signal.aborted)
@@ -50,7 +52,8 @@ export function usePolling<T>(
         }
       }
       clearTimeout(timer);
-      if (!abort.signal.aborted) timer = setTimeout(() => void poll(), intervalMs);
+      const delayMs = typeof intervalMs === "number" ? intervalMs : intervalMs(value);
+      if (!abort.signal.aborted) timer = setTimeout(() => void poll(), delayMs);
     };
     wake.current = () => void poll();
     document.addEventListener("visibilitychange", wake.current, { signal: abort.signal });

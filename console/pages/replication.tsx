@@ -9,8 +9,10 @@ import { formatBytes, formatCount, formatTime } from "../data/format.ts";
 import { type Polled, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
 
-/** Each request surveys all nodes. */
-export const useReplication = (): Polled<ReplicationReport> => usePolling("replication", { intervalMs: 5_000 });
+/** For each request, all nodes inspect all their replicas. So a viewer asks less often if there are many tablets. */
+const intervalMs = (report: ReplicationReport | undefined): number => Math.max(5_000, 5 * (report?.tablets.total ?? 0));
+
+export const useReplication = (): Polled<ReplicationReport> => usePolling("replication", { intervalMs });
 
 export function Replication(): JSX.Element {
   const { latest } = useObservable(cluster);
