@@ -7,7 +7,7 @@ import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
 import { CrcCombiner } from "../../base/crc.ts";
 import type { Digest, Kernels } from "../../ports/kernels.ts";
-import type { Checksum, ChecksumAlgorithm } from "./object-store.ts";
+import type { Checksum, ChecksumAlgorithm, ChosenPart } from "./object-store.ts";
 
 export interface SummedPart {
   readonly byteCount: number;
@@ -16,7 +16,7 @@ export interface SummedPart {
 }
 
 /** The MD5 of the parts' MD5s, and their number. */
-export function etagOfParts(kernels: Kernels, parts: readonly SummedPart[]): string {
+export function etagOfParts(kernels: Kernels, parts: readonly (SummedPart | ChosenPart)[]): string {
   const md5 = kernels.md5();
   for (const { etag } of parts) md5.update(/^[0-9a-f]{32}$/.test(etag) ? bytesOfHex(etag) : utf8(etag));
   return `${hexOf(md5.digest())}-${parts.length}`;

@@ -141,6 +141,17 @@ describe("an upload", () => {
     await expect(world.text("a")).rejects.toMatchObject({ reason: "no-such-object" });
   });
 
+  test("multipart/atomic-completion: a second completion succeeds only with the same parts", async () => {
+    const world = new Upload();
+    await world.begin();
+    const chosen = ["first", "second"].map((etag, i) => ({ partNumber: i + 1, etag }));
+    for (const { partNumber, etag } of chosen) await world.until(world.part(partNumber, etag));
+    const complete = (count: number) => world.until(world.store.completeUpload(world.upload, chosen.slice(0, count)));
+    const result = await complete(1);
+    await expect(complete(2)).rejects.toMatchObject({ reason: "no-such-upload" });
+    expect([await complete(1), await world.text("a")]).toEqual([result, "first"]);
+  });
+
   test("multipart/late-part: has a part that came while it ended, or rejects it", async () => {
     for (let delayMs = 0; delayMs < 8; delayMs++) {
       const world = new Upload();

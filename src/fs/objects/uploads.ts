@@ -7,7 +7,7 @@
  * upload.
  *
  * multipart/atomic-completion. The object appears with all chosen parts in one transaction, or not at all. Retrying the
- *     completion gives the same result.
+ *     completion with the same parts gives the same result, until the object is changed.
  * multipart/late-part. A part that is put while its upload ends is either included or rejected: both transactions read
  *     the upload's row.
  * multipart/copied-part. A part that is copied from an object references the blobs that the object has when the part is
@@ -284,7 +284,9 @@ export class Uploads {
           const found = await versions.find(work.rows, target); // multipart/atomic-completion
           if (found?.newest.uploadId !== upload.uploadId) throw noSuchUpload(upload);
           const known = await this.#sealOf(found.newest.attributes.encryption, upload, false);
-          return known.open({ ...resultOf(target.bucket, found.newest), ...checksumIn(found.newest) });
+          const result = known.open({ ...resultOf(target.bucket, found.newest), ...checksumIn(found.newest) });
+          if (result.etag !== etagOfParts(kernels, chosen)) throw noSuchUpload(upload); // it has other parts
+          return result;
         }
         const header = await this.#find(work.rows, upload);
         const { encryption: mark } = header.attributes;
