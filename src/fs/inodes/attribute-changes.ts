@@ -50,17 +50,16 @@ export async function changeAttributes(work: InodeWork, inode: Inode, fields: Po
 
 /** inode/lasting-directory. A marker that exceeds a quota is omitted, so that files can still be deleted. */
 export async function touchDirectory(work: InodeWork, path: string): Promise<void> {
-  const { rows, parts } = work;
-  const { mark } = rows;
+  const rollBack = work.change.savepoint();
   const target = { bucket: await work.bucket(), key: `${path}/` };
   try {
     const directory = await work.directoryAt(path);
     if (directory !== undefined) await changeAttributes(work, directory, { modified: work.now });
     // In a versioned bucket it has just become invisible.
-    else await parts.versions.add(work.change, target, emptyVersion(work, {}));
+    else await work.parts.versions.add(work.change, target, emptyVersion(work, {}));
   } catch (error) {
     if (!(error instanceof ObjectStoreError) || error.reason !== "quota-exceeded") throw error;
-    rows.undoTo(mark);
+    rollBack();
   }
 }
 

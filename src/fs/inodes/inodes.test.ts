@@ -50,6 +50,18 @@ describe("names", () => {
       expect([(await paths.stat("d")).inode, await world.objectText("d/")]).toEqual([inode, ""]);
     }));
 
+  it("inode/lasting-directory: a marker that exceeds the quota leaves the version that it would replace", () =>
+    inWorld(async (world, paths) => {
+      const { store } = world;
+      for (const key of ["d/", "d/f", "other"]) await world.put(key, "longer than a row");
+      await store.changeBucket("photos", (settings) => ({ ...settings, versioning: "enabled" }));
+      await store.delete(world.nameOf("d/"));
+      await store.changeBucket("photos", (all) => ({ ...all, versioning: "suspended", quota: { objects: 1 } }));
+      await paths.unlink("d/f");
+      await world.quiet();
+      expect(world.textOf(await store.get(world.nameOf("d/"), { versionId: null }))).toBe("longer than a row");
+    }));
+
   it("inode/visible-directory: a folder of delete markers does not exist, and cannot be replaced", () =>
     inWorld(async ({ store }, paths) => {
       await store.changeBucket("photos", (old) => ({ ...old, versioning: "enabled" }));

@@ -60,6 +60,17 @@ export class QueuedChange {
   release(content: Content): void {
     this.released.push({ ...content, bucket: this.bucket });
   }
+
+  /** Returns a function that rolls back the later writes, with their side effects. */
+  savepoint(): () => void {
+    const { rows, emptied, released } = this;
+    const [mark, locations, contents] = [rows.mark, emptied.length, released.length];
+    return () => {
+      rows.undoTo(mark);
+      emptied.length = locations;
+      released.length = contents;
+    };
+  }
 }
 
 export interface Change<R> extends Needs, Origin {
@@ -243,8 +254,7 @@ async function attempt(
   change: Change<unknown>,
   pending: ChangeQueueOptions["pending"],
 ): Promise<Outcome> {
-  const { rows, emptied, released } = work;
-  const [mark, locations, contents] = [rows.mark, emptied.length, released.length];
+  const rollBack = work.savepoint();
   const bucket = change.bucket ?? change.objects.at(-1)?.bucket;
   work.bucket = bucket;
   work.cause = change.cause ?? "put";
@@ -253,14 +263,12 @@ async function attempt(
   try {
     const result = await change.run(work); // first, because its errors are final and a retry would not help
     if (bucket !== undefined && change.contents?.some(isInBlobs) === true)
-      await pending.check(rows, bucket, change.contents);
+      await pending.check(work.rows, bucket, change.contents);
     return { type: "done", result };
   } catch (error) {
     // Otherwise the transaction has failed, or there is a bug.
     if (!(error instanceof ObjectStoreError || error instanceof EncryptionError)) throw error;
-    rows.undoTo(mark);
-    emptied.length = locations;
-    released.length = contents;
+    rollBack();
     return { type: "rejected", error };
   }
 }
