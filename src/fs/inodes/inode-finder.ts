@@ -18,6 +18,7 @@ import { decodeObject, type ObjectRow } from "../objects/object-row.ts";
 import { rowsOf } from "../objects/object-versions.ts";
 import {
   decodePosix,
+  type Entry,
   encodePosix,
   entryAt,
   inodeOf,
@@ -63,8 +64,15 @@ const decodeRoot = (stored: Uint8Array | undefined): PosixFields | undefined =>
   stored === undefined ? undefined : decodePosix(JSON.parse(fromUtf8(stored)) as StoredPosix); // written above
 
 /** A snapshot has its own numbers, so that a client can cache its files next to the live ones. */
-export const numberIn = ({ snapshot }: Source, inode: string): string =>
+const numberIn = ({ snapshot }: Source, inode: string): string =>
   snapshot === undefined ? inode : inodeOf(`${inode}@${snapshot.number}`);
+
+/** In a snapshot it ignores the generation: `giveUpNumber` changes that in rows that snapshots contain. */
+export function numberOfFile(source: Source, entry: Entry, row: ObjectRow): string {
+  if (source.snapshot === undefined) return inodeOfFile(entry, row);
+  const generation = -1; // no stored number was derived with it
+  return numberIn(source, inodeOfFile(entry, { ...row, posix: { ...row.posix, generation } }));
+}
 
 /** The key to which permissions apply. */
 export const keyOf = (inode: Inode): string =>
@@ -110,7 +118,7 @@ export class InodeFinder {
     const target = path.startsWith("/") ? { bucket: keptBucket(bucket), key: path.slice(1) } : sourceOf(bucket, path);
     const found = path === "" ? undefined : await this.#parts.versions.find(this.rows, target);
     if (found === undefined || found.newest.isDeleteMarker) return undefined;
-    const inode = numberIn(target, inodeOfFile(entryAt(found.location), found.newest));
+    const inode = numberOfFile(target, entryAt(found.location), found.newest);
     return { isDirectory: false, path, inode, target, found };
   }
 

@@ -8,11 +8,17 @@ import { allRows } from "../namespace/transaction-rows.ts";
 import { listTree } from "../namespace/tree-list.ts";
 import { countedIn } from "../objects/bucket-counts.ts";
 import { decodeObjectValue } from "../objects/object-row.ts";
-import { inodeOfFile } from "../objects/posix-fields.ts";
 import { foldersOfSnapshots } from "../objects/snapshots.ts";
 import { byteCountOf } from "../objects/stored-content.ts";
 import { attributesOfFile, foundOf } from "./inode-attributes.ts";
-import { type DirectoryInode, type FileInode, type Inode, keyOf, keyOfDirectory, numberIn } from "./inode-finder.ts";
+import {
+  type DirectoryInode,
+  type FileInode,
+  type Inode,
+  keyOf,
+  keyOfDirectory,
+  numberOfFile,
+} from "./inode-finder.ts";
 import { check, isPosixName, pathIn } from "./inode-requests.ts";
 import { errnoError, type Found, type InodeCalls } from "./inode-service.ts";
 import { checkWritable, type InodeView } from "./inode-work.ts";
@@ -91,10 +97,7 @@ export async function readdir(view: InodeView, request: InodeCalls["readdir"]["r
     .filter(({ path }) => !hidden.has(path))
     .map(({ path: name, value }) => {
       const row = decodeObjectValue(value);
-      return {
-        name,
-        attributes: attributesOfFile(numberIn(target, inodeOfFile({ directory: folder.id, name }, row)), row),
-      };
+      return { name, attributes: attributesOfFile(numberOfFile(target, { directory: folder.id, name }, row), row) };
     });
   const own = directories.filter(({ name }) => !later.includes(`${name}/`));
   return { entries: [...entries, ...own], ...(next !== undefined && { next }) };

@@ -103,6 +103,24 @@ describe("inode numbers", () => {
       expect(await outcomeOf(paths.read(file))).toBe("ESTALE");
     }));
 
+  it.each(["never", "enabled"] as const)(
+    "of a snapshot outlast changes of the live files, versioning %s",
+    (versioning) =>
+      inWorld(async (world, paths) => {
+        await world.store.changeBucket("photos", (settings) => ({ ...settings, versioning }));
+        const names = ["renamed", "unlinked", "written"];
+        for (const name of names) await world.put(name, name);
+        await world.store.snapshots.create("photos", "", "s");
+        const files = await Promise.all(names.map((name) => paths.ref(`.snapshot/s/${name}`)));
+        await paths.rename("renamed", "other");
+        await paths.unlink("unlinked", [(await paths.ref("unlinked")).inode]);
+        await paths.write("written", [0, "X"]);
+        expect(await Promise.all(files.map((file) => paths.read(file)))).toEqual(names);
+        const listed = await paths.list(".snapshot/s");
+        expect(listed.map(({ attributes }) => attributes.inode)).toEqual(files.map(({ inode }) => inode));
+      }),
+  );
+
   it("inode/number-stays-live: a copy, a revived version and a restored file have their own", () =>
     inWorld(async (world, paths) => {
       const { store } = world;
