@@ -37,7 +37,7 @@ const CATCH_UP_MS = 1_000;
 export interface RemovalGuard {
   /** Fails if data would be lost with the member. */
   check(member: NodeId): Promise<void>;
-  /** Runs `remove` while no replica can be placed on the member, which must be marked as leaving. */
+  /** Runs `remove` while no replica can be placed on the member. */
   whileFenced(member: NodeId, remove: () => Promise<void>): Promise<void>;
 }
 

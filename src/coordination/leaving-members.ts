@@ -18,9 +18,6 @@ export function markLeaving({ id, listedAt }: LeavingMember): DirectoryUpdate {
   return { expect: [], changes: [{ name: `${PREFIX}${id}`, bytes: new ByteWriter(8).u53(listedAt).finish() }] };
 }
 
-export const isMarkedLeaving = (directory: Pick<Directory, "get">, id: NodeId): boolean =>
-  directory.get(`${PREFIX}${id}`) !== undefined;
-
 export function leavingMembers(directory: Pick<Directory, "list">): readonly LeavingMember[] {
   return directory.list(PREFIX).map(({ name, bytes }) => ({
     id: nodeId(Number(name.slice(PREFIX.length))),

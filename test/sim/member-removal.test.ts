@@ -1,6 +1,7 @@
 /** `althing member remove` while replicas are placed concurrently (tablet-admin/removal-fenced). */
 import { expect, test } from "vitest";
 import { Deferred } from "../../src/base/deferred.ts";
+import { AlthingError } from "../../src/base/errors.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { FIRST_TABLET, TABLET_PREFIX } from "../../src/keyspace/tablet-map.ts";
 import { SLOTS_NAME, slotTable } from "../../src/node/tablets/placement.ts";
@@ -180,4 +181,27 @@ test("a removal that the group rejects does not leave the node drained", () =>
     await expect(remove(client, "sizes:1,1")).rejects.toMatchObject({ code: "MEMBERSHIP_REJECTED" });
     expect(await isDrained(client)).toBe(false);
     await move(client, 4);
+  }));
+
+test("a removal that the group rejects leaves a drained node drained, but not fenced", () =>
+  play(async (client) => {
+    await drain(client, 4, true);
+    await expect(remove(client, "sizes:1,1")).rejects.toMatchObject({ code: "MEMBERSHIP_REJECTED" });
+    expect(await isDrained(client)).toBe(true);
+    await drain(client, 4, false);
+  }));
+
+test("a removal with an unknown outcome leaves the node fenced until a forced undo, and no longer", () =>
+  play(async (client) => {
+    await at(client, 1, ({ node: { group } }) => {
+      group.changeMembers = () => Promise.reject(new AlthingError("OUTCOME_UNKNOWN", "Cannot determine the outcome"));
+    });
+    await expect(remove(client)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    await client.sleep(500);
+    await drain(client, 4, true);
+    expect(await messageOf(drain(client, 4, false))).toContain("its removal has begun");
+    await drain(client, 4, false, true);
+    await drain(client, 4, true);
+    await move(client, 4);
+    await drain(client, 4, false);
   }));

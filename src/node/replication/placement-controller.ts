@@ -18,7 +18,7 @@ import { placeTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { NodeSpec } from "../../ring/ring-node.ts";
 import type { SlotTable } from "../../ring/slot-table.ts";
-import { eligibleNodes, expectNodeRecord, isFenced } from "../tablets/node-records.ts";
+import { eligibleNodes, expectNodeRecord, nodeRecord } from "../tablets/node-records.ts";
 import { nextSlotTable, slotHolders, slotTable, slotTableUpdate } from "../tablets/placement.ts";
 import { halvingsUpdate, nextHalvings, storedHalvings, withShares } from "./blob-shares.ts";
 import { isDead } from "./node-liveness.ts";
@@ -161,7 +161,7 @@ export class PlacementController {
       // placement/planned-from-current. The update expects the versions that are current now.
       if (map().descriptorOf(descriptor.tablet) !== descriptor) continue;
       const added = replicas.filter((id) => !descriptor.replicas.includes(id));
-      if (added.some((id) => isFenced(directory, id))) continue; // tablet-admin/removal-fenced
+      if (added.some((id) => nodeRecord(directory, id).fenced)) continue; // tablet-admin/removal-fenced
       if (moves.length + receivers.size + added.length >= DIRECTORY_CHANGES_MAX) break; // the rest is planned again
       moves.push(move);
       for (const id of added) receivers.add(id);

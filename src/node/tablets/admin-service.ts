@@ -10,9 +10,9 @@
  *     copies, in as many zones, as now. A dead node holds none now. A node is removed only when it has no replicas.
  *     Even a dead or empty node is neither drained nor removed while an earlier drain relies on it: the planner would
  *     then delete the copies on the drained node without a replacement.
- * tablet-admin/removal-fenced. A node that is marked as leaving and is drained gets no new replica. A removal puts its
- *     node into that state, and only then makes the check on which it relies. Otherwise the only replica of a tablet
- *     could move to the node between the check and the change of the members.
+ * tablet-admin/removal-fenced. A node whose record is fenced gets no new replica. A removal fences its node, and only
+ *     then makes the check on which it relies. Otherwise the only replica of a tablet could move to the node between
+ *     the check and the change of the members.
  *
  * Example for tablet-admin/records-unchanged: nodes 1 and 2 are the last ones that may hold tablets. One operator
  * drains node 1 and another one node 2 at the same time. Each request relies on the other node, so each update expects
@@ -47,7 +47,6 @@ import type {
 import {
   eligibleNodes,
   expectNodeRecord,
-  isFenced,
   type NodeRecord,
   nodeRecord,
   nodeRecordUpdate,
@@ -114,12 +113,11 @@ export class AdminService implements KeyspaceAdmin {
   nodes(): readonly NodeInfo[] {
     const { directory, map, nodes } = this.#options;
     const { descriptors } = map();
-    return nodes().map(({ id, name }) => ({
-      ...nodeRecord(directory, id),
-      node: id,
-      name,
-      tablets: descriptors.filter(({ replicas }) => replicas.includes(id)).length,
-    }));
+    return nodes().map(({ id, name }) => {
+      const { zone, weight, drained } = nodeRecord(directory, id);
+      const tablets = descriptors.filter(({ replicas }) => replicas.includes(id)).length;
+      return { drained, weight, zone, node: id, name, tablets };
+    });
   }
 
   async split(tablet: GroupId, splitKey: Uint8Array | undefined): Promise<{ readonly right: GroupId }> {
@@ -173,7 +171,7 @@ export class AdminService implements KeyspaceAdmin {
     const outcome = await this.#declare(() => {
       const { replicas } = this.#descriptorOf("move", tablet);
       const added = to.filter((id) => !replicas.includes(id));
-      const fenced = added.find((id) => isFenced(directory, id)); // tablet-admin/removal-fenced
+      const fenced = added.find((id) => nodeRecord(directory, id).fenced); // tablet-admin/removal-fenced
       if (fenced !== undefined)
         throw conflict(`Cannot move tablet ${tablet}: node ${fenced} is being removed; choose another node`);
       const update = placeTablet(directory, tablet, { replicas: pinned ? to : replicas, pinned });
@@ -198,7 +196,7 @@ export class AdminService implements KeyspaceAdmin {
     const { directory, nodes, whyNeeded } = this.#options;
     const need = drained && !force ? await whyNeeded?.(node) : undefined;
     // tablet-admin/removal-fenced
-    if (!drained && !force && isFenced(directory, node)) {
+    if (!drained && !force && nodeRecord(directory, node).fenced) {
       const next = `repeat \`althing member remove ${node}\`, or use --force if no such command is still running`;
       throw conflict(`Cannot undo the drain of node ${node}: its removal has begun; nothing was changed; ${next}`);
     }
@@ -229,7 +227,7 @@ export class AdminService implements KeyspaceAdmin {
     const firstOfZones = [...Map.groupBy(after, ({ zone }) => zone).values()].flatMap((zone) => zone.slice(0, 1));
     const relied = drained ? [...after.slice(0, factor), ...firstOfZones.slice(0, factor)] : [];
     const unchanged = [...new Set(relied.map(({ id }) => id))];
-    await this.#changeRecord("drain", node, (record) => ({ ...record, drained }), unchanged);
+    await this.#changeRecord("drain", node, (record) => ({ ...record, drained, fenced: drained && record.fenced }), unchanged);
   }
 
   /**
@@ -255,18 +253,18 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   /**
-   * tablet-admin/removal-fenced: drains the node, and runs `remove`. The drain is undone only if the removal is
+   * tablet-admin/removal-fenced: drains and fences the node, and runs `remove`. That is undone only if the removal is
    * rejected, because after another error it may still take effect.
    */
   async whileFenced(node: NodeId, remove: () => Promise<void>): Promise<void> {
     const { directory } = this.#options;
     let before = nodeRecord(directory, node);
     let wasEligible = false;
-    // Even if the node is drained: the new version rejects the moves and the undos that are already on their way.
+    // Even if the node is fenced: the new version rejects the undo of an earlier removal.
     const outcome = await this.#declare(() => {
       before = nodeRecord(directory, node);
       wasEligible = this.#isEligible(node);
-      return nodeRecordUpdate(directory, node, { ...before, drained: true });
+      return nodeRecordUpdate(directory, node, { ...before, drained: true, fenced: true });
     });
     if (outcome !== "declared") throw nodesChanged("remove", node);
     const undo = nodeRecordUpdate(directory, node, before); // rejected if another removal has fenced the node since
@@ -274,7 +272,7 @@ export class AdminService implements KeyspaceAdmin {
       this.#checkSpare(node, wasEligible); // `checkRemovable` cannot, because the node is drained now
       await remove();
     } catch (error) {
-      if (!before.drained && hasCode(error, "MEMBERSHIP_REJECTED"))
+      if (!before.fenced && hasCode(error, "MEMBERSHIP_REJECTED"))
         await directory.update(undo).catch(ignoreOperatingError);
       throw error;
     }

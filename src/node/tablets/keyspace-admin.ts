@@ -32,7 +32,7 @@ export interface TabletLeaderInfo {
   readonly intents: number;
 }
 
-export interface NodeInfo extends NodeRecord {
+export interface NodeInfo extends Omit<NodeRecord, "fenced"> {
   readonly node: NodeId;
   readonly name: string;
   /** The number of tablets whose descriptors list the node. */

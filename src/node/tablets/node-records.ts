@@ -1,13 +1,12 @@
 /**
  * The directory's placement records for the cluster's nodes: their zone, their share of the tablets, and whether they
- * are drained. A node without a record has the defaults.
+ * are drained or fenced. A node without a record has the defaults.
  * Source  weights and failure domains of devices: Weil et al. 2006 (CRUSH), section 3.1.
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
-import { isMarkedLeaving } from "../../coordination/leaving-members.ts";
 import type { NodeSpec } from "../../ring/ring-node.ts";
 
 export interface NodeRecord {
@@ -17,11 +16,18 @@ export interface NodeRecord {
   readonly weight: number;
   /** The node is to hold no tablets. */
   readonly drained: boolean;
+  /**
+   * The node is being removed, and is also drained. No replica may be placed on it (tablet-admin/removal-fenced), so an
+   * update that gives a node a replica must expect the node's record to be unchanged.
+   */
+  readonly fenced: boolean;
 }
 
-export const defaultNodeRecord: NodeRecord = { zone: "", weight: 1_000, drained: false };
+export const defaultNodeRecord: NodeRecord = { zone: "", weight: 1_000, drained: false, fenced: false };
 
 const VERSION = 1;
+const DRAINED = 1;
+const FENCED = 2;
 const NODE_PREFIX = "node/";
 const nameOf = (node: NodeId): string => `${NODE_PREFIX}${node}`;
 
@@ -36,16 +42,9 @@ export function expectNodeRecord(directory: Directory, node: NodeId): DirectoryU
   return { name, version: directory.get(name)?.version ?? 0 };
 }
 
-/**
- * No replica may be placed on such a node (tablet-admin/removal-fenced). An update that gives a node a replica must
- * therefore expect the node's record to be unchanged.
- */
-export const isFenced = (directory: Pick<Directory, "get">, node: NodeId): boolean =>
-  nodeRecord(directory, node).drained && isMarkedLeaving(directory, node);
-
 /** An update that replaces a node's record. It is rejected if the record has changed concurrently. */
 export function nodeRecordUpdate(directory: Directory, node: NodeId, record: NodeRecord): DirectoryUpdate {
-  const bytes = new ByteWriter(32).u8(VERSION).u8(record.drained ? 1 : 0);
+  const bytes = new ByteWriter(32).u8(VERSION).u8((record.drained ? DRAINED : 0) | (record.fenced ? FENCED : 0));
   bytes.varint(record.weight).text(record.zone);
   return { expect: [expectNodeRecord(directory, node)], changes: [{ name: nameOf(node), bytes: bytes.finish() }] };
 }
@@ -62,7 +61,7 @@ export function eligibleNodes(directory: Pick<Directory, "get">, members: readon
 function decode(bytes: Uint8Array): NodeRecord {
   const input = new ByteReader(bytes);
   if (input.u8() !== VERSION) throw new BytesError("a node's record of another version");
-  const drained = input.u8() === 1;
+  const flags = input.u8();
   const weight = input.varint();
-  return { drained, weight, zone: input.text() };
+  return { drained: (flags & DRAINED) !== 0, fenced: (flags & FENCED) !== 0, weight, zone: input.text() };
 }

@@ -37,13 +37,13 @@ describe("placesOf()", () => {
   test("leaves out members whose data directory is not known, acceptors, and drained nodes", async () => {
     const directory = new MapDirectory();
     await apply(directory, nodeRecordUpdate(directory, nodeId(4), { ...defaultNodeRecord, drained: true }));
-    await apply(directory, nodeRecordUpdate(directory, nodeId(5), { zone: "b", weight: 2_500, drained: false }));
+    await apply(directory, nodeRecordUpdate(directory, nodeId(5), { ...defaultNodeRecord, zone: "b", weight: 2_500 }));
     const all = [member(1), member(2, { incarnation: 0 }), member(3, { acceptor: true }), member(4), member(5)];
     expect(eligibleNodes(directory, all)).toEqual([
       { id: "1", zone: "", weight: 1 },
       { id: "5", zone: "b", weight: 2.5 },
     ]);
-    expect(nodeRecord(directory, nodeId(5))).toEqual({ zone: "b", weight: 2_500, drained: false });
+    expect(nodeRecord(directory, nodeId(5))).toEqual({ zone: "b", weight: 2_500, drained: false, fenced: false });
   });
 
   test("an update of a record is rejected if another node has changed the record", async () => {

@@ -1,6 +1,7 @@
 /** A cluster as plain data, in which every planned move completes before the next survey. For tests. */
 import { groupId, type NodeId, nodeId } from "../../../base/ids.ts";
 import { EVERY_KEY } from "../../../keyspace/key-range.ts";
+import { defaultNodeRecord } from "../../tablets/node-records.ts";
 import type { PlacementLimits } from "../placement-model.ts";
 import { type PlannedMove, planPlacement } from "../placement-planner.ts";
 import type { Survey, SurveyedNode, SurveyedTablet } from "../survey.ts";
@@ -52,7 +53,7 @@ export class ModelCluster {
         blobBytes: 0,
         disks: [],
       };
-      const defaults = { id: nodeId(i + 1), name: `node-${i + 1}`, zone: "", weight: 1_000, drained: false, downMs: 0 };
+      const defaults = { id: nodeId(i + 1), name: `node-${i + 1}`, ...defaultNodeRecord, downMs: 0 };
       return {
         ...defaults,
         ...shape,
