@@ -151,16 +151,15 @@ test("erasure/placeable, erasure/copies-if-unplaceable: a drain that a layout ca
     await prepare(cluster, wide);
     cluster.promised = 2;
     const failures: string[] = [];
-    await cluster.until("requests are rejected", async ({ objects, admin, files }) => {
+    await cluster.until("requests are rejected", async ({ objects, admin }) => {
       const note = (error: unknown): void => void failures.push(String(error));
       await erasureOf(objects, BUCKET, { dataShards: 4, parityShards: 2 }).catch(note);
       await erasureOf(objects, BUCKET, { dataShards: 1, parityShards: 2 }).catch(note);
       await admin.drain(nodeId(4), true).catch(note);
-      await files.checkRemovable(nodeId(4)).catch(note);
       await admin.drain(nodeId(4), true, { force: true });
     });
     const needed = "the bucket coded is erasure-coded, and without this node 2+2 needs 4 nodes, and 3 can hold shards";
-    const reasons = ["4+2 needs 6 nodes, and 4 can hold shards", "a layout has 2 to 12 data shards", needed, needed];
+    const reasons = ["4+2 needs 6 nodes, and 4 can hold shards", "a layout has 2 to 12 data shards", needed];
     expect(failures).toEqual(reasons.map((reason): unknown => expect.stringContaining(reason)));
     await cluster.until("the files become copies", async ({ files }) => {
       const { problems, nodes } = await files.contents.health();

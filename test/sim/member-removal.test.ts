@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { Deferred } from "../../src/base/deferred.ts";
 import { AlthingError } from "../../src/base/errors.ts";
 import { nodeId } from "../../src/base/ids.ts";
+import { erasureOf } from "../../src/fs/files/bucket-erasure.ts";
 import { FIRST_TABLET, TABLET_PREFIX } from "../../src/keyspace/tablet-map.ts";
 import { SLOTS_NAME, slotTable } from "../../src/node/tablets/placement.ts";
 import { at, type LargeClient, runLargeCluster } from "./lib/large-cluster.ts";
@@ -205,3 +206,36 @@ test("a removal with an unknown outcome leaves the node fenced until a forced un
     await move(client, 4);
     await drain(client, 4, false);
   }));
+
+test.for([
+  ["remove", "remove"],
+  ["remove", "drain"],
+  ["drain", "drain"],
+] as const)("erasure/placeable: of a concurrent %s and %s, one is rejected if a bucket needs a node", (actions) =>
+  runLargeCluster({ nodes: 6 }, async (client) => {
+    await at(client, 1, async ({ keyspace, node }) => {
+      const { objects } = node.files ?? expect.unreachable();
+      await objects.createBucket("coded", { owner: "" });
+      await keyspace.admin.move(FIRST_TABLET, [1, 2, 3].map(nodeId));
+      await erasureOf(objects, "coded", { dataShards: 3, parityShards: 2 });
+      const writer = objects.contents.write(); // the cluster has files, but none on nodes 4 and 6
+      await writer.write(new Uint8Array(6_000));
+      await writer.finish();
+    });
+    await client.sleep(5_000);
+    const checked = new Deferred<void>();
+    await holdPlacements(client, 1, checked, "node/");
+    const outcomes = actions.map((action, i) =>
+      messageOf(
+        at(client, 1, async ({ keyspace, node }) => {
+          if (action === "drain") await keyspace.admin.drain(nodeId(4 + 2 * i), true);
+          else await node.coordination.cluster.remove({ id: BigInt(4 + 2 * i), quorums: "", force: false });
+        }),
+      ),
+    );
+    await client.sleep(1_000);
+    await at(client, 1, () => checked.resolve());
+    const rejections = (await Promise.all(outcomes)).filter((outcome) => outcome !== "accepted");
+    expect(rejections).toEqual([expect.stringContaining("without this node 3+2 needs 5 nodes")]);
+  }),
+);

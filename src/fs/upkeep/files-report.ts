@@ -20,7 +20,7 @@ export interface FilesReporterOptions {
   readonly sessionCount: () => Promise<number>;
   /** The backups that hold the blobs. */
   readonly holds: () => Promise<readonly string[]>;
-  readonly erasure?: Pick<ErasurePolicies, "report" | "shardNodes" | "whyNeeded">;
+  readonly erasure?: Pick<ErasurePolicies, "report" | "shardNodes">;
 }
 
 export class FilesReporter {
@@ -53,8 +53,6 @@ export class FilesReporter {
         `it gets the only copy of some new files; run \`althing member drain ${leaving}\` once, and try again`,
       );
     if ((await sessionCount()) === 0) return;
-    const need = await erasure?.whyNeeded(leaving); // erasure/placeable
-    if (need !== undefined) throw rejection(`${need}; first add a node, or change the bucket's policy`);
     const [own] = await this.#statesOf([leaving]);
     if (own?.state?.blobs === 0) return;
     const owners = new Set(slotOwners.flat());

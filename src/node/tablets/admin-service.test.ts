@@ -292,8 +292,8 @@ describe("AdminService rejects", () => {
       return await update(wanted);
     };
     const ends = await Promise.allSettled([1, 2].map((id) => admin.drain(nodeId(id), true, { force: true })));
-    const message = "Cannot drain node 2: another request has changed the nodes meanwhile; list them and retry";
-    expect(ends).toMatchObject([{ status: "fulfilled" }, { reason: { code: "CONFLICT", message } }]);
+    const message = "Cannot drain node 2: no other node may hold tablets";
+    expect(ends).toMatchObject([{ status: "fulfilled" }, { reason: { code: "REQUEST_INVALID", message } }]);
     expect(admin.nodes().map(({ drained }) => drained)).toEqual([true, false, true, false, false]);
   });
 

@@ -16,7 +16,7 @@
  *
  * Example for tablet-admin/records-unchanged: nodes 1 and 2 are the last ones that may hold tablets. One operator
  * drains node 1 and another one node 2 at the same time. Each request relies on the other node, so each update expects
- * that node's record to be unchanged. The second update is rejected, and one node stays.
+ * that node's record to be unchanged. The second update is rejected, its repeated checks fail, and one node stays.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
@@ -25,6 +25,7 @@ import { ZONE_PATTERN, ZONE_RULE } from "../../config/node-config.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { storedSetting } from "../../coordination/replicated-settings.ts";
+import { DIRECTORY_CHANGES_MAX } from "../../coordination/store/directory-state.ts";
 import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
@@ -44,13 +45,7 @@ import type {
   TransactionInfo,
   TransactionSurvey,
 } from "./keyspace-admin.ts";
-import {
-  eligibleNodes,
-  expectNodeRecord,
-  type NodeRecord,
-  nodeRecord,
-  nodeRecordUpdate,
-} from "./node-records.ts";
+import { eligibleNodes, expectNodeRecord, type NodeRecord, nodeRecord, nodeRecordUpdate } from "./node-records.ts";
 import { SplitDeclarer } from "./split-declarer.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 import { decodeSettled, decodeSummaries, decodeTabletLeaderInfo, type TabletCall } from "./tablet-call-wire.ts";
@@ -61,7 +56,7 @@ export interface AdminServiceOptions {
   readonly nodes: () => readonly Member[];
   readonly calls: TabletCallClient;
   readonly clock: Clock;
-  /** Another reason against draining a node: the erasure coding of files. */
+  /** Another reason against draining or removing a node: the erasure coding of files. */
   readonly whyNeeded?: ((node: NodeId) => Promise<string | undefined>) | undefined;
 }
 
@@ -193,41 +188,42 @@ export class AdminService implements KeyspaceAdmin {
   // Nodes
 
   async drain(node: NodeId, drained: boolean, { force = false }: DrainOptions = {}): Promise<void> {
+    await this.#changeRecord("drain", node, async (record) => {
+      if (drained) await this.#checkDrain(node, force);
+      else if (record.fenced && !force) {
+        // tablet-admin/removal-fenced
+        const next = `repeat \`althing member remove ${node}\`, or use --force if no such command is still running`;
+        throw conflict(`Cannot undo the drain of node ${node}: its removal has begun; nothing was changed; ${next}`);
+      }
+      return { ...record, drained, fenced: drained && record.fenced };
+    });
+  }
+
+  /** tablet-admin/redundancy-kept */
+  async #checkDrain(node: NodeId, force: boolean): Promise<void> {
     const { directory, nodes, whyNeeded } = this.#options;
-    const need = drained && !force ? await whyNeeded?.(node) : undefined;
-    // tablet-admin/removal-fenced
-    if (!drained && !force && nodeRecord(directory, node).fenced) {
-      const next = `repeat \`althing member remove ${node}\`, or use --force if no such command is still running`;
-      throw conflict(`Cannot undo the drain of node ${node}: its removal has begun; nothing was changed; ${next}`);
-    }
+    const need = force ? undefined : await whyNeeded?.(node);
     const eligible = eligibleNodes(directory, nodes()).map(({ id, zone }) => ({ id: nodeId(Number(id)), zone }));
     const before = eligible.filter(({ id }) => !isDead(directory, id));
     const after = before.filter(({ id }) => id !== node);
-    if (drained && after.length === 0) throw invalid(`Cannot drain node ${node}: no other node may hold tablets`);
+    if (after.length === 0) throw invalid(`Cannot drain node ${node}: no other node may hold tablets`);
+    if (force) return;
     const factor = storedSetting(directory, "replication.factor");
     const zonesOf = (some: typeof eligible): number => Math.min(factor, new Set(some.map(({ zone }) => zone)).size);
-    // tablet-admin/redundancy-kept
-    if (drained && !force) {
-      const next = "nothing was changed; first add a node";
-      if (after.length < Math.min(factor, before.length)) {
-        const copies = `${after.length === 1 ? "one copy" : `${after.length} copies`}, and the replication factor is ${factor}`;
-        throw conflict(`Cannot drain node ${node}: all data would have only ${copies}; ${next}, or use --force`);
-      }
-      const reliance = this.#relianceOn(node);
-      if (reliance !== undefined) throw conflict(`Cannot drain node ${node}: ${reliance}`);
-      if (need !== undefined) throw conflict(`Cannot drain node ${node}: ${need}; ${next}, or use --force`);
-      if (zonesOf(after) < zonesOf(before)) {
-        const zones = `the copies would be in ${zonesOf(after)} instead of ${zonesOf(before)} zones`;
-        throw conflict(
-          `Cannot drain node ${node}: it is the last one of its zone, so ${zones}; ${next} there, or use --force`,
-        );
-      }
+    const next = "nothing was changed; first add a node";
+    if (after.length < Math.min(factor, before.length)) {
+      const copies = `${after.length === 1 ? "one copy" : `${after.length} copies`}, and the replication factor is ${factor}`;
+      throw conflict(`Cannot drain node ${node}: all data would have only ${copies}; ${next}, or use --force`);
     }
-    // tablet-admin/records-unchanged: enough nodes for the copies, and for the zones
-    const firstOfZones = [...Map.groupBy(after, ({ zone }) => zone).values()].flatMap((zone) => zone.slice(0, 1));
-    const relied = drained ? [...after.slice(0, factor), ...firstOfZones.slice(0, factor)] : [];
-    const unchanged = [...new Set(relied.map(({ id }) => id))];
-    await this.#changeRecord("drain", node, (record) => ({ ...record, drained, fenced: drained && record.fenced }), unchanged);
+    const reliance = this.#relianceOn(node);
+    if (reliance !== undefined) throw conflict(`Cannot drain node ${node}: ${reliance}`);
+    if (need !== undefined) throw conflict(`Cannot drain node ${node}: ${need}; ${next}, or use --force`);
+    if (zonesOf(after) < zonesOf(before)) {
+      const zones = `the copies would be in ${zonesOf(after)} instead of ${zonesOf(before)} zones`;
+      throw conflict(
+        `Cannot drain node ${node}: it is the last one of its zone, so ${zones}; ${next} there, or use --force`,
+      );
+    }
   }
 
   /**
@@ -241,7 +237,7 @@ export class AdminService implements KeyspaceAdmin {
       return replicas.includes(node) || leading === undefined || leading.members.some(({ id }) => id === node);
     });
     const [first] = held;
-    if (first === undefined) return this.#checkSpare(node, this.#isEligible(node));
+    if (first === undefined) return await this.#checkSpare(node);
     const isLost = first.leading === undefined && !first.replicas.includes(node);
     const reason = isLost
       ? `tablet ${first.tablet} has no leader now, so it is unknown whether the node has a replica of it`
@@ -258,18 +254,13 @@ export class AdminService implements KeyspaceAdmin {
    */
   async whileFenced(node: NodeId, remove: () => Promise<void>): Promise<void> {
     const { directory } = this.#options;
-    let before = nodeRecord(directory, node);
-    let wasEligible = false;
     // Even if the node is fenced: the new version rejects the undo of an earlier removal.
-    const outcome = await this.#declare(() => {
-      before = nodeRecord(directory, node);
-      wasEligible = this.#isEligible(node);
-      return nodeRecordUpdate(directory, node, { ...before, drained: true, fenced: true });
+    const before = await this.#changeRecord("remove", node, async (record) => {
+      await this.#checkSpare(node); // a drained node passes this check, so it cannot be made later
+      return { ...record, drained: true, fenced: true };
     });
-    if (outcome !== "declared") throw nodesChanged("remove", node);
     const undo = nodeRecordUpdate(directory, node, before); // rejected if another removal has fenced the node since
     try {
-      this.#checkSpare(node, wasEligible); // `checkRemovable` cannot, because the node is drained now
       await remove();
     } catch (error) {
       if (!before.fenced && hasCode(error, "MEMBERSHIP_REJECTED"))
@@ -278,18 +269,20 @@ export class AdminService implements KeyspaceAdmin {
     }
   }
 
-  #checkSpare(node: NodeId, isEligible: boolean): void {
-    const reliance = this.#relianceOn(node, isEligible);
-    if (reliance !== undefined)
-      throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reliance}`);
+  /** tablet-admin/redundancy-kept, erasure/placeable */
+  async #checkSpare(node: NodeId): Promise<void> {
+    const need = await this.#options.whyNeeded?.(node);
+    const erasure = need === undefined ? undefined : `${need}; first add a node, or change the bucket's policy`;
+    const reason = this.#relianceOn(node) ?? erasure;
+    if (reason !== undefined) throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reason}`);
   }
 
   /** tablet-admin/redundancy-kept. Undefined: no drained node needs this one as its successor. */
-  #relianceOn(node: NodeId, isEligible = this.#isEligible(node)): string | undefined {
+  #relianceOn(node: NodeId): string | undefined {
     const { directory, nodes, map } = this.#options;
     const others = nodes().filter(({ id }) => id !== node);
     const isSpare = eligibleNodes(directory, others).length >= storedSetting(directory, "replication.factor");
-    if (isSpare || !map().isBootstrapped || !isEligible) return undefined;
+    if (isSpare || !map().isBootstrapped || !this.#isEligible(node)) return undefined;
     const drained = others.find(({ id }) => nodeRecord(directory, id).drained && !isDead(directory, id))?.id;
     if (drained === undefined) return undefined;
     const next = `first add a node or run \`althing member drain ${drained} --undo\`, or use --force`;
@@ -314,20 +307,31 @@ export class AdminService implements KeyspaceAdmin {
     await this.#changeRecord("place", node, (record) => ({ ...record, ...place }));
   }
 
-  /** `unchanged`: nodes whose records must not change meanwhile. */
+  /**
+   * Returns the previous record. tablet-admin/records-unchanged: a change that drains the node relies on the other
+   * eligible nodes, so `change` runs again if one of their records has changed since it began.
+   */
   async #changeRecord(
     action: string,
     node: NodeId,
-    change: (record: NodeRecord) => NodeRecord,
-    unchanged: readonly NodeId[] = [],
-  ): Promise<void> {
+    change: (record: NodeRecord) => NodeRecord | Promise<NodeRecord>,
+  ): Promise<NodeRecord> {
     const { directory, nodes } = this.#options;
-    if (!nodes().some(({ id }) => id === node)) {
-      throw notFound(`Cannot ${action} node ${node}: the cluster has no such node`);
+    // One of the concurrent requests succeeds in each round, and there may be one for each node.
+    for (let attempt = 0; attempt <= nodes().length; attempt++) {
+      if (!nodes().some(({ id }) => id === node)) {
+        throw notFound(`Cannot ${action} node ${node}: the cluster has no such node`);
+      }
+      const before = nodeRecord(directory, node);
+      const eligible = eligibleNodes(directory, nodes()).map(({ id }) => nodeId(Number(id)));
+      const records = [...new Set([node, ...eligible])].map((id) => expectNodeRecord(directory, id));
+      const after = await change(before);
+      const expect = records.slice(0, after.drained && !before.drained ? DIRECTORY_CHANGES_MAX : 1);
+      if (await directory.update({ ...nodeRecordUpdate(directory, node, after), expect })) return before;
     }
-    const { expect, changes } = nodeRecordUpdate(directory, node, change(nodeRecord(directory, node)));
-    const others = unchanged.map((id) => expectNodeRecord(directory, id));
-    if (!(await directory.update({ expect: [...expect, ...others], changes }))) throw nodesChanged(action, node);
+    throw conflict(
+      `Cannot ${action} node ${node}: another request has changed the nodes meanwhile; list them and retry`,
+    );
   }
 
   // Transactions
@@ -473,7 +477,5 @@ const weight: Readonly<Record<TransactionInfo["state"], number>> = {
 const invalid = (text: string): AlthingError => new AlthingError("REQUEST_INVALID", text);
 const notFound = (text: string): AlthingError => new AlthingError("NOT_FOUND", text);
 const conflict = (text: string): AlthingError => new AlthingError("CONFLICT", text);
-const nodesChanged = (action: string, node: NodeId): AlthingError =>
-  conflict(`Cannot ${action} node ${node}: another request has changed the nodes meanwhile; list them and retry`);
 const changeInProgress = (action: string, tablet: GroupId): AlthingError =>
   conflict(`Cannot ${action} tablet ${tablet}: another change of it is in progress; try again when it is complete`);
