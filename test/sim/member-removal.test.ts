@@ -3,10 +3,11 @@ import { expect, test } from "vitest";
 import { Deferred } from "../../src/base/deferred.ts";
 import { AlthingError } from "../../src/base/errors.ts";
 import { nodeId } from "../../src/base/ids.ts";
+import type { ConsensusEngine } from "../../src/config/node-config.ts";
 import { erasureOf } from "../../src/fs/files/bucket-erasure.ts";
 import { FIRST_TABLET, TABLET_PREFIX } from "../../src/keyspace/tablet-map.ts";
 import { SLOTS_NAME, slotTable } from "../../src/node/tablets/placement.ts";
-import { at, type LargeClient, runLargeCluster } from "./lib/large-cluster.ts";
+import { at, type LargeClient, type LargeNode, runLargeCluster } from "./lib/large-cluster.ts";
 
 const remove = (client: LargeClient, quorums = ""): Promise<unknown> =>
   at(client, 1, ({ node }) => node.coordination.cluster.remove({ id: 4n, quorums, force: false }));
@@ -21,8 +22,8 @@ const firstReplicas = (client: LargeClient): Promise<readonly number[] | undefin
 const messageOf = (request: Promise<unknown>): Promise<string> => request.then(() => "accepted", String);
 
 /** Four nodes, and one tablet whose only replica is on node 3. The row must survive the story. */
-function play(story: (client: LargeClient) => Promise<void>): Promise<void> {
-  return runLargeCluster({ nodes: 4 }, async (client) => {
+function play(story: (client: LargeClient) => Promise<void>, consensus: ConsensusEngine = "raft"): Promise<void> {
+  return runLargeCluster({ nodes: 4, consensus }, async (client) => {
     await at(client, 1, ({ database }) => database.put("row", "stored"));
     await move(client, 3);
     await client.sleep(5_000);
@@ -65,6 +66,13 @@ async function holdPlacements(client: LargeClient, node: number, until: Deferred
   });
 }
 
+/** Keeps the node's tablet map as it is. The node learns of other changes with its next refresh of the map. */
+function holdTabletMap({ keyspace: { map } }: LargeNode, until: Deferred<void>): void {
+  const refreshed = map.refreshed.bind(map);
+  map.refreshed = () => map;
+  void until.promise.then(() => (map.refreshed = refreshed));
+}
+
 test("a removal is rejected if a replica has moved to the node since the first check", () =>
   play(async (client) => {
     expect(await removeWithPause(client, "checked", () => move(client, 4))).toContain("it has replicas of 1 tablet");
@@ -104,6 +112,30 @@ test("a move that was planned before the removal began is not declared", () =>
     });
     expect(outcome).toBe("accepted");
   }));
+
+test.for(["raft", "paxos"] as const)(
+  "%s, tablet-control/fence-before-vote: a move that was withdrawn before the removal gives the node no vote",
+  (consensus) =>
+    play(async (client) => {
+      const [resumed, withdrawn] = [new Deferred<void>(), new Deferred<void>()];
+      const groupOf = ({ keyspace }: LargeNode) => [...keyspace.replicas][0]?.group ?? expect.unreachable();
+      await at(client, 3, (on) => {
+        const group = groupOf(on);
+        const change = group.changeMembers.bind(group);
+        group.changeMembers = (...args) => resumed.promise.then(() => change(...args));
+      });
+      await move(client, 4);
+      await client.sleep(500);
+      for (const id of [3, 4]) await at(client, id, (on) => holdTabletMap(on, withdrawn));
+      await move(client, 3);
+      const outcome = await removeWithPause(client, "changing", () => at(client, 3, () => resumed.resolve()));
+      expect(outcome).toBe("accepted");
+      await at(client, 3, () => withdrawn.resolve());
+      await move(client, 2);
+      await client.sleep(5_000);
+      expect(await at(client, 2, (on) => groupOf(on).members.map(({ id }) => id))).toEqual([2]);
+    }, consensus),
+);
 
 test("the keyspace is not created on a node whose removal has passed its checks", () =>
   runLargeCluster({ nodes: 4 }, async (client) => {

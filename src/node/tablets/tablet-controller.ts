@@ -8,6 +8,9 @@
  *     after the tablet's group has committed the change.
  * tablet-control/one-member. One member changes at a time. Before a member is removed, all that remain must be voters,
  *     have the state, and have responded since the removal was considered.
+ * tablet-control/fence-before-vote. A learner may be promoted only if a read of the directory that began after it was
+ *     added shows no fence for its node. A later removal of the node then finds it among the group's members
+ *     (tablet-admin/removal-fenced). So an outdated directory can at most add a learner, which the group never needs.
  * tablet-control/silent-first. Of several members to remove, the one that has been silent for longest goes first.
  *     Otherwise members 1, 2 and 3, on their way to 1 alone, would become 1 and 3 while node 3 is down.
  * tablet-control/quiescent. A quiescent tablet has no timer here. Only a request, a change of the directory or a change
@@ -47,6 +50,7 @@ import type { Ports } from "../../ports/ports.ts";
 import type { LeaderPlacement } from "./leader-placement.ts";
 import { LockDrain } from "./lock-drain.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
+import { nodeRecord } from "./node-records.ts";
 import { nodesFor, slotTable } from "./placement.ts";
 import { decodeTabletLeaderInfo } from "./tablet-call-wire.ts";
 import type { TabletLoad } from "./tablet-load.ts";
@@ -230,11 +234,13 @@ export class TabletController {
     if (missing !== undefined) {
       const node = nodes().find(({ id, incarnation }) => id === missing && incarnation !== 0);
       if (node === undefined) return false; // it is not a member of the cluster, or its data directory is not known
-      const learner: Member = { ...node, role: "learner", promote: true };
+      const learner: Member = { ...node, role: "learner", promote: false };
       await group.changeMembers((now) => [...now, learner].sort((a, b) => a.id - b.id));
       ports.observer.observe({ type: "tablet-replica-added", tablet, node: missing });
       return true;
     }
+    const waiting = members.filter(({ id, role, promote }) => role === "learner" && !promote && replicas.includes(id));
+    if (waiting.length > 0) await this.#allowPromotion(waiting.map(({ id }) => id));
     const areVoters = replicas.every((id) => members.some((member) => member.id === id && member.role === "voter"));
     if (!areVoters) return true; // a learner is catching up
     const extras = members.filter(({ id }) => !replicas.includes(id));
@@ -263,6 +269,17 @@ export class TabletController {
     await group.changeMembers((now) => now.filter(({ id }) => id !== extra.id));
     ports.observer.observe({ type: "tablet-replica-removed", tablet, node: extra.id });
     return true;
+  }
+
+  /** tablet-control/fence-before-vote */
+  async #allowPromotion(learners: readonly NodeId[]): Promise<void> {
+    const { replica, directory } = this.#options;
+    await directory.refresh();
+    const allowed = learners.filter((id) => !nodeRecord(directory, id).fenced);
+    if (allowed.length === 0) return;
+    await replica.group.changeMembers((now) =>
+      now.map((member) => (member.role === "learner" && allowed.includes(member.id) ? { ...member, promote: true } : member)),
+    );
   }
 
   /** The members that have the state, according to responses that arrived after `sinceMs`. */
