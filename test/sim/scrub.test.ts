@@ -3,18 +3,20 @@
  * replicas/damage-is-local, shared-engine/damage-has-owners). The scenario checks the clients' results, and at its end
  * that all replicas are equal.
  */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { hexOf } from "../../src/base/bytes.ts";
+import { Deferred } from "../../src/base/deferred.ts";
 import { AlthingError } from "../../src/base/errors.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { replicationAdvice } from "../../src/client/health/replication-advice.ts";
 import type { ConsensusEngine } from "../../src/config/node-config.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
+import { ignoreOperatingError } from "../../src/group/ignore-operating-error.ts";
 import { EVERY_KEY } from "../../src/keyspace/key-range.ts";
 import { storageIdOf } from "../../src/keyspace/stored-keys.ts";
 import type { ScrubStatus } from "../../src/node/scrub/tablet-scrub.ts";
-import type { TabletGroup } from "../../src/node/tablets/tablet-replicas.ts";
+import type { TabletGroup, TabletReplica } from "../../src/node/tablets/tablet-replicas.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
@@ -202,6 +204,55 @@ test.for([2, 3])("a tablet with two voters survives a corrupt row on node 2 whil
   }),
 );
 
+type OnReplica = (node: number, work: (replica: TabletReplica) => unknown) => Promise<void>;
+
+const badChecksum = new AlthingError("DATA_CORRUPT", "Cannot read: bad checksum");
+
+/** The tablet of `y` has the voters 2 and 3, and node 2 leads. The row must survive the story, and one rebuild. */
+function playWithTwoVoters(consensus: ConsensusEngine, story: (on: OnReplica, client: Client) => Promise<void>) {
+  return play(consensus, async (client) => {
+    const { tablet } = (await call(client, 1, ({ keyspace }) => keyspace.admin.tablets()))[1] ?? expect.unreachable();
+    await call(client, 1, ({ keyspace }) => keyspace.admin.move(tablet, [2, 3].map(nodeId)));
+    await client.sleep(3_000);
+    await lead(client, tablet, 2);
+    const on: OnReplica = (node, work) =>
+      call(client, node, async ({ keyspace }) => {
+        await work([...keyspace.replicas].find((one) => one.tablet === tablet) ?? expect.unreachable());
+      });
+    await story(on, client);
+    await client.sleep(8_000);
+    const { leading } = (await call(client, 1, ({ keyspace }) => keyspace.admin.tablets()))[1] ?? expect.unreachable();
+    expect(leading?.members.map(({ role }) => role)).toEqual(["voter", "voter"]);
+    expect(await call(client, 1, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
+    expect((await rebuilt(client)).join("")).toBe("checksum,1");
+  });
+}
+
+describe.for(["raft", "paxos"] as const)("%s, replicas/demoted-first: a tablet with two voters", (consensus) => {
+  test.for([2, 3].flatMap((node) => [0, 1].map((step) => [node, step] as const)))(
+    "survives damage that node %i finds at step %i of a leadership transfer",
+    ([node, step]) =>
+      playWithTwoVoters(consensus, async (on) => {
+        let steps = 0;
+        await on(node, ({ group, contains }) => group.onChange(() => steps++ === step && contains(badChecksum)));
+        await on(2, ({ group }) => group.transferOwnLeadership(nodeId(3)).catch(ignoreOperatingError));
+      }),
+  );
+
+  test.for([2, 3])("survives a rebuild on node %i that takes longer than an election timeout", (node) =>
+    playWithTwoVoters(consensus, async (on, client) => {
+      const deleted = new Deferred<void>();
+      await on(node, ({ store, contains }) => {
+        const destroy = store.destroy.bind(store);
+        store.destroy = () => deleted.promise.then(destroy);
+        contains(badChecksum);
+      });
+      await client.sleep(5_000);
+      await on(node, () => deleted.resolve());
+    }),
+  );
+});
+
 /** Shrinks the tablet of `y` from nodes 2 and 3 to node 2. `arrange` decides when node 2 finds its replica corrupt. */
 async function shrinkToDamaged(client: Client, arrange: (group: TabletGroup, damage: () => void) => void) {
   const { tablet } = (await call(client, 1, ({ keyspace }) => keyspace.admin.tablets()))[1] ?? expect.unreachable();
@@ -210,7 +261,7 @@ async function shrinkToDamaged(client: Client, arrange: (group: TabletGroup, dam
   await lead(client, tablet, 2);
   await call(client, 2, async ({ keyspace }) => {
     const replica = [...keyspace.replicas].find((one) => one.tablet === tablet) ?? expect.unreachable();
-    arrange(replica.group, () => replica.contains(new AlthingError("DATA_CORRUPT", "Cannot read: bad checksum")));
+    arrange(replica.group, () => replica.contains(badChecksum));
   });
   await call(client, 1, ({ keyspace }) => keyspace.admin.move(tablet, [nodeId(2)]));
   await client.sleep(10_000);

@@ -23,8 +23,8 @@
  *     such locks are held (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split until
  *     the tablet has 16 times its size (ADR 51).
  * tablet-control/live-successor. A tablet accepts no write during a leadership transfer. So the leadership moves to its
- *     preferred node only if that node has just agreed, and follows the log. So it does between two voters: if the
- *     successor is about to be rebuilt, it loses its vote, and the other one cannot be elected again.
+ *     preferred node only if that node has just agreed, and follows the log. So it does between two voters: a successor
+ *     that is about to be rebuilt would only return the leadership (replicas/demoted-first).
  *
  * Example for tablet-control/split-complete: tablet 1000 absorbs its neighbour, and is split again at "m". Node 3 has
  * the new tablet 1001, and nodes 1 and 2 have both changes only in their logs. All three restart. If the directory
@@ -273,12 +273,17 @@ export class TabletController {
 
   /** tablet-control/fence-before-vote */
   async #allowPromotion(learners: readonly NodeId[]): Promise<void> {
-    const { replica, directory } = this.#options;
+    const { replica, directory, calls } = this.#options;
+    // replicas/demoted-first: a damaged replica declines until it is destroyed.
+    const mayLead = { type: "may-lead", tablet: replica.tablet } as const;
+    const responses = await Promise.all(learners.map((id) => calls.accepts(id, mayLead, CHECK_MS)));
     await directory.refresh();
-    const allowed = learners.filter((id) => !nodeRecord(directory, id).fenced);
+    const allowed = learners.filter((id, i) => responses[i] !== false && !nodeRecord(directory, id).fenced);
     if (allowed.length === 0) return;
     await replica.group.changeMembers((now) =>
-      now.map((member) => (member.role === "learner" && allowed.includes(member.id) ? { ...member, promote: true } : member)),
+      now.map((member) =>
+        member.role === "learner" && allowed.includes(member.id) ? { ...member, promote: true } : member,
+      ),
     );
   }
 

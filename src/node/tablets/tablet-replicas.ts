@@ -15,6 +15,9 @@
  *     leader then sends it a snapshot. It does not vote until it has all that it has acknowledged
  *     (group-registry/promises-outlive). The only voter of a tablet is never destroyed for damage. So a damaged leader
  *     removes no member. If an earlier change still leaves it as the only voter, the node stops and keeps the replica.
+ * replicas/demoted-first. Of two voters, neither can be elected without the other's vote. So a damaged one, whose log
+ *     is intact, is destroyed only when the other one leads and has made it a learner. Otherwise any loss of the
+ *     leadership during the rebuild would be permanent.
  * replicas/one-at-a-time. One replica is created or destroyed at a time; only the children of splits are opened
  *     together. A failure for one tablet is retried later and does not delay the others.
  * replicas/never-empty. A replica that exists from the tablet's beginning is never opened empty. If a majority of them
@@ -27,8 +30,9 @@ import { assert } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { GroupId, Incarnation, NodeId } from "../../base/ids.ts";
-import type { Configuration } from "../../consensus/contract/configuration.ts";
+import { type Configuration, incomingVoters, type Member } from "../../consensus/contract/configuration.ts";
 import type { Group } from "../../group/group.ts";
+import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
 import { containsKey, EVERY_KEY, type KeyRange } from "../../keyspace/key-range.ts";
 import type { CompactionLimits } from "../../keyspace/runs/compaction-limits.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
@@ -405,8 +409,13 @@ export class TabletReplicas<Service extends ReplicaService> {
     this.#destroying.add(tablet);
     await open.service.close();
     if (this.#damaged.has(tablet)) {
-      await open.replica.group.close(); // replicas/damage-is-local: the members can change until then
-      if (isOnlyVoter(open.replica.group)) return this.#options.fail(onlyCopyError(tablet));
+      const { group } = open.replica;
+      if (isVoteNeeded(group) && !this.#isObsolete(open.replica, this.#options.map())) {
+        await becomeLearner(group);
+        if (isVoteNeeded(group)) return this.#task.wake(RETRY_MS);
+      }
+      await group.close(); // replicas/damage-is-local: the members can change until then
+      if (isOnlyVoter(group)) return this.#options.fail(onlyCopyError(tablet));
     }
     await this.#options.host.destroy(tablet);
     await open.replica.store.destroy(); // if the disk is full, all of this is retried
@@ -420,6 +429,22 @@ export class TabletReplicas<Service extends ReplicaService> {
 export function isOnlyVoter({ members, nodeId }: TabletGroup): boolean {
   const voters = members.filter(({ role }) => role === "voter");
   return voters.length === 1 && voters[0]?.id === nodeId;
+}
+
+/** replicas/demoted-first. A replica that lacks entries which it has acknowledged does not vote anyway. */
+function isVoteNeeded(group: TabletGroup): boolean {
+  const { configuration, damaged } = group.status();
+  const halves = [incomingVoters(configuration), configuration.outgoing];
+  return !damaged && halves.some((voters) => voters.length === 2 && voters.includes(group.nodeId));
+}
+
+/** replicas/demoted-first. One attempt. The leader's controller allows the promotion after the rebuild. */
+async function becomeLearner(group: TabletGroup): Promise<void> {
+  await group.handOver();
+  if (group.isLeader) return;
+  const demote = (member: Member): Member =>
+    member.id === group.nodeId ? { ...member, role: "learner", promote: false } : member;
+  await group.changeMembers((members) => members.map(demote), { timeoutMs: RETRY_MS }).catch(ignoreOperatingError);
 }
 
 function onlyCopyError(tablet: GroupId): AlthingError {
