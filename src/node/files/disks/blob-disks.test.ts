@@ -1,5 +1,6 @@
 /** One node's blobs on several disks. `test/sim/disks.test.ts` has whole clusters. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { Deferred } from "../../../base/deferred.ts";
 import { MemoryDisk } from "../../../host/memory-disk.ts";
 import { TaskRegistry } from "../../../ports/task-registry.ts";
 import { FakeObserver, fakeKernels, fakeRandom } from "../../../sim/testing/fake-ports.ts";
@@ -8,6 +9,7 @@ import { INDEX_PARTS } from "../../../storage/blobs/blob-index.ts";
 import { blob, codeOf, contentOf } from "../../../storage/blobs/testing/blob-world.ts";
 import { LocalBlobs } from "../local-blobs.ts";
 import type { DiskOwner } from "./disk-identity.ts";
+import type { SpreadBlobs } from "./spread-blobs.ts";
 import { diskFaults, FaultyDirectory } from "./testing/faulty-directory.ts";
 
 const BYTES = 1_000;
@@ -225,6 +227,25 @@ describe("moves", () => {
     expect(counts()).toEqual([0, 2, 2]);
     await clock.advance(11_000);
     expect([counts(), await readable([1])]).toEqual([root === "a" ? [0, 0, 2] : [0, 1, 1], [1]]);
+  });
+
+  it("disk-mover/verified-copy: a copy stays if the verified one is found damaged before its batch ends", async () => {
+    await open({ "/ä": a });
+    await putAll([1, 2, 3]);
+    await open({ "/b": b, "/ä": a });
+    const store = (await blobs.store()) as SpreadBlobs; // the node has further disks
+    const [copy, slow] = [store.copy.bind(store), new Deferred<void>()];
+    store.copy = async (from, entry) => {
+      if (entry.id.counter === blob(3).counter) await slow.promise;
+      await copy(from, entry);
+    };
+    await touch("a/drain");
+    await clock.advance(2_000);
+    await rot("b");
+    expect([counts(), await readable([1, 2, 3])]).toEqual([[0, 2, 3], range(1, 4)]);
+    slow.resolve();
+    await clock.advance(11_000);
+    expect([states(), await readable([1, 2, 3])]).toEqual(["full,ok,drained", range(1, 4)]);
   });
 
   it("a drained disk can be removed without a loss, and draining waits for free space", async () => {

@@ -72,7 +72,9 @@ export class DiskMover {
     this.#movedBytes = blobs.reduce((sum, { bodyBytes }) => sum + bodyBytes, 0);
     const results = await Promise.allSettled(blobs.map((blob) => this.#secure(from, blob)));
     const copies = results.flatMap((result) => (result.status === "fulfilled" ? (result.value ?? []) : []));
-    const ids = copies.filter(({ other }) => !isLost(other)).map(({ id }) => id);
+    // disk-mover/verified-copy: while the batch waited for a slow disk, a copy may have been deleted or found damaged.
+    const ids = copies.filter(({ id, other }) => !isLost(other) && other.store.isIntact(id)).map(({ id }) => id);
+    if (ids.length < copies.length) this.#needsPass = true;
     if (ids.length > 0) await this.#blobs.deleteFrom(from, ids);
     for (const result of results) {
       if (result.status === "fulfilled") continue;
