@@ -43,7 +43,7 @@ import type { SegmentTable } from "./segment-table.ts";
 const SEGMENT_BYTES = 256 * 1024 * 1024;
 const COPY_BYTES = 4 * 1024 * 1024;
 export const TIDY_MS = 30_000;
-const OPEN_FILES_MAX = 256;
+export const OPEN_FILES_MAX = 256;
 /** Limits the bytes queued for the disk. A longer queue would only add latency. */
 const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -65,6 +65,8 @@ export interface BlobStoreOptions {
   readonly taskName?: string;
   /** Default 64 MiB. Beyond it a put fails with GROUP_OVERLOADED. */
   readonly pendingBytesMax?: number;
+  /** The number of segment files that stay open. Default 256. */
+  readonly openFilesMax?: number;
   /** A buffer pool, for callers that release what `read` returns. */
   readonly readBuffers?: BufferPool;
   /** True if writing this many bytes leaves the disk's reserve intact. All users of a disk share one monitor. */
@@ -122,7 +124,7 @@ export class BlobStore {
   /** Recovers the blobs in the directory. Fails with DISK_FAILED, DATA_NEWER. */
   static async open(ports: BlobPorts, options: BlobStoreOptions): Promise<BlobStore> {
     const startMs = ports.clock.monotonicMs();
-    const files = new BlobFiles(ports.disk, options.directory, OPEN_FILES_MAX);
+    const files = new BlobFiles(ports.disk, options.directory, options.openFilesMax ?? OPEN_FILES_MAX);
     const segmentBytes = options.segmentBytes ?? SEGMENT_BYTES;
     const found = await recoverBlobs(ports, files, segmentBytes);
     const log = new BlobLog(ports, files, { ...found, segmentBytes });

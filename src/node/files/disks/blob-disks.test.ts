@@ -6,6 +6,7 @@ import { TaskRegistry } from "../../../ports/task-registry.ts";
 import { FakeObserver, fakeKernels, fakeRandom } from "../../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../../sim/testing/manual-clock.ts";
 import { INDEX_PARTS } from "../../../storage/blobs/blob-index.ts";
+import { OPEN_FILES_MAX } from "../../../storage/blobs/blob-store.ts";
 import { blob, codeOf, contentOf } from "../../../storage/blobs/testing/blob-world.ts";
 import { LocalBlobs } from "../local-blobs.ts";
 import type { DiskOwner } from "./disk-identity.ts";
@@ -95,6 +96,13 @@ describe("placement", () => {
     expect(observer.of("blob-disk-removed").map((event) => event["path"])).toEqual(["/b"]);
   });
 
+  it("open-files/reserved-for-data: all disks together keep no more files open than one would", async () => {
+    await open();
+    for (const n of range(0, 400)) await blobs.put({ id: blob(n), slot: 0, parts: [new Uint8Array(4_096)] });
+    expect((await blobs.store())?.stats.segments).toBe(400);
+    expect(a.handles + b.handles).toBeLessThanOrEqual(OPEN_FILES_MAX);
+  });
+
   it("spread-blobs/next-disk: a full disk leaves blobs to the others, until all are full", async () => {
     a.freeBytes = RESERVE_BYTES;
     await open();
@@ -176,6 +184,20 @@ describe("a failing disk", () => {
       expect([await readable([0, 1, 2]), (await blobs.store())?.stats.blobs]).toEqual([[0, 1, 2], 3]);
     }
     expect(write).toBeGreaterThan(10);
+  });
+
+  it("disk-guard/bounded-threads: many disks that hang leave threads for the log", async () => {
+    const all = range(0, 8).map((n) => new FaultyDirectory(`d${n}`));
+    for (const one of all) one.freeBytes = GB;
+    await open(Object.fromEntries(all.map((one) => [`/${one.root}`, one])));
+    await putAll(range(0, 120));
+    for (const one of all) one.fault = "stall";
+    dataFreeBytes = GB;
+    const work = Promise.all([...range(120, 200).map(put), ...range(0, 120).map((n) => readable([n]))]);
+    await clock.advance(200_000);
+    await work;
+    expect(all.reduce((sum, { stalled }) => sum + stalled, 0)).toBeLessThanOrEqual(14);
+    expect([states(), await readable(range(120, 200))]).toEqual([`ok${",failed".repeat(8)}`, range(120, 200)]);
   });
 
   it("disk-guard/missing-segment: a deleted segment fails the disk", async () => {

@@ -8,7 +8,7 @@ import { allFinished } from "../../../base/all-finished.ts";
 import { hasCode } from "../../../base/errors.ts";
 import { Semaphore } from "../../../base/semaphore.ts";
 import { BackgroundTask, type StepResult } from "../../../ports/background-task.ts";
-import { type BlobPorts, BlobStore, type BlobStoreOptions } from "../../../storage/blobs/blob-store.ts";
+import { type BlobPorts, BlobStore, type BlobStoreOptions, OPEN_FILES_MAX } from "../../../storage/blobs/blob-store.ts";
 import type { BlobDirectories, BlobDisk } from "./blob-disk.ts";
 import { DataDisk } from "./data-disk.ts";
 import { type DiskOwner, DiskRegistry } from "./disk-identity.ts";
@@ -109,16 +109,20 @@ export class BlobDisks {
 
   async #open(registry: DiskRegistry): Promise<void> {
     const { ports, directories, owner, reserveBytes, operationsMax, fail } = this.#options;
-    const store = await BlobStore.open(ports, this.#options.store);
+    // open-files/reserved-for-data: the scrub opens every segment, so each store would keep its maximum open.
+    const openFilesMax = Math.ceil(OPEN_FILES_MAX / (1 + directories.further.length));
+    const storeOptions = { ...this.#options.store, openFilesMax };
+    const store = await BlobStore.open(ports, storeOptions);
     const startsDraining = (): void => this.#mover.wake();
     const data = new DataDisk({ disk: ports.disk, directory: directories.data, store, startsDraining, fail });
     const threads = new Semaphore(Math.max(1, Math.floor(operationsMax / 2)));
+    const systemCalls = new Semaphore(Math.max(1, Math.floor((operationsMax * 7) / 8)));
     const further: readonly FurtherDisk[] = directories.further.map(
       (directory, at) =>
         new FurtherDisk({
           ...{ ports, directory, registry, owner, reserveBytes, fail },
-          guard: { operationsMax, threads, stallTicks: STALL_TICKS },
-          store: { ...this.#options.store, taskName: `blob-compaction-${at + 1}` },
+          guard: { operationsMax, threads, systemCalls, stallTicks: STALL_TICKS },
+          store: { ...storeOptions, taskName: `blob-compaction-${at + 1}` },
           all: () => further,
           changed: (change) => {
             if (change !== "lost") this.#mover.wake();

@@ -5,7 +5,9 @@
  *     every operation fails immediately, including those in flight. Ticks are counted and not time, so that a paused
  *     process does not fail all its disks.
  * disk-guard/bounded-threads. A system call that hangs occupies a thread of the pool forever. So one disk uses at most
- *     a quarter of the threads, all guarded disks together half of them, and none writes on the node's own thread.
+ *     a quarter of the threads, all working disks together half of them, and none writes on the node's own thread.
+ *     Together with the calls that failed disks have left, they use at most seven eighths. If these all hang, the
+ *     other guarded disks stall too, but the log still has threads.
  * disk-guard/missing-segment. A segment that the store has not removed must exist. Otherwise the disk has failed: it
  *     was unmounted, or its files were deleted.
  */
@@ -19,6 +21,8 @@ export interface DiskGuardOptions {
   readonly operationsMax: number;
   /** disk-guard/bounded-threads: shared by all guards. */
   readonly threads: Semaphore;
+  /** The same, but held until the system call returns, even if its disk has failed. */
+  readonly systemCalls: Semaphore;
   readonly stallTicks: number;
   /** Called if the guard itself finds that the disk has failed. */
   readonly failed: (failure: AlthingError) => void;
@@ -86,7 +90,7 @@ export class DiskGuard {
     try {
       if (this.#failure !== undefined) throw this.#failure;
       return await new Promise<T>((resolve, reject) => {
-        const result = work();
+        const result = this.#options.systemCalls.run(() => (this.#failure ? Promise.reject(this.#failure) : work()));
         const operation = { startTick: this.#ticks, reject };
         this.#running.add(operation);
         const finish = (): void => {
