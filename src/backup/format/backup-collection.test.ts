@@ -16,7 +16,7 @@ import type { BackupChain } from "./backup-chain.ts";
 import { BackupCollection } from "./backup-collection.ts";
 import { blobLabel, DataFileWriter, spanLabel } from "./data-file.ts";
 import { FileFrames } from "./frames.ts";
-import { MARKER_FILE, type Manifest, manifestName, positionJson } from "./manifest.ts";
+import { contentsName, MARKER_FILE, type Manifest, manifestName, positionJson } from "./manifest.ts";
 import { nodeCodec } from "./node-backends.ts";
 
 const OWNER = { cluster: "orders", clusterId: "c1" };
@@ -238,6 +238,21 @@ test("a manifest that arrives at any step of a removal is not listed (backup/lat
     expect(await collection.allManifests()).toHaveLength(3); // for retention
     await collection.removeIncomplete(idOf(3));
     expect([...target.files.keys()].filter((file) => file.includes(idOf(3)))).toEqual([]);
+  }
+});
+
+test("nor is it listed if another former leader writes the list of files (backup/late-manifest)", async () => {
+  for (let steps = 3; steps <= 5; steps++) {
+    const { target, collection } = await threeBackups();
+    const late = [...target.files].filter(([name]) => [contentsName(idOf(3)), manifestName(idOf(3))].includes(name));
+    let stepsLeft = steps;
+    const fault: TargetFault = (operation) => {
+      if (operation === "delete" && stepsLeft-- === 0) throw new Error("crash");
+    };
+    const access = { ...collection.access, target: new MemoryTarget({ files: target.files, fault }) };
+    await Promise.allSettled([(await BackupCollection.open(access)).remove(idOf(3))]);
+    for (const [name, bytes] of late) await target.put(name, bytes);
+    expect(await collection.list()).toMatchObject({ manifests: { length: 2 }, damaged: [{ id: idOf(3) }] });
   }
 });
 

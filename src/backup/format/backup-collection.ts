@@ -101,34 +101,23 @@ export class BackupCollection {
     throw foreign(`it has the backups of another cluster (${collection.marker.cluster})`);
   }
 
-  list(): Promise<BackupListing> {
-    return this.#list((id) => this.#completeManifest(id));
+  /** backup/late-manifest */
+  async list(): Promise<BackupListing> {
+    const all = await this.#readAll();
+    const parents = new Set(all.manifests.map(({ parent }) => parent));
+    const complete = await listingOf(all.manifests, (one) => this.#ifComplete(one, parents.has(one.id)));
+    return { manifests: complete.manifests, damaged: [...all.damaged, ...complete.damaged] };
   }
 
   /** All manifests that can be read, including those whose files were removed. Ordered by `to`. */
   async allManifests(): Promise<readonly Manifest[]> {
-    return (await this.#list((id) => this.manifest(id))).manifests;
+    return (await this.#readAll()).manifests;
   }
 
-  async #list(manifestOf: (id: string) => Promise<Manifest | undefined>): Promise<BackupListing> {
-    const ids: string[] = [];
-    for await (const { name } of this.access.target.list(MANIFESTS)) ids.push(name.slice(MANIFESTS.length));
-    const manifests: Manifest[] = [];
-    const unreadable: BackupListing["damaged"][number][] = [];
-    const queue = ids.values();
-    const read = async (): Promise<void> => {
-      for (const id of queue) {
-        try {
-          const manifest = await manifestOf(id);
-          if (manifest !== undefined) manifests.push(manifest);
-        } catch (error) {
-          if (!hasCode(error, "DATA_CORRUPT")) throw error;
-          unreadable.push({ id, error });
-        }
-      }
-    };
-    await Promise.all(Array.from({ length: CONCURRENT_READS }, read));
-    return { manifests: manifests.sort((a, b) => a.to - b.to), damaged: unreadable };
+  async #readAll(): Promise<BackupListing> {
+    const found: { readonly id: string }[] = [];
+    for await (const { name } of this.access.target.list(MANIFESTS)) found.push({ id: name.slice(MANIFESTS.length) });
+    return await listingOf(found, ({ id }) => this.manifest(id));
   }
 
   /** Undefined: there is no such backup. */
@@ -136,12 +125,14 @@ export class BackupCollection {
     return isBackupId(id) ? await this.#read(manifestSchema, manifestName(id)) : undefined;
   }
 
-  /** backup/late-manifest. Fails with DATA_CORRUPT if the files of the backup were removed. */
-  async #completeManifest(id: string): Promise<Manifest | undefined> {
-    const manifest = await this.manifest(id);
-    if (manifest === undefined || (await this.#has(contentsName(id)))) return manifest;
+  /** Fails with DATA_CORRUPT if the files of the backup were removed. */
+  async #ifComplete(manifest: Manifest, isParent: boolean): Promise<Manifest | undefined> {
+    const { id } = manifest;
+    const first = isParent ? undefined : (await this.#read(contentsSchema, contentsName(id)))?.meta[0];
+    const required = first === undefined ? contentsName(id) : `${dataFolder(id)}${first.name}`;
+    if (await this.#has(required)) return manifest;
     if (!(await this.#has(manifestName(id)))) return undefined; // retention has just removed the backup
-    throw missingContents(id);
+    throw missingFile(required);
   }
 
   /**
@@ -209,7 +200,7 @@ export class BackupCollection {
     if (dataFormat !== DATA_FORMAT) throw otherFormat(`backup ${id}`, "data format", dataFormat, DATA_FORMAT);
     checkReadableVersion(`use backup ${id}`, manifest.clusterVersion);
     const contents = await this.#read(contentsSchema, contentsName(id));
-    if (contents === undefined) throw missingContents(id);
+    if (contents === undefined) throw missingFile(contentsName(id));
     return new OpenBackup(this.access, manifest, contents);
   }
 
@@ -243,7 +234,10 @@ export class BackupCollection {
     await target.delete(manifestName(id)); // backup/manifest-last
     await target.delete(contentsName(id)); // backup/late-manifest
     const names: string[] = [];
-    for await (const { name } of target.list(dataFolder(id))) names.push(name);
+    for await (const { name } of target.list(dataFolder(id))) {
+      if (name.startsWith(`${dataFolder(id)}meta-`)) names.unshift(name);
+      else names.push(name);
+    }
     for (const name of names) await target.delete(name);
   }
 
@@ -270,6 +264,28 @@ export class BackupCollection {
   }
 }
 
+async function listingOf<Item extends { readonly id: string }>(
+  items: readonly Item[],
+  manifestOf: (item: Item) => Promise<Manifest | undefined>,
+): Promise<BackupListing> {
+  const manifests: Manifest[] = [];
+  const unreadable: BackupListing["damaged"][number][] = [];
+  const queue = items.values();
+  const read = async (): Promise<void> => {
+    for (const item of queue) {
+      try {
+        const manifest = await manifestOf(item);
+        if (manifest !== undefined) manifests.push(manifest);
+      } catch (error) {
+        if (!hasCode(error, "DATA_CORRUPT")) throw error;
+        unreadable.push({ id: item.id, error });
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_READS }, read));
+  return { manifests: manifests.sort((a, b) => a.to - b.to), damaged: unreadable };
+}
+
 function parse<T>(schema: v.GenericSchema<unknown, T>, bytes: Uint8Array, name: string): T {
   try {
     return v.parse(schema, JSON.parse(fromUtf8(bytes)));
@@ -278,7 +294,7 @@ function parse<T>(schema: v.GenericSchema<unknown, T>, bytes: Uint8Array, name: 
   }
 }
 
-const missingContents = (id: string): AlthingError => damaged(`the backup file ${contentsName(id)}`, "it is missing");
+const missingFile = (name: string): AlthingError => damaged(`the backup file ${name}`, "it is missing");
 
 function otherFormat(what: string, format: string, found: number, supported: number): AlthingError {
   return backupError(

@@ -9,8 +9,10 @@
  * backup/manifest-last. The manifest is written after all other files of its backup, and is deleted before them. So
  *     files without a manifest are garbage.
  * backup/late-manifest. A target cannot reject the manifest of a deposed leader, which may arrive after the files were
- *     removed. So a backup is complete only if `contents` exists too. That file is written once, before the leader's
- *     last fenced write, and is deleted before the data files.
+ *     removed. So a backup is complete only if `contents` exists too. That file is written before the leader's last
+ *     fenced write, and is deleted before the data files. An even earlier leader may write it late as well. But data
+ *     files are never written twice, so the first file of the meta group, which is deleted before the others, must
+ *     exist too. A parent needs no such check, because it is removed only after its increments.
  * backup/covers-interval. An increment has every version in (from, to], and `from` is the `to` of its parent. A full
  *     backup also has the versions that are visible at `from`. So a backup and its ancestors contain the keyspace at
  *     every timestamp in [from, to].
