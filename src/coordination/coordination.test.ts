@@ -571,7 +571,7 @@ describe("Maintenance", () => {
 describe("calls to the leader", () => {
   test("are encoded as bytes, and so are their errors", async () => {
     for (const question of [
-      { type: "lease-renew", id: -5n },
+      { type: "lease-renew", id: -5n, owner: "anna#1" },
       { type: "lease-time-to-live", id: 5n },
       { type: "learner-ready", member: 3 },
     ] as const) {

@@ -19,7 +19,6 @@ import {
   type ResignResponse,
   type ResponseHeader,
   TxnRequest,
-  type TxnResponse,
 } from "./messages.ts";
 import type { ReplicatedStore } from "./replicated-store.ts";
 
@@ -35,18 +34,22 @@ export class ElectionService {
   }
 
   /** Waits until the caller is the leader. If the caller aborts, it is no longer a candidate. */
-  async campaign(request: CampaignRequest, options: CallOptions = {}): Promise<CampaignResponse> {
+  async campaign(request: CampaignRequest, options: CallOptions = {}, owner = ""): Promise<CampaignResponse> {
     return await this.#store.withDeadline(options, (signal) =>
-      this.#queue.enter({ ...request, expired: "ELECTION_NOT_LEADER" }, signal, async (entry, becomeHolder) => {
+      this.#queue.enter({ ...request, owner, expired: "ELECTION_NOT_LEADER" }, signal, async (entry, becomeHolder) => {
         const leader: LeaderKey = { name: request.name, key: entry.key, rev: entry.revision, lease: entry.lease };
         return { header: await becomeHolder(), leader };
       }),
     );
   }
 
-  async proclaim(request: ProclaimRequest, options?: CallOptions): Promise<ProclaimResponse> {
+  async proclaim(request: ProclaimRequest, options?: CallOptions, owner = ""): Promise<ProclaimResponse> {
     const leader = requireKey(request.leader);
-    return { header: await this.#write(leader, request.value, options) };
+    const value = { key: leader.key, value: request.value, lease: leader.lease };
+    const put: RequestOpInput = { request: { type: "requestPut", value } };
+    const { succeeded, header } = await this.#kv.txn(ifLeading(leader, put), options, owner);
+    if (!succeeded) throw new EtcdError("ELECTION_NOT_LEADER");
+    return { header };
   }
 
   /** Throws ELECTION_NO_LEADER if the election has no leader. */
@@ -105,21 +108,14 @@ export class ElectionService {
   async resign(request: ResignRequest, options?: CallOptions): Promise<ResignResponse> {
     const leader = requireKey(request.leader);
     const remove: RequestOpInput = { request: { type: "requestDeleteRange", value: { key: leader.key } } };
-    const { header } = await this.#ifLeading(leader, remove, options);
+    const { header } = await this.#kv.txn(ifLeading(leader, remove), options);
     return { header };
   }
+}
 
-  async #write(leader: LeaderKey, value: Uint8Array, options?: CallOptions): Promise<ResponseHeader | undefined> {
-    const put = { request: { type: "requestPut" as const, value: { key: leader.key, value, lease: leader.lease } } };
-    const { succeeded, header } = await this.#ifLeading(leader, put, options);
-    if (!succeeded) throw new EtcdError("ELECTION_NOT_LEADER");
-    return header;
-  }
-
-  /** Executes `op` if the leader's key is still the one that the campaign created. */
-  async #ifLeading({ key, rev }: LeaderKey, op: RequestOpInput, options?: CallOptions): Promise<TxnResponse> {
-    return await this.#kv.txn(TxnRequest.make({ compare: [createdAt(key, rev)], success: [op] }), options);
-  }
+/** Executes `op` if the leader's key is still the one that the campaign created. */
+function ifLeading({ key, rev }: LeaderKey, op: RequestOpInput): TxnRequest {
+  return TxnRequest.make({ compare: [createdAt(key, rev)], success: [op] });
 }
 
 function requireKey(leader: LeaderKey | undefined): LeaderKey {

@@ -26,7 +26,7 @@ import { planRange } from "./reader/range-work.ts";
 import type { Planning } from "./reader/reader-plan.ts";
 import { type ReplicatedStore, resultOf, type StoreSuccess } from "./replicated-store.ts";
 import { checkDeleteRange, checkPut, checkRange, checkTxn } from "./request-check.ts";
-import { CommandTag, command, commandOfBytes } from "./store/command.ts";
+import { CommandTag, command, commandOfBytes, OwnedRequest } from "./store/command.ts";
 import type { RangeResult } from "./store/range.ts";
 import { hasPut, isReadOnly, type TxnResult } from "./store/txn.ts";
 
@@ -165,11 +165,19 @@ export class KvService {
     return this.#putResponse(await this.#store.propose(command(CommandTag.put, PutRequest, request), options));
   }
 
-  /** The fast path of Put: the bytes of the request go into the log as they are. Otherwise like `rangeBytes`. */
-  putBytes(bytes: Uint8Array, done: BytesDone, headroom = 0): void {
-    const invalid = checkPut(decodePut(bytes));
+  /**
+   * The fast path of Put: the bytes of the request go into the log as they are. Otherwise like `rangeBytes`. With
+   * `owner`, a lease that another user has granted is not found.
+   */
+  putBytes(bytes: Uint8Array, done: BytesDone, headroom = 0, owner = ""): void {
+    const request = decodePut(bytes);
+    const invalid = checkPut(request);
     if (invalid !== undefined) return this.#store.clock.afterIteration(() => done(new EtcdError(invalid), undefined));
-    this.#store.submit(commandOfBytes(CommandTag.put, bytes), (error, result) => {
+    const proposal =
+      owner === "" || request.lease === 0n
+        ? commandOfBytes(CommandTag.put, bytes)
+        : command(CommandTag.ownedPut, OwnedRequest, { request: bytes, owner });
+    this.#store.submit(proposal, (error, result) => {
       if (result === undefined) done(error, undefined);
       else done(undefined, PutResponse.encode(this.#putResponse(result), headroom));
     });
@@ -235,11 +243,16 @@ export class KvService {
     return most;
   }
 
-  async txn(request: TxnRequest, options?: CallOptions): Promise<TxnResponse> {
+  /** `owner`: as for `putBytes`. */
+  async txn(request: TxnRequest, options?: CallOptions, owner = ""): Promise<TxnResponse> {
     throwIf(checkTxn(request, this.#options.txnOperationsMax, this.#options.latin1));
     if (isReadOnly(request)) return await this.#readTxn(request, options);
     const deleted = deletesRanges(request) ? await this.#countDeletedByTxn(request, options) : 0;
-    const result = await this.#store.propose(command(CommandTag.txn, TxnRequest, request), {
+    const proposal =
+      owner === ""
+        ? command(CommandTag.txn, TxnRequest, request)
+        : command(CommandTag.ownedTxn, OwnedRequest, { request: TxnRequest.encode(request), owner });
+    const result = await this.#store.propose(proposal, {
       timeoutMs: this.#timeoutOf(deleted),
       ...options,
       urgent: !hasPut(request), // a deletion must be possible on a full disk, and many clients delete in transactions
@@ -255,9 +268,9 @@ export class KvService {
   }
 
   /** `txn` for a client in another process. As for a range, one large response is built at a time, in slices. */
-  async txnBytes(request: TxnRequest, options: CallOptions, responder: Responder): Promise<void> {
+  async txnBytes(request: TxnRequest, options: CallOptions, responder: Responder, owner = ""): Promise<void> {
     if (!isReadOnly(request)) {
-      const write = (callOptions: CallOptions): Promise<TxnResponse> => this.txn(request, callOptions);
+      const write = (callOptions: CallOptions): Promise<TxnResponse> => this.txn(request, callOptions, owner);
       const reads = readsOf([...request.success, ...request.failure]);
       return await this.#writeBytes({ reads, write, message: TxnResponse, encode: encodeTxn }, options, responder);
     }

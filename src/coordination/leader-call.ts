@@ -9,7 +9,8 @@ import { tagged } from "./store/command.ts";
 import { isCount } from "./timestamps/timestamp-window.ts";
 
 export type LeaderCall =
-  | { readonly type: "lease-renew"; readonly id: bigint }
+  /** `owner`: the user who must have granted the lease. Empty: any. */
+  | { readonly type: "lease-renew"; readonly id: bigint; readonly owner: string }
   | { readonly type: "lease-time-to-live"; readonly id: bigint }
   /** Asks whether a learner has caught up. */
   | { readonly type: "learner-ready"; readonly member: number }
@@ -23,7 +24,7 @@ export type LeaderCall =
 /** Leases: seconds, or −1 if there is no such lease. `learner-ready`, `vouch`: 1 or 0. `timestamps`: the first. */
 export type LeaderReply = number;
 
-const Lease = message({ id: field(1, "int64") });
+const Lease = message({ id: field(1, "int64"), owner: field(2, "string") });
 const Learner = message({ member: field(1, "uint53") });
 const Count = message({ count: field(1, "uint53"), term: field(2, "uint53") });
 const Reply = message({ value: field(1, "int53") });
@@ -53,7 +54,7 @@ export function decodeLeaderCall(bytes: Uint8Array): LeaderCall {
   const body = bytes.subarray(1);
   switch (bytes[0]) {
     case 1:
-      return { type: "lease-renew", id: Lease.decode(body).id };
+      return { type: "lease-renew", ...Lease.decode(body) };
     case 2:
       return { type: "lease-time-to-live", id: Lease.decode(body).id };
     case 3:

@@ -79,17 +79,25 @@ export class LeaseService {
     return { header: this.#store.header(revision) };
   }
 
-  /** The response has a TTL of 0 if the lease does not exist. */
-  async keepAlive(request: LeaseKeepAliveRequest, options: CallOptions = {}): Promise<LeaseKeepAliveResponse> {
-    const ttl = await this.#callLeader({ type: "lease-renew", id: request.id }, options);
+  /** The response has a TTL of 0 if the lease does not exist. `owner`: as for `revoke`. */
+  async keepAlive(
+    request: LeaseKeepAliveRequest,
+    options: CallOptions = {},
+    owner = "",
+  ): Promise<LeaseKeepAliveResponse> {
+    const ttl = await this.#callLeader({ type: "lease-renew", id: request.id, owner }, options);
     return { header: this.#store.headerNow(), id: request.id, ttl: ttl === NO_LEASE ? 0 : ttl };
   }
 
-  /** The response has a TTL of −1 if the lease does not exist. */
-  async timeToLive(request: LeaseTimeToLiveRequest, options: CallOptions = {}): Promise<LeaseTimeToLiveResponse> {
+  /** The response has a TTL of −1 if the lease does not exist. `owner`: as for `revoke`. */
+  async timeToLive(
+    request: LeaseTimeToLiveRequest,
+    options: CallOptions = {},
+    owner = "",
+  ): Promise<LeaseTimeToLiveResponse> {
     const left = await this.#callLeader({ type: "lease-time-to-live", id: request.id }, options);
     const read = (): LeaseTimeToLiveResponse => {
-      const lease = this.#store.local.leases.get(request.id);
+      const lease = this.#store.local.leases.get(request.id, owner);
       const header = this.#store.headerNow();
       if (left === NO_LEASE || lease === undefined)
         return { header, id: request.id, ttl: NO_LEASE, grantedTtl: 0, keys: [] };
@@ -125,7 +133,9 @@ export class LeaseService {
   /** Serves a call on the leader. */
   async handleCall(call: LeaderCall & { readonly id: bigint }): Promise<number> {
     const left =
-      call.type === "lease-renew" ? await this.#lessor.renew(call.id) : await this.#lessor.timeToLive(call.id);
+      call.type === "lease-renew"
+        ? await this.#lessor.renew(call.id, call.owner)
+        : await this.#lessor.timeToLive(call.id);
     return left ?? NO_LEASE;
   }
 

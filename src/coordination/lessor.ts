@@ -110,13 +110,13 @@ export class Lessor implements LeaseListener {
    * Renews a lease. Returns its TTL in seconds, or undefined if it does not exist. Throws NO_LEADER if this node is not
    * the leader, or has stopped being it; the caller then tries the next leader.
    */
-  async renew(id: bigint): Promise<number | undefined> {
+  async renew(id: bigint, owner = ""): Promise<number | undefined> {
     const state = this.#state;
     if (state.type !== "leading") throw new EtcdError("NO_LEADER");
     const fromMs = this.#options.clock.monotonicMs();
     await this.#proveLeadership(state);
     const deadline = state.deadlines.get(id);
-    const lease = this.#options.table.get(id);
+    const lease = this.#options.table.get(id, owner);
     if (deadline === undefined || lease === undefined) return undefined;
     const { waiters } = deadline;
     if (waiters !== undefined) {

@@ -59,6 +59,15 @@ export interface LockQueueEntry {
   readonly modRevision: number;
 }
 
+export interface LockQueueRequest {
+  readonly name: Uint8Array;
+  readonly lease: bigint;
+  /** The user who must have granted the lease. Empty: any. */
+  readonly owner: string;
+  readonly value: Uint8Array;
+  readonly expired: "LOCK_SESSION_EXPIRED" | "ELECTION_NOT_LEADER";
+}
+
 export class LockQueue {
   readonly #store: ReplicatedStore;
   readonly #kv: KvService;
@@ -83,17 +92,12 @@ export class LockQueue {
    * if the caller's lease ends meanwhile.
    */
   async enter<T>(
-    request: {
-      readonly name: Uint8Array;
-      readonly lease: bigint;
-      readonly value: Uint8Array;
-      readonly expired: "LOCK_SESSION_EXPIRED" | "ELECTION_NOT_LEADER";
-    },
+    request: LockQueueRequest,
     signal: AbortSignal,
     use: (entry: LockQueueEntry, becomeHolder: () => Promise<ResponseHeader | undefined>) => Promise<T>,
   ): Promise<T> {
-    const { name, lease, value } = request;
-    const entry = await this.#createKey(name, lease, value, signal);
+    const { name } = request;
+    const entry = await this.#createKey(request, signal);
     try {
       const result = await use(entry, () => this.#becomeHolder(name, entry, request.expired, signal));
       signal.throwIfAborted(); // the caller would not get the result
@@ -105,11 +109,12 @@ export class LockQueue {
   }
 
   /** Creates the key of the lease (0: of a new lease) under `name`, or writes its existing key again. */
-  async #createKey(name: Uint8Array, lease: bigint, value: Uint8Array, signal: AbortSignal): Promise<LockQueueEntry> {
-    const owner = lease === 0n ? await this.#newLease({ signal }) : lease;
-    const key = keyOf(name, owner);
+  async #createKey(request: LockQueueRequest, signal: AbortSignal): Promise<LockQueueEntry> {
+    const { name, owner, value } = request;
+    const lease = request.lease === 0n ? await this.#newLease({ signal }, owner) : request.lease;
+    const key = keyOf(name, lease);
     const write: RequestOpInput[] = [
-      { request: { type: "requestPut", value: { key, value, lease: owner } } },
+      { request: { type: "requestPut", value: { key, value, lease } } },
       { request: { type: "requestRange", value: { key } } },
     ];
     // False if the key does not exist.
@@ -122,18 +127,18 @@ export class LockQueue {
     signal.throwIfAborted();
     // Without the signal, because a command that was sent is executed even if its caller aborts. The key must then be
     // known here, so that it can be deleted.
-    let response = await this.#kv.txn(TxnRequest.make({ compare: [hasOtherValue], failure: write }));
+    let response = await this.#kv.txn(TxnRequest.make({ compare: [hasOtherValue], failure: write }), {}, owner);
     if (response.succeeded) {
       signal.throwIfAborted();
-      response = await this.#kv.txn(TxnRequest.make({ success: write }));
+      response = await this.#kv.txn(TxnRequest.make({ success: write }), {}, owner);
     }
     const [, written] = response.responses.map(onlyKey);
     assert(written !== undefined, "a transaction reads the key that it has written");
-    return { key, revision: written.createRevision, lease: owner, modRevision: written.modRevision };
+    return { key, revision: written.createRevision, lease, modRevision: written.modRevision };
   }
 
-  async #newLease(options: CallOptions): Promise<bigint> {
-    const granted = await this.#leases.grant(LeaseGrantRequest.make({ ttl: SESSION_TTL_SECONDS }), options);
+  async #newLease(options: CallOptions, owner: string): Promise<bigint> {
+    const granted = await this.#leases.grant(LeaseGrantRequest.make({ ttl: SESSION_TTL_SECONDS }), options, owner);
     return granted.id;
   }
 

@@ -28,11 +28,11 @@ export class LockService {
   }
 
   /** Waits until the caller holds the lock. If the caller aborts, it also leaves the queue. */
-  async lock(request: LockRequest, options: CallOptions = {}): Promise<LockResponse> {
+  async lock(request: LockRequest, options: CallOptions = {}, owner = ""): Promise<LockResponse> {
     const { name, lease } = request;
     return await this.#store.withDeadline(options, (signal) =>
       this.#queue.enter(
-        { name, lease, value: EMPTY_BYTES, expired: "LOCK_SESSION_EXPIRED" },
+        { name, lease, owner, value: EMPTY_BYTES, expired: "LOCK_SESSION_EXPIRED" },
         signal,
         async ({ key }, becomeHolder) => ({ header: await becomeHolder(), key }),
       ),

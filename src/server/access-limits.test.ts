@@ -3,9 +3,10 @@ import { createHmac } from "node:crypto";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { GetObjectCommand, S3Client } from "@aws-sdk/client-s3";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { RequestSigner } from "../client/request-signer.ts";
 import { defaultLimits } from "../config/limits.ts";
+import { LeaseService } from "../coordination/lease-service.ts";
 import { TxnRequest } from "../coordination/messages.ts";
 import { encodeKey, encodeSpan } from "../database/database-key.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
@@ -129,6 +130,29 @@ describe("etcd", () => {
     expect(await statusOf(anna, "/v3/lease/revoke", { ID })).toBe(403);
     await node.administer("/v3/kv/deleterange", { key: btoa("attached") });
     expect(await statusOf(anna, "/v3/lease/revoke", { ID })).toBe(200);
+  });
+
+  test("etcd-access/lease-owner: nor can it use a lease that is granted after the check of its request", async () => {
+    const [anna, bo] = [await addUser("all etcd:a/*"), await addUser("all etcd:a/*")];
+    const name = btoa("a/late");
+    const { leader } = (await node.post(bo, "/v3/election/campaign", { name })).json as { leader: object };
+    const { ID } = (await node.post(anna, "/v3/lease/grant", { TTL: 600 })).json;
+    using find = vi.spyOn(LeaseService.prototype, "find").mockReturnValue(undefined);
+    const requests = {
+      "kv/put": { ...own, lease: ID },
+      "kv/txn": { success: [{ request_txn: { success: [{ request_put: { ...own, lease: ID } }] } }] },
+      "lock/lock": { name: btoa("a/late-lock"), lease: ID },
+      "election/campaign": { name: btoa("a/late-election"), lease: ID },
+      "election/proclaim": { leader: { ...leader, lease: ID } },
+    };
+    for (const [path, body] of Object.entries(requests))
+      expect.soft(await statusOf(bo, `/v3/${path}`, body), path).toBe(404);
+    expect.soft((await node.post(bo, "/v3/lease/timetolive", { ID })).json["TTL"]).toBe("-1");
+    expect.soft((await node.post(bo, "/v3/lease/keepalive", { ID })).json["result"]).not.toHaveProperty("TTL");
+    await node.administer("/v3/kv/put", { key: btoa("attached"), lease: ID });
+    expect.soft(await statusOf(anna, "/v3/lease/timetolive", { ID, keys: true })).toBe(403);
+    find.mockRestore();
+    expect(await statusOf(bo, "/v3/election/resign", { leader })).toBe(200);
   });
 
   test("a watcher needs all of its keys, and is canceled alone when they are revoked", async () => {

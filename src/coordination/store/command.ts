@@ -24,6 +24,9 @@ export const CommandTag = {
   timestampsRestored: 12,
   /** An update of the directory. */
   directory: 13,
+  /** `OwnedRequest`: a put or a transaction that can attach keys only to the leases of one user. */
+  ownedPut: 14,
+  ownedTxn: 15,
 } as const;
 export type CommandTag = (typeof CommandTag)[keyof typeof CommandTag];
 
@@ -34,6 +37,10 @@ export type LeaseGrant = Infer<typeof LeaseGrant>;
 /** `LeaseRevokeRequest` with the owner that the lease must have. Empty: any. */
 export const LeaseRevoke = message({ id: field(1, "int64"), owner: field(2, "string") });
 export type LeaseRevoke = Infer<typeof LeaseRevoke>;
+
+/** An encoded request, with the owner that its leases must have. */
+export const OwnedRequest = message({ request: field(1, "bytes"), owner: field(2, "string") });
+export type OwnedRequest = Infer<typeof OwnedRequest>;
 
 export const LeaseExpire = message({ id: field(1, "int64"), term: field(2, "uint53"), serial: field(3, "uint53") });
 export type LeaseExpire = Infer<typeof LeaseExpire>;

@@ -3,7 +3,7 @@ import { assert } from "../../base/assert.ts";
 import type { SliceMeter, Steps } from "../../base/slices.ts";
 import type { ApplyPoint } from "../../group/state-machine.ts";
 import { AlarmType, DeleteRangeRequest, TxnRequest } from "../messages.ts";
-import { CommandTag, LeaseExpire, LeaseRevoke } from "./command.ts";
+import { CommandTag, LeaseExpire, LeaseRevoke, OwnedRequest } from "./command.ts";
 import type { Lease } from "./lease-table.ts";
 import type { StoreData } from "./store-data.ts";
 import type { StoreResult } from "./store-result.ts";
@@ -12,6 +12,7 @@ import { deleteInSlices, executeTxn, hasPut } from "./txn.ts";
 const largeTags: ReadonlySet<number> = new Set([
   CommandTag.deleteRange,
   CommandTag.txn,
+  CommandTag.ownedTxn,
   CommandTag.leaseRevoke,
   CommandTag.leaseExpire,
 ]);
@@ -33,10 +34,13 @@ export function* largeCommand(
       return yield* deleteRange(data, DeleteRangeRequest.decode(body), meter);
     case CommandTag.txn:
       return yield* transact(data, TxnRequest.decode(body), meter);
+    case CommandTag.ownedTxn: {
+      const { request, owner } = OwnedRequest.decode(body);
+      return yield* transact(data, TxnRequest.decode(request), meter, owner);
+    }
     case CommandTag.leaseRevoke: {
       const { id, owner } = LeaseRevoke.decode(body);
-      const lease = data.leases.get(id);
-      return yield* revokeLease(data, owner === "" || lease?.owner === owner ? lease : undefined, meter);
+      return yield* revokeLease(data, data.leases.get(id, owner), meter);
     }
     default: {
       assert(tag === CommandTag.leaseExpire, "a command that may be large", { tag });
@@ -57,9 +61,10 @@ function* deleteRange({ mvcc }: StoreData, request: DeleteRangeRequest, meter: S
   return { type: "delete-range", revision: mvcc.commit(), deleted, prevKvs };
 }
 
-function* transact({ mvcc, leases, alarms }: StoreData, request: TxnRequest, meter: SliceMeter): Steps<StoreResult> {
+function* transact(data: StoreData, request: TxnRequest, meter: SliceMeter, owner = ""): Steps<StoreResult> {
+  const { mvcc, leases, alarms } = data;
   if (alarms.has(AlarmType.NOSPACE) && hasPut(request)) return { type: "error", error: "NO_SPACE" };
-  return yield* executeTxn(mvcc, leases, request, meter);
+  return yield* executeTxn(mvcc, { get: (id) => leases.get(id, owner) }, request, meter);
 }
 
 function* revokeLease({ mvcc, leases }: StoreData, lease: Lease | undefined, meter: SliceMeter): Steps<StoreResult> {

@@ -38,8 +38,10 @@ export class LeaseTable {
     return this.#leases.size;
   }
 
-  get(id: bigint): Lease | undefined {
-    return this.#leases.get(id);
+  /** With `owner`, a lease that another user has granted is not found. */
+  get(id: bigint, owner = ""): Lease | undefined {
+    const lease = this.#leases.get(id);
+    return owner === "" || lease?.owner === owner ? lease : undefined;
   }
 
   /** Sorted by id. */

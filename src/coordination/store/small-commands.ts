@@ -10,6 +10,7 @@ import {
   LeaseCheckpoints,
   LeaseGrant,
   MemberIdRequest,
+  OwnedRequest,
   TimestampReservation,
   TimestampsRestored,
 } from "./command.ts";
@@ -31,6 +32,10 @@ export function smallCommand(
   switch (tag) {
     case CommandTag.put:
       return put(data, kernels, decodePut(body));
+    case CommandTag.ownedPut: {
+      const { request, owner } = OwnedRequest.decode(body);
+      return put(data, kernels, decodePut(request), owner);
+    }
     case CommandTag.compact:
       return compact(data, CompactionRequest.decode(body));
     case CommandTag.leaseGrant:
@@ -58,11 +63,11 @@ export function smallCommand(
   }
 }
 
-function put({ mvcc, leases, alarms }: StoreData, kernels: Kernels, request: PutRequest): StoreResult {
+function put({ mvcc, leases, alarms }: StoreData, kernels: Kernels, request: PutRequest, owner = ""): StoreResult {
   const { key, lease } = request;
   if (key.length === 0) return { type: "error", error: "EMPTY_KEY" };
   if (alarms.has(AlarmType.NOSPACE)) return { type: "error", error: "NO_SPACE" };
-  if (lease !== 0n && leases.get(lease) === undefined) return { type: "error", error: "LEASE_NOT_FOUND" };
+  if (lease !== 0n && leases.get(lease, owner) === undefined) return { type: "error", error: "LEASE_NOT_FOUND" };
   const { ignoreValue, ignoreLease } = request;
   const needsPrevious = request.prevKv || ignoreValue || ignoreLease;
   const previous = needsPrevious ? mvcc.get(kernels.latin1(key)) : undefined;

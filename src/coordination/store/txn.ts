@@ -66,8 +66,10 @@ interface Context {
   readonly oldest: number;
 }
 
+type Leases = Pick<LeaseTable, "get">;
+
 /** Executes a transaction. `leases` is needed to check that the leases of puts exist. */
-export function* executeTxn(mvcc: Mvcc, leases: LeaseTable, request: TxnRequest, meter: SliceMeter): Steps<TxnResult> {
+export function* executeTxn(mvcc: Mvcc, leases: Leases, request: TxnRequest, meter: SliceMeter): Steps<TxnResult> {
   const { revision: newest, compactRevision: oldest } = mvcc;
   const context: Context = { mvcc, meter, now: () => mvcc.readRevision, newest, oldest };
   const choice = yield* choose(context, request);
@@ -169,7 +171,7 @@ function orderOf(mvcc: Mvcc, compare: Compare, found: KeyVersion | undefined): n
   }
 }
 
-function checkPuts(mvcc: Mvcc, leases: LeaseTable, choice: Choice): EtcdErrorCode | undefined {
+function checkPuts(mvcc: Mvcc, leases: Leases, choice: Choice): EtcdErrorCode | undefined {
   for (const [i, op] of choice.ops.entries()) {
     const nested = choice.nested.get(i);
     if (nested !== undefined) {

@@ -7,7 +7,8 @@
  * etcd-access/previous-values. A write that returns previous values also needs the permission to read them.
  * etcd-access/lease-owner. Only the user who granted a lease, or one who may write all keys, can attach keys to it,
  *     renew it, inspect it or revoke it. Renewing and revoking also need the permission to write its keys, and listing
- *     its keys the permission to read them.
+ *     its keys the permission to read them. The lease may end, and another user may grant its id, between the check
+ *     and the execution of a request. So the store checks the owner again, and then does not find the lease.
  */
 import type { AuditCategory } from "../../access/audit/audit-log.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
@@ -137,6 +138,11 @@ export class EtcdCaller {
 
   get leaseOwner(): string {
     return this.access.ownerOf(this.principal);
+  }
+
+  /** etcd-access/lease-owner. The owner that the leases of a request must have when it is executed. Empty: any. */
+  get requiredOwner(): string {
+    return this.access.allow(this.principal, "write", ALL_ETCD_KEYS) ? "" : this.leaseOwner;
   }
 
   /** etcd-access/lease-owner. `onKeys`: the action that is also needed on each key of the lease. */

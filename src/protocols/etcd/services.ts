@@ -98,7 +98,7 @@ function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs {
       m.PutRequest,
       m.PutResponse,
       { paths: ["/kv/put"], rule: onKeys((caller, q) => caller.mayPut(q)) },
-      unaryBytes((bytes, done, headroom) => kv.putBytes(bytes, done, headroom)),
+      (caller) => unaryBytes((bytes, done, headroom) => kv.putBytes(bytes, done, headroom, caller.requiredOwner)),
     ),
     DeleteRange: rpc(
       m.DeleteRangeRequest,
@@ -114,7 +114,7 @@ function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs {
         rule: onKeys((caller, q) => caller.mayRun(q)),
         checkSize: (bytes) => checkTxnSize(bytes, partsMax),
       },
-      unaryLarge(m.TxnRequest, (q, o, responder) => kv.txnBytes(q, o, responder)),
+      (caller) => unaryLarge(m.TxnRequest, (q, o, responder) => kv.txnBytes(q, o, responder, caller.requiredOwner)),
     ),
     // It deletes the history of all keys.
     Compact: call(
@@ -140,7 +140,7 @@ function leaseRpcs({ leases }: EtcdBackend): Rpcs {
         const exists = leases.find(q.id) !== undefined;
         if (exists && !caller.mayUseLease(q.id, "write")) throw caller.denial();
       }
-      return await leases.keepAlive(q, o);
+      return await leases.keepAlive(q, o, caller.requiredOwner);
     });
   return {
     LeaseGrant: call(
@@ -156,7 +156,6 @@ function leaseRpcs({ leases }: EtcdBackend): Rpcs {
       async (q, o, caller) => {
         if (caller.mayUseAll("write")) return await leases.revoke(q, o);
         if (leases.find(q.id) === undefined) throw new EtcdError("LEASE_NOT_FOUND"); // the rule has checked no keys
-        // The lease may end, and another user may grant its id, between the check and the revocation.
         return await leases.revoke(q, o, caller.leaseOwner);
       },
     ),
@@ -177,7 +176,13 @@ function leaseRpcs({ leases }: EtcdBackend): Rpcs {
           return caller.mayUseLease(id, keys ? "read" : undefined);
         },
       },
-      (q, o) => leases.timeToLive(q, o),
+      async (q, o, caller) => {
+        if (caller.mayUseAll("read")) return await leases.timeToLive(q, o);
+        const response = await leases.timeToLive(q, o, caller.requiredOwner);
+        // Keys may have been attached since the rule was checked.
+        if (!response.keys.every((key) => caller.mayUseKey("read", key))) throw caller.denial();
+        return response;
+      },
     ),
     LeaseLeases: call(
       m.LeaseLeasesRequest,
@@ -278,8 +283,11 @@ const mayEnterQueue: Rule<{ readonly name: Uint8Array; readonly lease: bigint }>
 
 function lockRpcs({ locks }: EtcdBackend): Rpcs {
   return {
-    Lock: call(m.LockRequest, m.LockResponse, { paths: ["/lock/lock"], rule: mayEnterQueue, blocks: true }, (q, o) =>
-      locks.lock(q, o),
+    Lock: call(
+      m.LockRequest,
+      m.LockResponse,
+      { paths: ["/lock/lock"], rule: mayEnterQueue, blocks: true },
+      (q, o, caller) => locks.lock(q, o, caller.requiredOwner),
     ),
     Unlock: call(
       m.UnlockRequest,
@@ -306,10 +314,10 @@ function electionRpcs({ elections }: EtcdBackend): Rpcs {
       m.CampaignRequest,
       m.CampaignResponse,
       { paths: paths("campaign"), rule: mayEnterQueue, blocks: true },
-      (q, o) => elections.campaign(q, o),
+      (q, o, caller) => elections.campaign(q, o, caller.requiredOwner),
     ),
-    Proclaim: call(m.ProclaimRequest, m.ProclaimResponse, { paths: paths("proclaim"), rule: mayLead }, (q, o) =>
-      elections.proclaim(q, o),
+    Proclaim: call(m.ProclaimRequest, m.ProclaimResponse, { paths: paths("proclaim"), rule: mayLead }, (q, o, caller) =>
+      elections.proclaim(q, o, caller.requiredOwner),
     ),
     Leader: call(m.LeaderRequest, m.LeaderResponse, { paths: paths("leader"), rule: mayObserve }, (q, o) =>
       elections.leader(q, o),
