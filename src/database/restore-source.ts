@@ -15,11 +15,18 @@ export interface RestoreSource {
   bytesIn(ranges: readonly KeyRange[]): Promise<number>;
 }
 
+export interface RestoreSummary {
+  readonly name: string;
+  /** Rows or objects. */
+  readonly count: number;
+  readonly warnings: readonly string[];
+}
+
 export interface RestoreControl {
   /** The same for every attempt of a restore, which then continues where the last one ended. */
   readonly id: string;
   readonly signal: AbortSignal;
   progress(doneBytes: number, totalBytes: number): void;
   /** Called before the restore becomes visible. Fails with ABORTED if it was canceled; afterwards it cannot be. */
-  commit(): Promise<void>;
+  commit(summary: RestoreSummary): Promise<void>;
 }

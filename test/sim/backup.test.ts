@@ -33,6 +33,7 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import { withReaders } from "../../src/sim/sim-reader.ts";
 import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
 import { fakeRandom } from "../../src/sim/testing/fake-ports.ts";
+import { SqlRestore } from "../../src/sql/restore/sql-restore.ts";
 import { LocalSqlServer } from "../../src/sql/session/sql-server.ts";
 import { defaultBatchSizes } from "../../src/sql/storage/batch-sizes.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
@@ -394,6 +395,50 @@ test("an increment continues the backup of a job that failed at its very end (ba
   });
   await world.run(2, { ...calm, loads: [story] });
   expect((await (await world.open()).chainFor({})).backups).toHaveLength(2);
+});
+
+test("a backup succeeds if its manifest was written despite an error (backup-job/true-outcome)", async () => {
+  const world = new World();
+  const { put } = MemoryTarget.prototype;
+  const lost = new AlthingError("REQUEST_INVALID", "Cannot write: the credentials have expired");
+  let isOutage = false;
+  using spy = vi.spyOn(MemoryTarget.prototype, "put").mockImplementation(async function (this: MemoryTarget, ...call) {
+    await put.apply(this, call);
+    if (!call[0].startsWith("backups/")) return;
+    if (isOutage) world.fault = () => Promise.reject(lost);
+    throw lost;
+  });
+  const story = storyOf(async (client) => {
+    const full = await world.backUp(client, "full");
+    expect(full).toMatchObject({ state: "succeeded", error: null, result: { id: full.id } });
+    expect(await world.backUp(client, "incremental")).toMatchObject({ result: { parent: full.id } });
+    isOutage = true;
+    expect(await world.backUp(client, "full")).toMatchObject({ state: "failed", error: { code: "OUTCOME_UNKNOWN" } });
+  });
+  await world.run(2, { ...calm, loads: [story] });
+  expect(spy).toHaveBeenCalled();
+  expect((await (await world.open()).list()).manifests).toHaveLength(3);
+});
+
+test("a restore succeeds if the target is lost after it was published (backup-job/true-outcome)", async () => {
+  const world = new World();
+  const { restore } = SqlRestore.prototype;
+  using _ = vi.spyOn(SqlRestore.prototype, "restore").mockImplementation(async function (this: SqlRestore, ...call) {
+    await restore.apply(this, call);
+    world.files.clear();
+    throw new AlthingError("OUTCOME_UNKNOWN", "Cannot determine the outcome of the commit");
+  });
+  const story = storyOf(async (client) => {
+    await world.sql(client, "create table t as select 1 as n");
+    const { id: backup } = await world.backUp(client, "full");
+    const { at } = await (await world.open()).chainFor({});
+    const request = { backup, at, database: "althing", table: { schema: "public", name: "t" }, newName: "u" };
+    const { id } = await world.call(client, ({ jobs }) => jobs.submit("restore", TARGET, request, SECRETS));
+    const result = { backup, at, name: "public.u", count: 1, warnings: [] };
+    expect(await world.ended(client, id)).toMatchObject({ state: "succeeded", error: null, result });
+    expect(await world.sql(client, "table u")).toEqual(await world.sql(client, "table t"));
+  });
+  await world.run(2, { ...calm, loads: [story] });
 });
 
 test("a manifest that arrives after its job has failed hides no other backup (backup/late-manifest)", async () => {

@@ -45,16 +45,11 @@ const BLOBS_PER_FILE_MAX = 1_000;
 const EARLY_SHARE = 0.9995;
 
 export function backupKind(env: BackupEnvironment): JobKind {
-  return {
-    run: async (job) => {
-      using access = await accessOf(env, job, job.signal);
-      return await new BackupRun(env, job, await BackupCollection.open(access), await job.checkpoints()).run();
-    },
-    cleanUp: async (job) => {
-      using access = await accessOf(env, job, job.signal);
-      await (await BackupCollection.open(access)).removeIncomplete(job.id);
-    },
+  const withRun = async <T>(job: RunningJob, work: (run: BackupRun) => Promise<T>): Promise<T> => {
+    using access = await accessOf(env, job, job.signal);
+    return await work(new BackupRun(env, job, await BackupCollection.open(access), await job.checkpoints()));
   };
+  return { run: (job) => withRun(job, (run) => run.run()), cleanUp: (job) => withRun(job, (run) => run.cleanUp()) };
 }
 
 /**
@@ -99,8 +94,24 @@ class BackupRun {
   }
 
   async run(): Promise<BackupResult> {
+    return await this.#complete((await this.#collection.manifest(this.#job.id)) ?? (await this.#write()));
+  }
+
+  /**
+   * Completes a published backup (backup-job/true-outcome), or removes its files. That decision is stored first.
+   * Otherwise a later attempt could succeed with a late manifest, while this one is paused before the removal.
+   */
+  async cleanUp(): Promise<BackupResult | undefined> {
+    const [job, collection] = [this.#job, this.#collection];
+    const manifest = this.#saved.has("discarded") ? undefined : await collection.manifest(job.id);
+    if (manifest !== undefined) return await this.#complete(manifest);
+    await job.checkpoint("discarded", true);
+    await collection.remove(job.id);
+    return undefined;
+  }
+
+  async #complete(manifest: Manifest): Promise<BackupResult> {
     const job = this.#job;
-    const manifest = (await this.#collection.manifest(job.id)) ?? (await this.#write());
     await this.#env.holds.advance(job, this.#request.keepHistoryMs);
     try {
       await this.#removeGarbage();

@@ -5,6 +5,8 @@
  * backup-job/resumable. A job is run again after an error, a crash or a change of leader. It finds its checkpoints.
  * backup-job/stops-cleanly. The decision to stop is stored before anything is removed, so a job never resumes on
  *     checkpoints whose files are gone.
+ * backup-job/true-outcome. A job succeeds if it has published its work, even if a later step or attempt has failed. If
+ *     that cannot be determined, its error says so.
  */
 import { AssertionError } from "../../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
@@ -45,8 +47,11 @@ export interface RunningJob extends Pick<JobRow, "id" | "target" | "schedule" | 
 export interface JobKind {
   /** Resolves with the job's result. It is called again after errors for which `isTransient` is true. */
   run(job: RunningJob): Promise<JsonCompatible>;
-  /** Removes the effects of a job that has failed or was canceled. It may be called more than once. */
-  cleanUp(job: RunningJob): Promise<void>;
+  /**
+   * Removes the effects of a job that has failed or was canceled, or resolves with its result if they are published
+   * (backup-job/true-outcome). It may be called more than once.
+   */
+  cleanUp(job: RunningJob): Promise<JsonCompatible | undefined>;
 }
 
 export interface JobRunOptions {
@@ -58,6 +63,7 @@ export interface JobRunOptions {
   readonly retryMs: number;
 }
 
+type JobEnd = Pick<JobView, "state" | "result" | "error">;
 type Transaction = DatabaseTransaction<JsonCompatible>;
 
 const BACKOFF = { initialDelayMs: 200, maxDelayMs: 10_000 };
@@ -96,7 +102,7 @@ export class JobRun {
   /** Resolves with the final state, or undefined if the job was abandoned. Fails as transactions do. */
   async run(): Promise<JobView["state"] | undefined> {
     const kind = await this.#options.kind();
-    let end: Pick<JobView, "state" | "result" | "error">;
+    let end: JobEnd;
     try {
       if (this.#row.state !== "running") throw stopped();
       end = { state: "succeeded", result: await this.#retrying(kind), error: null };
@@ -107,8 +113,7 @@ export class JobRun {
       const row = await this.#update((it) =>
         it.state === "running" ? { ...it, state: "stopping", error: jobErrorOf(error) } : it,
       );
-      await this.#cleanUp(kind);
-      end = { state: row.error === null ? "canceled" : "failed", result: null, error: row.error };
+      end = await this.#cleanUp(kind, row);
     }
     await this.#finish(end);
     return end.state;
@@ -152,17 +157,21 @@ export class JobRun {
     }
   }
 
-  async #cleanUp(kind: JobKind): Promise<void> {
+  /** backup-job/true-outcome */
+  async #cleanUp(kind: JobKind, { error, isCancellable }: JobRow): Promise<JobEnd> {
     try {
-      await kind.cleanUp(this.#job(this.#abandoned.signal));
-    } catch (error) {
-      if (error instanceof AssertionError || this.#abandoned.signal.aborted) throw error;
+      const result = await kind.cleanUp(this.#job(this.#abandoned.signal));
+      if (result !== undefined) return { state: "succeeded", result, error: null };
+    } catch (failure) {
+      if (failure instanceof AssertionError || this.#abandoned.signal.aborted) throw failure;
       const event = { type: "backup-cleanup-failed", level: "warn", job: this.#row.id } as const;
-      this.#options.ports.observer.observe({ ...event, why: messageOf(error) });
+      this.#options.ports.observer.observe({ ...event, why: messageOf(failure) });
+      if (error !== null && !isCancellable) return { state: "failed", result: null, error: unknownOutcome(error) };
     }
+    return { state: error === null ? "canceled" : "failed", result: null, error };
   }
 
-  async #finish(end: Pick<JobView, "state" | "result" | "error">): Promise<void> {
+  async #finish(end: JobEnd): Promise<void> {
     const { ports, time, rows } = this.#options;
     const finishedAtMs = time.nowMs();
     const { id, kind, schedule: name, createdAtMs } = this.#row;
@@ -246,6 +255,12 @@ export class JobRun {
     );
   }
 }
+
+const unknownOutcome = ({ message }: JobError): JobError => ({
+  code: "OUTCOME_UNKNOWN",
+  message: `Cannot determine whether the job is complete: it failed in its last step (${message})`,
+  next: "check whether the backup or the restored object exists",
+});
 
 const stopped = (): AlthingError =>
   new AlthingError("ABORTED", "Cannot continue the job: it was canceled, or another node has taken it over");

@@ -167,5 +167,5 @@ export class JobRunner {
 
 const unknownKind: JobKind = {
   run: () => Promise.reject(new AlthingError("DATA_NEWER", "Cannot run the job: this build does not know its kind")),
-  cleanUp: () => Promise.resolve(),
+  cleanUp: () => Promise.resolve(undefined),
 };

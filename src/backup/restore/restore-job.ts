@@ -8,7 +8,8 @@
 import { assert } from "../../base/assert.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { checkReadableVersion } from "../../config/cluster-version.ts";
-import type { RestoreControl } from "../../database/restore-source.ts";
+import type { RestoreControl, RestoreSummary } from "../../database/restore-source.ts";
+import type { JsonCompatible } from "../../database/value-codec.ts";
 import { abandonBucket, restoreBucket } from "../../fs/objects/bucket-restore.ts";
 import { retry } from "../../ports/retry.ts";
 import type { SqlRestoreRequest } from "../../sql/contract/sql-restore.ts";
@@ -55,17 +56,26 @@ export function restoreKind(env: BackupEnvironment): JobKind {
       const source = new ChainRows(chain);
       const phase = "bucket" in request ? "files" : "rows";
       let done = 0;
+      const resultOf = ({ name, count, warnings }: RestoreSummary): JsonCompatible => ({
+        ...{ backup, at, name, count },
+        warnings: [...chain.warnings(), ...warnings],
+      });
       const control: RestoreControl = {
-        ...{ id: job.id, signal: job.signal, commit: () => job.commit() },
+        ...{ id: job.id, signal: job.signal },
+        commit: async (summary) => {
+          // Only once, because a checkpoint restarts the time limit for retries.
+          if (!(await job.checkpoints()).has("result")) await job.checkpoint("result", resultOf(summary));
+          await job.commit();
+        },
         progress: (doneBytes, totalBytes) => job.progress({ phase, doneBytes: (done = doneBytes), totalBytes }),
       };
       try {
         if (!("bucket" in request)) {
           const { name, rows, warnings } = await (await sql()).restore(request, source, control);
-          return { backup, at, name, count: rows, warnings: [...chain.warnings(), ...warnings] };
+          return resultOf({ name, count: rows, warnings });
         }
         const { name, objects, warnings } = await restoreBucket(buckets, request, source, control);
-        return { backup, at, name, count: objects, warnings: [...chain.warnings(), ...warnings] };
+        return resultOf({ name, count: objects, warnings });
       } catch (error) {
         // An attempt that came further than all earlier ones restarts the time limit for retries.
         const before = job.signal.aborted ? done : Number((await job.checkpoints()).get("furthest") ?? 0);
@@ -75,7 +85,12 @@ export function restoreKind(env: BackupEnvironment): JobKind {
     },
     cleanUp: (job) =>
       retry(env.ports, { ...CLEAN_UP, signal: job.signal, retryIf: isTransient }, async () => {
-        await ("bucket" in requestOf(job) ? abandonBucket(buckets, job.id) : (await sql()).abandon(job.id));
+        const request = requestOf(job);
+        const isAbandoned = await ("bucket" in request
+          ? abandonBucket(buckets, job.id, request.newName ?? request.bucket)
+          : (await sql()).abandon(job.id));
+        // backup-job/true-outcome. `commit` has stored the result.
+        return isAbandoned ? undefined : ((await job.checkpoints()).get("result") as JsonCompatible | undefined);
       }),
   };
 }

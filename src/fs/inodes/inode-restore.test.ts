@@ -1,11 +1,12 @@
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
 import { encodeTuple, type Tuple } from "../../keyspace/tuple.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { storedRows } from "../namespace/transaction-rows.ts";
-import { type BucketSource, restoreBucket } from "../objects/bucket-restore.ts";
+import { abandonBucket, type BucketSource, restoreBucket } from "../objects/bucket-restore.ts";
+import { BucketTable } from "../objects/bucket-table.ts";
 import { InodeModel } from "../testing/inode-model.ts";
 import { InodePaths } from "../testing/inode-paths.ts";
 import { type InodeWorld, inWorld } from "../testing/inode-world.ts";
@@ -23,6 +24,10 @@ async function backupOf({ cluster, contents }: InodeWorld): Promise<BucketSource
     readBlob: ({ session, counter }: BlobId) => Promise.resolve(blobs.get(`${session}/${counter}`)),
   } as unknown as BucketSource; // a bucket needs no more
 }
+
+/** Includes staging buckets. */
+const bucketsOf = ({ store: { parts } }: InodeWorld): Promise<readonly string[]> =>
+  new BucketTable(parts.database, parts.clock).names();
 
 /** Everything that a restore preserves. */
 async function treeOf(paths: InodePaths, path = ""): Promise<readonly unknown[]> {
@@ -72,3 +77,35 @@ it("bucket-restore/inodes: a restore keeps attributes, links, holes and long pat
     },
     { extentsMax: 3 },
   ));
+
+it("bucket-restore/atomic: a delayed attempt does not publish a bucket that is being abandoned", () =>
+  inWorld(async (world, paths) => {
+    const { store } = world;
+    for (const name of ["a", "b"]) await paths.create(name);
+    const [committed, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const commit = (): Promise<void> => {
+      committed.resolve();
+      return resumed.promise;
+    };
+    const control = { id: "1", signal: new AbortController().signal, progress: () => {}, commit };
+    const delayed = restoreBucket(store, { bucket: "photos", newName: "copy" }, await backupOf(world), control);
+    await committed.promise;
+    const deleteBucket = store.deleteBucket.bind(store);
+    vi.spyOn(store, "deleteBucket").mockImplementation(async (name) => {
+      resumed.resolve();
+      await Promise.allSettled([delayed]);
+      await deleteBucket(name);
+    });
+    const isAbandoned = await abandonBucket(store, "1", "copy");
+    expect(await bucketsOf(world)).toEqual(["photos"]);
+    expect(isAbandoned).toBe(true);
+  }));
+
+it("abandonBucket() keeps and reports a bucket that was published", () =>
+  inWorld(async (world) => {
+    const { store } = world;
+    const control = { id: "1", signal: new AbortController().signal, progress: () => {}, commit: async () => {} };
+    await restoreBucket(store, { bucket: "photos", newName: "copy" }, await backupOf(world), control);
+    expect([await abandonBucket(store, "1", "copy"), await abandonBucket(store, "2", "copy")]).toEqual([false, true]);
+    expect(await bucketsOf(world)).toEqual(["copy", "photos"]);
+  }));

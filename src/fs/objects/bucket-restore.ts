@@ -2,7 +2,8 @@
  * Restores the current objects of a bucket from a backup. They are written as new objects of a staging bucket, whose
  * name no client can create or list, and one transaction then gives it its name and settings.
  *
- * bucket-restore/atomic. The bucket appears with all its objects, or not at all.
+ * bucket-restore/atomic. The bucket appears with all its objects, or not at all. A restore that is abandoned renames
+ *     the staging bucket before it deletes the objects, so that a delayed attempt cannot publish the rest of them.
  * bucket-restore/inodes. Files keep their POSIX attributes, hard links and holes.
  * bucket-restore/resumable. An object of the staging bucket is complete, so a new attempt skips it.
  * bucket-restore/ciphertext. Encrypted bytes are copied as they are, so no customer's key is needed. The cluster adopts
@@ -38,6 +39,8 @@ export interface RestoredBuckets
     old: Pick<BucketRow, "owner" | "settings">,
     root?: Uint8Array,
   ): Promise<void>;
+  /** Renames the staging bucket to `discarded`, if it exists. False: it has become `name`. */
+  discardBucket(staging: string, discarded: string, name: string): Promise<boolean>;
 }
 
 export interface BucketSource extends RestoreSource {
@@ -109,7 +112,7 @@ export async function restoreBucket(
     for (const copy of copies) if (copy.status === "rejected") throw copy.reason;
   }
   const [root] = await valuesBelow(source, rootDirectoryKey(bucket));
-  await control.commit();
+  await control.commit({ name: newName, count: objects, warnings });
   await store.publishBucket(staging, newName, { owner: old.owner, settings }, root); // bucket-restore/atomic
   return { name: newName, objects, warnings };
 }
@@ -128,9 +131,15 @@ function withRecentBlobs(source: BucketSource): BucketSource {
   return { ...source, pages: (range) => source.pages(range), readBlob };
 }
 
-/** Removes the staging bucket of a restore that will not be completed. */
-export async function abandonBucket(store: RestoredBuckets, id: string): Promise<void> {
-  const bucket = stagingName(id);
+/** Removes the staging bucket of a restore that will not be completed. False: it has become the bucket `name`. */
+export async function abandonBucket(store: RestoredBuckets, id: string, name: string): Promise<boolean> {
+  const discarded = stagingName(`${id}/discarded`);
+  if (!(await store.discardBucket(stagingName(id), discarded, name))) return false; // bucket-restore/atomic
+  await removeBucket(store, discarded);
+  return true;
+}
+
+async function removeBucket(store: RestoredBuckets, bucket: string): Promise<void> {
   try {
     for (;;) {
       const { objects } = await store.list({ bucket, limit: PAGE_OBJECTS });

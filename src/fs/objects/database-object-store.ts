@@ -140,7 +140,9 @@ const BUCKETS_MAX = 10_000;
 const PART_BYTES_MIN = 5 * 1024 * 1024;
 
 /** The object store of a node, with its background tasks. */
-export interface OpenObjectStore extends ObjectStore, Pick<RestoredBuckets, "stageBucket" | "publishBucket"> {
+export interface OpenObjectStore
+  extends ObjectStore,
+    Pick<RestoredBuckets, "stageBucket" | "publishBucket" | "discardBucket"> {
   /** For the inodes, which work on the same rows. */
   readonly parts: StoreParts;
   /** For files that commit with a SQL transaction. */
@@ -360,6 +362,20 @@ class DatabaseObjectStore implements OpenObjectStore {
       await rows.get(rootDirectoryKey(name));
       if (root !== undefined) rows.put(rootDirectoryKey(name), root);
     }).finally(() => this.#buckets.forget(staging));
+  }
+
+  /** bucket-restore/atomic */
+  discardBucket(staging: string, discarded: string, name: string): Promise<boolean> {
+    return this.#changeBuckets(staging, async (rows) => {
+      const [staged, published] = [await rows.get(bucketKey(staging)), await rows.get(bucketKey(name))];
+      if (published !== undefined && decodeBucket(published).restoredAs === staging) return false;
+      if (staged === undefined) return true;
+      if ((await rows.get(bucketKey(discarded))) === undefined) {
+        rows.put(bucketKey(discarded), staged);
+        rows.delete(bucketKey(staging));
+      }
+      return true;
+    });
   }
 
   async deleteBucket(name: string): Promise<void> {

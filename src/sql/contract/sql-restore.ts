@@ -26,6 +26,6 @@ export interface SqlRestorer {
    * table needs is missing), ABORTED, and with the errors of the source and of transactions. It can be called again.
    */
   restore(request: SqlRestoreRequest, source: RestoreSource, control: RestoreControl): Promise<SqlRestoreResult>;
-  /** Discards what the restore with this id has loaded, unless it is complete. */
-  abandon(id: string): Promise<void>;
+  /** Discards what the restore with this id has loaded, unless it is complete. False: it is complete. */
+  abandon(id: string): Promise<boolean>;
 }

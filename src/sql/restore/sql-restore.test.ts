@@ -190,7 +190,7 @@ test("restore-staging/fenced: an abandoned restore leaves no rows, although its 
   const restorer = await server.until(server.server.restorer());
   const request = { ...table("t"), newName: "u" };
   await expect(restore(server, sourceOf(backup, failingAfter(70)), request, "ended")).rejects.toThrow();
-  let abandoned: Promise<void> | undefined;
+  let abandoned: Promise<boolean> | undefined;
   const late = sourceOf(backup, () => (abandoned ??= restorer.abandon("ended")));
   await expect(restore(server, late, request, "ended")).rejects.toMatchObject({ code: "TXN_RETRY" });
   const loaded = async (): Promise<number> => (await allRows(server)).filter(([key]) => storageOfKey(key) > 0).length;

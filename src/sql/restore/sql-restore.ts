@@ -84,7 +84,7 @@ export class SqlRestore implements SqlRestorer {
     const result = { name: plan.name, rows, warnings: plan.warnings };
     const ids = new Map(storages);
     await this.#services.roles.refresh();
-    await control.commit();
+    await control.commit({ name: plan.name, count: rows, warnings: plan.warnings });
     await this.#changeState(control.id, async (state, transaction) => {
       if (state?.type !== "loading") throw superseded(); // sql-restore/atomic
       await plan.publish(transaction, (object) =>
@@ -101,14 +101,15 @@ export class SqlRestore implements SqlRestorer {
     return actsAsOwner(object) ? { ...object, ...{ ownerSerial } } : object;
   }
 
-  async abandon(id: string): Promise<void> {
-    await this.#changeState(id, async (state, transaction) => {
+  async abandon(id: string): Promise<boolean> {
+    const { type } = await this.#changeState(id, async (state, transaction) => {
       if (state !== undefined && state.type !== "loading") return state; // sql-restore/atomic
       const statement = transaction.statement();
       for (const [, storage] of state?.storages ?? []) statement.update(garbageKey(storage), encodeCatalogValue({}));
       await statement.finish();
       return { type: "abandoned" };
     }).catch(throwAsOperatingError);
+    return type === "abandoned";
   }
 
   /** restore-staging/fenced */
