@@ -269,6 +269,22 @@ describe("several endpoints", () => {
     expect((await failureOf(connect(timedOut, good).unary(write, "x"))).message).toBe("etcdserver: request timed out");
   });
 
+  test("grpc-client/unknown-stays-unknown: a retry that was not executed does not hide an earlier attempt", async () => {
+    const idempotent = { ...write, idempotent: true };
+    const thenRemoved = (first: Handler): Promise<string> => {
+      const handlers = [first];
+      return serve((...call) => (handlers.pop() ?? refuse(14, REMOVED_TEXT))(...call));
+    };
+    const breaks: Handler = (stream) => stream.close(http2.constants.NGHTTP2_INTERNAL_ERROR);
+    for (const first of [breaks, refuse(14, "etcdserver: request timed out")]) {
+      const endpoint = await thenRemoved(first);
+      const failure = await failureOf(connect(endpoint, DEAD).unary(idempotent, "x"));
+      expect(failure).toMatchObject({ progress: "lost", endpoint, message: expect.stringContaining("a retry at") });
+    }
+    const leaderless = await thenRemoved(refuse(14, "etcdserver: no leader"));
+    expect((await failureOf(connect(leaderless).unary(idempotent, "x"))).message).toBe(REMOVED_TEXT);
+  });
+
   test("a removed node is called once, then the others", async () => {
     let asked = 0;
     const removed = await serve((stream, headers) => {

@@ -4,6 +4,8 @@
  * grpc-client/no-unsafe-retry. A call that may already have changed something is never sent twice. The client tries the
  *     next endpoint only after a `not-sent` failure, after a rejection that guarantees no effect, or for a call marked
  *     `idempotent`.
+ * grpc-client/unknown-stays-unknown. Once an attempt of a write may have been executed, the call does not fail with the
+ *     error of a retry that no node has executed.
  * grpc-client/one-deadline. All attempts of one call share one deadline.
  */
 
@@ -54,10 +56,21 @@ export class GrpcClient {
     request: Request,
     options: CallOptions = {},
   ): Promise<Response> {
+    let unknown: GrpcError | undefined;
+    const attempt = (connection: GrpcConnection, left: CallOptions): Promise<Response> =>
+      connection.unary(method, request, left).catch((error: unknown) => {
+        if (error instanceof GrpcError && !wasNotExecuted(error)) unknown = error;
+        throw error;
+      });
     try {
-      return await this.#withFailover(options, method, (connection, left) => connection.unary(method, request, left));
+      return await this.#withFailover(options, method, attempt);
     } catch (error) {
-      throw method.reads && error instanceof GrpcError ? GrpcError.ofRead(error) : error;
+      if (!(error instanceof GrpcError)) throw error;
+      if (method.reads) throw GrpcError.ofRead(error);
+      if (unknown === undefined || !wasNotExecuted(error)) throw error;
+      // grpc-client/unknown-stays-unknown
+      const message = `${unknown.message}; a retry at ${error.endpoint} failed: ${error.detail ?? error.message}`;
+      throw new GrpcError(unknown.code, message, { progress: "lost", endpoint: unknown.endpoint, cause: error });
     }
   }
 
@@ -163,6 +176,9 @@ export class GrpcClient {
 function finiteTimeout(ms: number): number | undefined {
   return ms === Number.POSITIVE_INFINITY ? undefined : Math.max(1, ms);
 }
+
+const wasNotExecuted = ({ progress, message }: GrpcError): boolean =>
+  progress === "not-sent" || (progress === "rejected" && rejectedWithoutEffect.has(message));
 
 function mayFailOver(error: GrpcError, idempotent: boolean): boolean {
   switch (error.progress) {
