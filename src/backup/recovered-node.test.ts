@@ -531,6 +531,31 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
     await world.stop(alone);
   });
 
+  test("recover/retained-state the old tablet is read although a later replica of it was destroyed", async () => {
+    const world = new World(11);
+    const all = await withData(world, 5);
+    const [one, , , harmed = expect.unreachable(), holder = expect.unreachable()] = all;
+    const {
+      admin,
+      descriptors: [first = expect.unreachable()],
+    } = one.node.keyspace ?? expect.unreachable();
+    await world.settled(admin.move(first.tablet, [1, 2, 4].map(nodeId)));
+    await world.clock.advance(5_000);
+    await world.stop(harmed);
+    deleteLog(harmed.disk);
+    const { right } = await world.settled(admin.split(first.tablet, encodeKey("split", "m", 1_000)));
+    await world.settled(admin.move(right, [nodeId(5)]));
+    await world.clock.advance(5_000);
+    await world.stop(holder);
+    const again = await restarted(world, [harmed]);
+    await world.settled(admin.move(first.tablet, [1, 2, 3].map(nodeId)));
+    await world.clock.advance(10_000);
+    await stop(world, [...all.slice(0, 3), ...again]);
+
+    expect(await recoveredValues(world, harmed)).toEqual(["old", "stored"]);
+    expect((await recovered(harmed.disk)).groups.slice(1)).toMatchObject([{ group: first.tablet, isDamaged: true }]);
+  });
+
   test("retained-state/own-registry without the file groups, the tablets are reported as damaged", async () => {
     const world = new World(6);
     const all = await withData(world, 5, longLog);

@@ -11,7 +11,7 @@
  * recover/retained-state. A node that has lost its log may have two states (`node/retained-state.ts`). A group is read
  *     from the one whose log ends later: a leader may have sent the node a newer state, or only a part of its log.
  *     The older state of a tablet is still read for keys that no other tablet has. They were split off since, and no
- *     leader has sent the node the new tablet.
+ *     leader has sent the node the new tablet. The same holds if the node has destroyed the newer state.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type LogIndex, logIndex, META_GROUP, nodeId, term } from "../../base/ids.ts";
@@ -110,8 +110,8 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
     const share = new SharedEngine(engine);
     for (const { tablet } of share.tablets()) {
       const replica = replicas?.get(tablet);
-      // Only its rows are left, or the node has destroyed a later replica.
-      if (replica?.type === "destroyed" || sources[0]?.replicas?.get(tablet)?.type === "destroyed") continue;
+      if (replica?.type === "destroyed") continue; // only its rows are left
+      const isOutdated = sources[0]?.replicas?.get(tablet)?.type === "destroyed";
       const options = { tablet, range: EVERY_KEY, sharedEngine: share, kernels: ports.kernels, clock: ports.clock };
       const surviving = new SurvivingTablet(new TabletStore(options));
       const machine = new TabletMachine({ store: surviving, children: noChildren });
@@ -120,7 +120,12 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
       const hasPromises = replica !== undefined && replica.promises !== NO_PROMISES;
       // Without the registry, the entries after the checkpoint cannot be found.
       const isDamaged = found.isDamaged || hasPromises || replicas === undefined;
-      states.push({ tablet, state: surviving.store, found: { ...found, range: surviving.range, isDamaged } });
+      states.push({
+        tablet,
+        state: surviving.store,
+        isOutdated,
+        found: { ...found, range: surviving.range, isDamaged },
+      });
     }
   }
   const tablets = chooseStates(states).sort((a, b) => a.tablet - b.tablet);
@@ -136,13 +141,15 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
 
 interface FoundTablet extends SurvivingState {
   readonly found: SurvivingGroup;
+  /** The node has destroyed a later replica. */
+  readonly isOutdated: boolean;
 }
 
 /** recover/retained-state */
 function chooseStates(states: readonly FoundTablet[]): FoundTablet[] {
   const newest = new Map<GroupId, FoundTablet>();
   for (const one of states)
-    if (one.found.last > (newest.get(one.tablet)?.found.last ?? -1)) newest.set(one.tablet, one);
+    if (!one.isOutdated && one.found.last > (newest.get(one.tablet)?.found.last ?? -1)) newest.set(one.tablet, one);
   const chosen = [...newest.values()];
   const older = states.filter((one) => newest.get(one.tablet) !== one);
   for (const missing of missingRanges(chosen)) {
