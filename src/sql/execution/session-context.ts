@@ -192,6 +192,8 @@ export interface SessionRoutines extends RoutineCalls<SessionExecution> {
   /** The `statement_timestamp()` of the statement whose routines are running. */
   readonly startedAt: bigint | undefined;
   readonly triggerDepth: number;
+  /** For CLOSE. Fails with 24000 if a FOR loop reads this cursor, or without a name, if one reads any query. */
+  checkUnpinned(cursor: string | undefined): void;
   /** DO and CALL. */
   run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;
   describe(statement: ParsedStatement, parameterTypes: readonly number[]): Promise<StatementDescription>;

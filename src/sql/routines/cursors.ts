@@ -114,6 +114,8 @@ export function compileFetch(
 export function compileClose(typed: TypedBody, variable: Variable): (frame: Frame) => Coroutine<void> {
   checkCursor(typed, variable);
   return function* (frame) {
+    const name = frame.slots[variable.slot];
+    if (typeof name === "string") frame.stack.session.runner.routines.checkUnpinned(name);
     const { portal } = cursorIn(frame, variable);
     portal.checkInactive();
     frame.stack.session.cursors.delete(portal.name);

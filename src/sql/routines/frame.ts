@@ -47,6 +47,8 @@ export class CallStack {
   unnamedCursors = 0;
   /** The running FOR loops whose query is open. */
   readonly loops: Set<QueryLoop> = new Set();
+  /** The cursor names of all running FOR loops over queries, also after a COMMIT. */
+  readonly pinned: string[] = [];
   /** An execution for expressions that call functions. It is reused until it has read something. */
   #spare: SessionExecution | undefined;
   #last: { readonly scope: PlanScope; readonly settings: SessionSettings; readonly authority: object } | undefined;

@@ -9,7 +9,7 @@ import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } fro
 import { mapInOrder } from "../query/run/operator.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
-import type { LoopKind, SqlText, Target } from "../syntax/plpgsql/tree.ts";
+import type { LoopKind, SqlText, Target, Variable } from "../syntax/plpgsql/tree.ts";
 import { boolType, int4Type } from "../values/number-types.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -144,10 +144,11 @@ export function compileLoop(typed: TypedBody, kind: LoopKind, loop: Loop): Step 
       const assignArguments = compileArguments(typed, kind.cursor, kind.args);
       // The cursor is bound, so it has a query.
       const commandOf = compileCommand(typed, { type: "static", sql: kind.cursor.cursor?.query as SqlText });
-      return overRows(typed, [{ variable: kind.record }], loop, function* (frame) {
+      const open = function* (frame: Frame): Coroutine<OpenQuery> {
         yield* assignArguments(frame);
         return yield* openQuery(frame, commandOf);
-      });
+      };
+      return overRows(typed, [{ variable: kind.record }], loop, open, kind.cursor);
     }
   }
 }
@@ -232,11 +233,30 @@ function overArray(
   return (frame) => andThen(site.typed(frame), ({ value, type }) => run(frame, value, type));
 }
 
+/** The body cannot close the cursor of the loop. */
+function* repeatPinned(
+  frame: Frame,
+  loop: Loop,
+  cursor: Variable | undefined,
+  advance: Advance,
+): Coroutine<Jump | undefined> {
+  const { pinned } = frame.stack;
+  const name = cursor === undefined ? null : frame.slots[cursor.slot];
+  // No other cursor gets the number 0.
+  pinned.push(typeof name === "string" ? name : "<unnamed portal 0>");
+  try {
+    return yield* awaited(repeat(frame, loop, advance));
+  } finally {
+    pinned.pop();
+  }
+}
+
 function overRows(
   typed: TypedBody,
   targets: readonly Target[],
   loop: Loop,
   open: (frame: Frame) => Coroutine<OpenQuery>,
+  cursor?: Variable,
 ): Step {
   const store = compileRowStore(typed, targets);
   function* run(frame: Frame): Coroutine<Jump | undefined> {
@@ -245,7 +265,7 @@ function overRows(
     try {
       const assign = (row: SqlRow | undefined): MaybePromise<boolean> =>
         row !== undefined && andThen(store(frame, query.columns, row), always);
-      const jump = yield* awaited(repeat(frame, loop, () => andThen(rows.next(), assign)));
+      const jump = yield* repeatPinned(frame, loop, cursor, () => andThen(rows.next(), assign));
       if (rows.count === 0) yield* awaited(store(frame, query.columns, undefined));
       frame.slots[typed.found] = rows.count > 0;
       return jump;
@@ -269,7 +289,7 @@ function overPortal(
     yield* open(frame);
     let count = 0;
     const isOnRow = (): boolean => frame.rowCount > 0 && ++count > 0;
-    const jump = yield* awaited(repeat(frame, loop, () => andThen(runCoroutine(fetch(frame)), isOnRow)));
+    const jump = yield* repeatPinned(frame, loop, cursor, () => andThen(runCoroutine(fetch(frame)), isOnRow));
     yield* close(frame);
     frame.slots[typed.found] = count > 0;
     return jump;

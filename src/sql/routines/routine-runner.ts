@@ -88,6 +88,11 @@ export class RoutineRunner implements SessionRoutines {
     };
   }
 
+  checkUnpinned(cursor: string | undefined): void {
+    const name = this.#stack.pinned.find((it) => it === (cursor ?? it));
+    if (name !== undefined) throw new SqlError("24000", `cannot drop pinned portal "${name}"`);
+  }
+
   get triggerDepth(): number {
     let depth = 0;
     for (let frame = this.#stack.top; frame !== undefined; frame = frame.parent) if (frame.isTrigger) depth++;

@@ -56,3 +56,28 @@ describe("CLOSE in a function", () => {
     expect((await client.run("rollback to s; close c")).at(-1)).toBe("CLOSE CURSOR");
   });
 });
+
+describe("CLOSE in a FOR loop", () => {
+  const block = (body: string): string =>
+    `do $$ declare c cursor for select 1; d refcursor; r record; begin ${body}; end $$`;
+
+  test.each([
+    "for r in select 1 loop execute 'close all'; end loop",
+    "for r in execute 'select 1' loop commit; execute 'close all'; end loop",
+    "for r in c loop execute 'close all'; end loop",
+    "for r in c loop close c; end loop",
+    "for r in c loop execute 'close c'; end loop",
+    "for r in c loop close c; delete from t where current of c; end loop",
+  ])("fails for the cursor of the loop: %s", async (body) => {
+    const client = await new MemoryServer().connect();
+    expect(await client.run(block(body))).toEqual([expect.stringMatching(/^24000 cannot drop pinned portal/)]);
+    expect(await client.run("close all")).toEqual(["CLOSE CURSOR ALL"]);
+  });
+
+  test.each([
+    "for i in 1..2 loop execute 'close all'; end loop",
+    "for r in select 1 loop open d for select 1; close d; end loop; execute 'close all'",
+  ])("succeeds for other cursors: %s", async (body) => {
+    expect(await (await new MemoryServer().connect()).run(block(body))).toEqual(["DO"]);
+  });
+});

@@ -111,6 +111,7 @@ export async function fetchRows(
 }
 
 export async function closeCursor(session: SessionContext, name: string | undefined): Promise<string> {
+  session.runner.routines.checkUnpinned(name);
   if (name === undefined) {
     for (const [each, { isActive }] of session.portals) if (!isActive) await closeCursor(session, each);
     return "CLOSE CURSOR ALL";
