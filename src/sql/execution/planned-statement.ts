@@ -65,6 +65,7 @@ export function planStatement(
     databaseOid,
     database,
     given.authority?.key ?? user,
+    given.routineAuthority?.key,
     JSON.stringify(searchPath),
     parameterTypes.join(","),
   ].join("\u0000");

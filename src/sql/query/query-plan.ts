@@ -47,6 +47,8 @@ export interface PlanContext {
   readonly hasParameters?: boolean;
   /** The parameters are values of stored rows, so the checks of their domains must not run again. */
   readonly hasStoredParameters?: boolean;
+  /** For a statement without `authority`: the role that needs EXECUTE on the functions that it calls. */
+  readonly routineAuthority?: Authority | undefined;
   /** The `RoutineVariables` of `bind/binding.ts`, for a statement of a routine. */
   readonly variables?: object | undefined;
   /** Functions that need the session, such as nextval and set_config. */

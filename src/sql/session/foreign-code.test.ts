@@ -149,6 +149,22 @@ describe("session-roles/owners-code", () => {
   });
 });
 
+test.each([
+  ["default", "a int default closed() references p on delete set default"],
+  ["check", "a int references p on delete set null check (a is not null or closed() = 2)"],
+])("the owner of a table needs EXECUTE for the %s that a referential action evaluates", async (_, column) => {
+  const { admin, eve } = await setUp();
+  await succeeds(
+    admin,
+    `create function closed() returns int language plpgsql as 'begin return 2; end';
+     create table p (a int primary key); insert into p values (1), (2), (3); grant references on p to eve`,
+  );
+  await succeeds(eve, `create table k (${column}); insert into k values (1), (3)`);
+  await succeeds(admin, "delete from p where a = 3; revoke execute on function closed from public");
+  expect(await admin.run("delete from p where a = 1")).toEqual(["42501 permission denied for function closed"]);
+  await succeeds(admin, "grant execute on function closed to eve; delete from p where a = 1");
+});
+
 describe("session-roles/deferred-as-caller", () => {
   async function withTrigger() {
     const { admin, eve } = await setUp();

@@ -540,7 +540,8 @@ export class StatementRunner implements StatementServices {
   }
 
   /**
-   * Runs a nested statement of the engine, without privileges or policies. It sees the outer statement's writes so far.
+   * Runs a nested statement of the engine, without policies or privileges on tables. It sees the outer statement's
+   * writes so far. For an UPDATE, the current user needs EXECUTE on the functions of the table's expressions.
    */
   async runInside(
     sql: string,
@@ -559,6 +560,7 @@ export class StatementRunner implements StatementServices {
         const context = {
           ...this.setup.context(block, catalog, types),
           authority: undefined,
+          routineAuthority: "UpdateStmt" in statement.node ? this.session.roles.authority : undefined,
           hasStoredParameters: true,
         };
         const planned = planStatement(statement, 0, context, this.session.services.plans);
