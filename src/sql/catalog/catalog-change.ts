@@ -21,6 +21,7 @@ import type { StatementReads } from "../storage/statement-reads.ts";
 import {
   type CatalogHeader,
   type CatalogStore,
+  databaseDropped,
   decodeHeader,
   encodeCatalogValue,
   encodeObject,
@@ -109,7 +110,7 @@ export class CatalogChange {
     const context = { database, store, statement, lock, temporary };
     if (draft !== undefined) return new CatalogChange(context, draft, true);
     const bytes = await lock(statement, headerKey(database));
-    assert(bytes !== undefined, "a database has a catalog as long as sessions use it", { database });
+    if (bytes === undefined) throw databaseDropped(); // restores and background tasks have no session in it
     const { version, nextOid } = decodeHeader(bytes);
     // The statement has no snapshot yet, so it takes one now, under the lock. No newer catalog can appear.
     const catalog = await store.load(database, statement);

@@ -119,6 +119,8 @@ export function decodeObject(bytes: Uint8Array): CatalogObject {
 
 export const decodeHeader = (bytes: Uint8Array): CatalogHeader => decodeCatalogValue<CatalogHeader>(bytes);
 
+export const databaseDropped = (): SqlError => new SqlError("3D000", "the database has been dropped");
+
 /** The schema that every new database has. */
 export const publicSchema: Schema = {
   oid: PUBLIC_SCHEMA,
@@ -170,7 +172,7 @@ export class CatalogStore {
   /** catalog/own-snapshot. The catalog at the snapshot of a statement. */
   async load(database: Oid, reads: StatementReads): Promise<CatalogVersion> {
     const [bytes] = await reads.get([headerKey(database)]);
-    if (bytes === undefined) throw new SqlError("3D000", "the database has been dropped"); // by another node
+    if (bytes === undefined) throw databaseDropped(); // by another node
     const { version } = decodeHeader(bytes);
     const cached = this.#newest.get(database);
     if (cached?.version === version) return cached;

@@ -1,11 +1,12 @@
 // Restores on in-memory tablets. The backup is a copy of all rows of another, or the same, server.
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test, vi } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { newSnapshot, rowsAt } from "../../database/held-snapshot.ts";
 import { SQL_ROWS } from "../../database/reserved-rows.ts";
 import type { RestoreSource } from "../../database/restore-source.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
+import { CatalogChange } from "../catalog/catalog-change.ts";
 import { StorageCleaner } from "../catalog/dropped-storages.ts";
 import type { SqlRestoreRequest, SqlRestoreResult } from "../contract/sql-restore.ts";
 import { MemoryServer, type TestSession, withChunksOf } from "../session/testing/memory-server.ts";
@@ -164,6 +165,20 @@ test("restored-table/same-keys: a function or collation of an index or a partiti
   for (const name of ["filtered", "split"]) expect(await outcome(name)).toMatch(/function "public.g" has changed/);
   expect(await outcome("sorted")).toMatch(/the collation "public.c" has changed/);
   expect(await outcome("checked")).toBe("restored");
+});
+
+test("a restore fails if the receiving database is dropped just before the table is published", async () => {
+  const { server, backup } = await start("create table t (n int)");
+  await (await server.connect()).run("create database other");
+  const begin = CatalogChange.begin.bind(CatalogChange);
+  using _ = vi.spyOn(CatalogChange, "begin").mockImplementationOnce(async (oid, store, ...rest) => {
+    await store.dropDatabase({ oid, name: "other", owner: "" });
+    return await begin(oid, store, ...rest);
+  });
+  await expect(restore(server, sourceOf(backup), { ...table("t"), intoDatabase: "other" })).rejects.toMatchObject({
+    code: "REQUEST_INVALID",
+    message: "Cannot restore: the database has been dropped",
+  });
 });
 
 const NUMBERS =
