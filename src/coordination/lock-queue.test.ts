@@ -118,60 +118,6 @@ describe("Lock", () => {
     expect(await f.values("job/a2")).toHaveLength(1);
   });
 
-  test("a cancelled call that is applied after its retry does not make the retry fail", async () => {
-    const f = await open();
-    await lock(f, 1);
-    const propose = f.group.submit.bind(f.group);
-    const held: (() => void)[] = [];
-    f.group.submit = (...proposal) => void held.push(() => propose(...proposal));
-    const controller = new AbortController();
-    const stale = expect(lock(f, 2, controller.signal)).rejects.toMatchObject({ message: "context canceled" });
-    await settle();
-    controller.abort();
-    f.group.submit = propose;
-    const retry = Promise.allSettled([lock(f, 2)]);
-    await settle();
-    for (const late of held) late();
-    await stale;
-    await settle();
-    await unlock(f, 1);
-    expect(await retry).toMatchObject([{ value: { key: b("job/a2") } }]);
-    expect(await f.values("job/a2")).toHaveLength(1);
-    expect(f.coordination.watches.counts).toEqual({ streams: 0, watchers: 0, unsynced: 0 });
-  });
-
-  test.each(["its key was deleted", "its lease has ended", "a later call has held and released the lock"])(
-    "a waiting call does not enter the queue again if %s",
-    async (cause) => {
-      const f = await open();
-      await lock(f, 1);
-      const calls = [lock(f, 2)];
-      await settle();
-      if (cause !== "its key was deleted") calls.push(lock(f, 2));
-      const ended = Promise.allSettled(calls);
-      await settle();
-      f.group.readsHeld = true;
-      if (cause.includes("released")) await unlock(f, 1);
-      if (cause.includes("lease has")) await f.coordination.leases.revoke(LeaseRevokeRequest.make({ id: lease(2) }));
-      else await unlock(f, 2);
-      f.group.releaseReads();
-      expect(await ended).toMatchObject(calls.map(() => ({ reason: { code: "LOCK_SESSION_EXPIRED" } })));
-      expect(await f.values("job/a2")).toEqual([]);
-    },
-  );
-
-  test("a waiting call fails if its key is deleted, and that revision is compacted at once", async () => {
-    const f = await open();
-    await lock(f, 1);
-    const ended = Promise.allSettled([lock(f, 2)]);
-    await settle();
-    f.group.readsHeld = true;
-    await unlock(f, 2);
-    await f.coordination.kv.compact(CompactionRequest.make({ revision: f.store.revision, physical: true }));
-    f.group.releaseReads();
-    expect(await ended).toMatchObject([{ reason: { code: "LOCK_SESSION_EXPIRED" } }]);
-  });
-
   test("a repeated call that is cancelled while it waits leaves the queue", async () => {
     const f = await open();
     await lock(f, 1);

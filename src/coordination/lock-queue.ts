@@ -19,9 +19,6 @@
  *     revision 13   the client repeats the call on node 1, which writes jobs/9 again and later returns with the lock
  *                   node 2 resumes and finds the connection closed. jobs/9 has changed since 12, so it stays.
  *
- * If the paused call writes the key last, it cannot tell whether the other call still waits, and deletes the key. The
- * other call then enters the queue again, at its end.
- *
  * Replacing the value of a key takes a second command, as in etcd, which is sent only if the caller still waits. The
  * first command of an abandoned campaign may be applied much later, and must not overwrite a value proclaimed since.
  */
@@ -29,7 +26,7 @@ import { assert } from "../base/assert.ts";
 import { concatBytes, utf8 } from "../base/bytes.ts";
 import { messageOf } from "../base/errors.ts";
 import type { CallOptions } from "../group/handle.ts";
-import { EtcdError, type EtcdErrorCode } from "./etcd-error.ts";
+import { EtcdError } from "./etcd-error.ts";
 import type { KvService } from "./kv-service.ts";
 import type { LeaseService } from "./lease-service.ts";
 import {
@@ -99,38 +96,14 @@ export class LockQueue {
     signal: AbortSignal,
     use: (entry: LockQueueEntry, becomeHolder: () => Promise<ResponseHeader | undefined>) => Promise<T>,
   ): Promise<T> {
-    const { name, expired } = request;
-    for (let entry = await this.#createKey(request, signal); ; ) {
-      const current = entry;
-      try {
-        const result = await use(current, () => this.#becomeHolder(name, current, expired, signal));
-        signal.throwIfAborted(); // the caller would not get the result
-        return result;
-      } catch (error) {
-        await this.#deleteKey(name, current);
-        if (!isEtcdError(error, expired) || !(await this.#wasWithdrawn(name, current, signal))) throw error;
-      }
-      entry = await this.#createKey({ ...request, lease: current.lease }, signal).catch((error: unknown) => {
-        throw isEtcdError(error, "LEASE_NOT_FOUND") ? new EtcdError(expired) : error;
-      });
-    }
-  }
-
-  /**
-   * Whether a later call may have deleted the key of `entry`, which is gone: that call has written it, and it was still
-   * waiting. The key of a holder was deleted by its client, who does not expect it to return.
-   */
-  async #wasWithdrawn(name: Uint8Array, entry: LockQueueEntry, signal: AbortSignal): Promise<boolean> {
-    const deletion = await this.watchKey(entry.key, entry.modRevision + 1, signal).waitFor("DELETE");
-    if (deletion?.kv === undefined) return false;
-    const revision = deletion.kv.modRevision - 1;
+    const { name } = request;
+    const entry = await this.#createKey(request, signal);
     try {
-      const [own] = (await this.#kv.range(RangeRequest.make({ key: entry.key, revision }), { signal })).kvs;
-      if (own === undefined || own.modRevision === entry.modRevision) return false;
-      const [holder] = (await this.#kv.range(RangeRequest.make({ ...firstOf(name), revision }), { signal })).kvs;
-      return holder?.createRevision !== entry.revision;
+      const result = await use(entry, () => this.#becomeHolder(name, entry, request.expired, signal));
+      signal.throwIfAborted(); // the caller would not get the result
+      return result;
     } catch (error) {
-      if (isEtcdError(error, "COMPACTED")) return false;
+      await this.#deleteKey(name, entry);
       throw error;
     }
   }
@@ -260,8 +233,6 @@ export class LockQueue {
 export function createdAt(key: Uint8Array, revision: number) {
   return { target: CompareTarget.CREATE, key, targetUnion: { type: "createRevision", value: revision } } as const;
 }
-
-const isEtcdError = (error: unknown, code: EtcdErrorCode): boolean => error instanceof EtcdError && error.code === code;
 
 /** etcd's clients compute the same keys. Go also prints a negative id with a minus sign. */
 function keyOf(name: Uint8Array, lease: bigint): Uint8Array {

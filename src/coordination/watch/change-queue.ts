@@ -54,17 +54,15 @@ export class ChangeQueue {
     });
   }
 
-  /** Waits for an event of this type. Undefined: the history that would contain it is compacted. Closes the queue. */
-  async waitFor(type: keyof typeof EventType): Promise<Event | undefined> {
+  /** Waits for an event of this type, or until the history that would contain it is compacted. Closes the queue. */
+  async waitFor(type: keyof typeof EventType): Promise<void> {
     try {
       for (;;) {
         const { events } = await this.next();
-        const found = events.find((event) => event.type === EventType[type]);
-        if (found !== undefined) return found;
+        if (events.some((event) => event.type === EventType[type])) return;
       }
     } catch (error) {
       if (!(error instanceof EtcdError) || error.code !== "COMPACTED") throw error;
-      return undefined;
     } finally {
       this.close();
     }
