@@ -101,8 +101,8 @@ async function recovered(disk: FakeDisk, cluster = "althing") {
       open: async () => ({ ports: to, engines: memoryEngineOpener(to) }),
       keepRevisions: true, // to compare it
     });
-    const { groups, lostKeys, keyspace, members } = survivor;
-    return { disk: target, made, groups, lostKeys, unfinished: keyspace.unfinished, members };
+    const { groups, lostKeys, hasMovedKeys, keyspace, members } = survivor;
+    return { disk: target, made, groups, lostKeys, hasMovedKeys, unfinished: keyspace.unfinished, members };
   } finally {
     await survivor.close();
   }
@@ -522,8 +522,8 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
     await world.stop(holder);
     await stop(world, [...all.slice(0, 3), ...(await restarted(world, [harmed]))]);
 
-    const { groups, lostKeys, disk } = await recovered(harmed.disk);
-    expect(lostKeys).toEqual([]);
+    const { groups, lostKeys, hasMovedKeys, disk } = await recovered(harmed.disk);
+    expect([lostKeys, hasMovedKeys]).toEqual([[], false]);
     expect(groups.at(-1)).toMatchObject({ group: first.tablet, range: { from: at, to: undefined }, isDamaged: true });
     const alone = await world.start(harmed.config, disk);
     const values = await world.settled(databaseOf(alone).getMany(["a", "deleted", "row"]));
@@ -553,7 +553,9 @@ describe.each(upperLayerEngines)("nodes that have lost their logs, on %s", (cons
     await stop(world, [...all.slice(0, 3), ...again]);
 
     expect(await recoveredValues(world, harmed)).toEqual(["old", "stored"]);
-    expect((await recovered(harmed.disk)).groups.slice(1)).toMatchObject([{ group: first.tablet, isDamaged: true }]);
+    const { groups, hasMovedKeys } = await recovered(harmed.disk);
+    expect(groups.slice(1)).toMatchObject([{ group: first.tablet, isDamaged: true }]);
+    expect(hasMovedKeys).toBe(true);
   });
 
   test("retained-state/own-registry without the file groups, the tablets are reported as damaged", async () => {

@@ -73,6 +73,8 @@ export interface SurvivingNode {
   readonly keyspace: SurvivingKeyspace;
   /** The key ranges for which this node has no tablet. Their values are lost. */
   readonly lostKeys: readonly KeyRange[];
+  /** Some keys are read from a retained tablet that has moved off the node since. They may be arbitrarily old. */
+  readonly hasMovedKeys: boolean;
   /** The meta group first, then the tablets ordered by id. */
   readonly groups: readonly SurvivingGroup[];
   /** The size of all data in the engines. A copy needs about as much, or less. */
@@ -135,8 +137,10 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
   const self = members.find(({ id }) => id === identity.nodeId);
   const hasKeyspace = groups.length > 1 || TabletMap.from(store.directory).isBootstrapped;
   const lostKeys = hasKeyspace ? keyspace.missing : [];
+  const hasMovedKeys = tablets.some(({ isOutdated }) => isOutdated);
   const opened = scope.move();
-  return { identity, members, self, store, keyspace, lostKeys, groups, usedBytes, close: () => opened.close() };
+  const close = (): Promise<void> => opened.close();
+  return { identity, members, self, store, keyspace, lostKeys, hasMovedKeys, groups, usedBytes, close };
 }
 
 interface FoundTablet extends SurvivingState {

@@ -79,6 +79,11 @@ export async function recover(context: CommandContext, name: string, options: Re
         next: "review the list above, then add --force to continue without them; nothing was changed",
       });
     }
+    if (survivor.hasMovedKeys && options.force !== true) {
+      throw new CliFailure("conflict", `Cannot recover all of ${name}: it has only an old copy of some keys`, {
+        next: "review the list above, then add --force to continue with their old values; nothing was changed",
+      });
+    }
     const blobDirs = await blobDirsOf(from);
     const recovered = await writeDataDirectory(context, { survivor, from, to, cluster, ports });
     output.record({
