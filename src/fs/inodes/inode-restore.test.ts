@@ -5,6 +5,7 @@ import { encodeTuple, type Tuple } from "../../keyspace/tuple.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { storedRows } from "../namespace/transaction-rows.ts";
+import { stagingName } from "../objects/bucket-names.ts";
 import { abandonBucket, type BucketSource, restoreBucket } from "../objects/bucket-restore.ts";
 import { BucketTable } from "../objects/bucket-table.ts";
 import { InodeModel } from "../testing/inode-model.ts";
@@ -99,6 +100,20 @@ it("bucket-restore/atomic: a delayed attempt does not publish a bucket that is b
     const isAbandoned = await abandonBucket(store, "1", "copy");
     expect(await bucketsOf(world)).toEqual(["photos"]);
     expect(isAbandoned).toBe(true);
+  }));
+
+it("bucket-restore/atomic: a delayed attempt does not publish a staging bucket that was created again", () =>
+  inWorld(async (world, paths) => {
+    const { store } = world;
+    await paths.create("a");
+    const commit = async (): Promise<void> => {
+      await abandonBucket(store, "1", "copy");
+      await store.stageBucket(stagingName("1"), "copy");
+    };
+    const control = { id: "1", signal: new AbortController().signal, progress: () => {}, commit };
+    const delayed = restoreBucket(store, { bucket: "photos", newName: "copy" }, await backupOf(world), control);
+    await expect(delayed).rejects.toMatchObject({ code: "NOT_FOUND" });
+    expect(await bucketsOf(world)).not.toContain("copy");
   }));
 
 it("abandonBucket() keeps and reports a bucket that was published", () =>

@@ -30,11 +30,14 @@ import { byteCountOf, extentsOfLayout, type StoredContent } from "./stored-conte
 /** The part of `DatabaseObjectStore` that a restore uses. */
 export interface RestoredBuckets
   extends Pick<ObjectStore, "contents" | "encryption" | "put" | "get" | "delete" | "list" | "deleteBucket"> {
-  /** Creates the staging bucket unless it exists. False: it has become `name`. Fails with ALREADY_EXISTS. */
-  stageBucket(staging: string, name: string): Promise<boolean>;
-  /** `root`: the row of the root directory. Fails with ALREADY_EXISTS. */
+  /**
+   * Creates the staging bucket unless it exists, and returns its id. Undefined: it has become `name`. Fails with
+   * ALREADY_EXISTS.
+   */
+  stageBucket(staging: string, name: string): Promise<string | undefined>;
+  /** `root`: the row of the root directory. Fails with ALREADY_EXISTS, or NOT_FOUND if the bucket was discarded. */
   publishBucket(
-    staging: string,
+    staged: { readonly staging: string; readonly id: string },
     name: string,
     old: Pick<BucketRow, "owner" | "settings">,
     root?: Uint8Array,
@@ -69,7 +72,7 @@ export async function restoreBucket(
   }
   const old = decodeBucket(stored);
   const staging = stagingName(control.id);
-  const isStaged = await store.stageBucket(staging, newName);
+  const id = await store.stageBucket(staging, newName);
   const paths = await folderPaths(source, old.id);
   let [objects, totalBytes, doneBytes] = [0, 0, 0];
   for await (const page of objectsIn(source, paths)) {
@@ -89,7 +92,7 @@ export async function restoreBucket(
   const warnings = isLessened ? ["The bucket policy and lifecycle rules are not restored under another name"] : [];
   if (isCopy && objectLock !== undefined) warnings.push("Object lock is not restored under another name");
   if (old.subscribers !== undefined) warnings.push("Notifications and the subscriptions of sagas are not restored");
-  if (!isStaged) return { name: newName, objects, warnings };
+  if (id === undefined) return { name: newName, objects, warnings };
   for await (const page of objectsIn(source, paths)) {
     const queue = page.values();
     const copyAll = async (cached: BucketSource): Promise<void> => {
@@ -113,7 +116,7 @@ export async function restoreBucket(
   }
   const [root] = await valuesBelow(source, rootDirectoryKey(bucket));
   await control.commit({ name: newName, count: objects, warnings });
-  await store.publishBucket(staging, newName, { owner: old.owner, settings }, root); // bucket-restore/atomic
+  await store.publishBucket({ staging, id }, newName, { owner: old.owner, settings }, root); // bucket-restore/atomic
   return { name: newName, objects, warnings };
 }
 

@@ -333,27 +333,28 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   /** Implements `RestoredBuckets`. */
-  stageBucket(staging: string, name: string): Promise<boolean> {
+  stageBucket(staging: string, name: string): Promise<string | undefined> {
     return this.#changeBuckets(staging, async (rows) => {
-      if (await isRestored(rows, staging, name)) return false;
-      if ((await rows.get(bucketKey(staging))) !== undefined) return true;
+      if (await isRestored(rows, staging, name)) return undefined;
+      const staged = await rows.get(bucketKey(staging));
+      if (staged !== undefined) return decodeBucket(staged).id;
       const { newId, clock } = this.#parts;
       const row = { id: newId(), createdMs: clock.wallMs(), owner: "", settings: firstSettings, quotaNumber: 0 };
       rows.put(bucketKey(staging), encodeBucket(row));
-      return true;
+      return row.id;
     });
   }
 
   /** bucket-restore/atomic */
   async publishBucket(
-    staging: string,
+    { staging, id }: { readonly staging: string; readonly id: string },
     name: string,
     old: Pick<BucketRow, "owner" | "settings">,
     root?: Uint8Array,
   ): Promise<void> {
     await this.#changeBuckets(name, async (rows) => {
       if (await isRestored(rows, staging, name)) return;
-      const row = await bucketIn(rows, staging);
+      const row = await bucketIn(rows, staging, id); // an even older attempt may have created it again, empty
       rows.put(
         bucketKey(name),
         encodeBucket({ ...row, ...old, quotaNumber: row.quotaNumber + 1, restoredAs: staging }),
