@@ -11,6 +11,7 @@ import { AlthingError } from "../../src/base/errors.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { replicationAdvice } from "../../src/client/health/replication-advice.ts";
 import type { ConsensusEngine } from "../../src/config/node-config.ts";
+import { isJoint, isVoter } from "../../src/consensus/contract/configuration.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import { ignoreOperatingError } from "../../src/group/ignore-operating-error.ts";
 import { EVERY_KEY } from "../../src/keyspace/key-range.ts";
@@ -251,6 +252,29 @@ describe.for(["raft", "paxos"] as const)("%s, replicas/demoted-first: a tablet w
       await on(node, () => deleted.resolve());
     }),
   );
+
+  test("keeps the damaged replica until its demotion is committed", () =>
+    playWithTwoVoters(consensus, async (on, client) => {
+      const uncommitted: number[] = [];
+      await on(3, ({ group, contains }) => {
+        const [changeMembers, close] = [group.changeMembers.bind(group), group.close.bind(group)];
+        const timedOut = new Deferred<never>();
+        group.changeMembers = (...request) => Promise.race([changeMembers(...request), timedOut.promise]);
+        group.onChange(() => {
+          const { configuration } = group.status();
+          if (!isJoint(configuration) && !isVoter(configuration, nodeId(3)))
+            timedOut.reject(new AlthingError("OUTCOME_UNKNOWN", "Cannot change the members: no response"));
+        });
+        group.close = (options) => {
+          const { configurationIndex, commit } = group.status();
+          uncommitted.push(Math.max(0, configurationIndex - commit));
+          return close(options);
+        };
+        contains(badChecksum);
+      });
+      await client.sleep(5_000);
+      expect(new Set(uncommitted)).toEqual(new Set([0]));
+    }));
 });
 
 /** Shrinks the tablet of `y` from nodes 2 and 3 to node 2. `arrange` decides when node 2 finds its replica corrupt. */

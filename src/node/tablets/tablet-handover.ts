@@ -56,7 +56,7 @@ export async function handOverTablets({ tablets, calls, clock }: HandoverOptions
       }
       await sleep(clock, POLL_MS);
     }
-    const wasAttempted = await server.lockGate.closeDuring(() => replica.group.handOver(except));
+    const wasAttempted = await server.lockGate.closeDuring(() => replica.group.handOver({ except }));
     if (leftMs() <= 0 || (!wasAttempted && replica.group.isLeader)) staying.add(tablet);
   };
   const isMovable = (tablet: TabletService): boolean =>

@@ -431,16 +431,21 @@ export function isOnlyVoter({ members, nodeId }: TabletGroup): boolean {
   return voters.length === 1 && voters[0]?.id === nodeId;
 }
 
-/** replicas/demoted-first. A replica that lacks entries which it has acknowledged does not vote anyway. */
+/**
+ * replicas/demoted-first. A replica that lacks entries which it has acknowledged does not vote anyway. Until the
+ * demotion is committed, the other voter may lose it in a crash.
+ */
 function isVoteNeeded(group: TabletGroup): boolean {
-  const { configuration, damaged } = group.status();
-  const halves = [incomingVoters(configuration), configuration.outgoing];
-  return !damaged && halves.some((voters) => voters.length === 2 && voters.includes(group.nodeId));
+  const { configuration, configurationIndex, commit, damaged } = group.status();
+  if (damaged) return false;
+  const incoming = incomingVoters(configuration);
+  if (configurationIndex > commit && incoming.length === 1 && !incoming.includes(group.nodeId)) return true;
+  return [incoming, configuration.outgoing].some((voters) => voters.length === 2 && voters.includes(group.nodeId));
 }
 
 /** replicas/demoted-first. One attempt. The leader's controller allows the promotion after the rebuild. */
 async function becomeLearner(group: TabletGroup): Promise<void> {
-  await group.handOver();
+  await group.handOver({ wakes: true });
   if (group.isLeader) return;
   const demote = (member: Member): Member =>
     member.id === group.nodeId ? { ...member, role: "learner", promote: false } : member;
