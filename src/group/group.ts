@@ -378,7 +378,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
    * Transfers the leadership, if this node has it, to the most up-to-date voter. False: it was not attempted. Without
    * `wakes`, a saturated node skips a quiescent group.
    */
-  async handOver({ except, wakes = false }: { except?: readonly NodeId[]; wakes?: boolean }): Promise<boolean> {
+  async handOver({ except, wakes = false }: { except?: readonly NodeId[]; wakes?: boolean } = {}): Promise<boolean> {
     if (wakes) this.#quiescence.wake("it is needed");
     const isSkipped = this.#quiescence.isQuiescent && this.#quiescence.isSaturated; // as in `close`
     return this.isLeader && !this.#driver.closed && !isSkipped && (await this.#admin.handOver(except));

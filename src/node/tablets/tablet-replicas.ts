@@ -432,7 +432,7 @@ export function isOnlyVoter({ members, nodeId }: TabletGroup): boolean {
 }
 
 /**
- * replicas/demoted-first. A replica that lacks entries which it has acknowledged does not vote anyway. Until the
+ * For replicas/demoted-first. A replica that lacks entries which it has acknowledged does not vote anyway. Until the
  * demotion is committed, the other voter may lose it in a crash.
  */
 function isVoteNeeded(group: TabletGroup): boolean {
