@@ -1,10 +1,15 @@
 /** Splits, merges and moves that the cluster plans cost no transaction its locks (tablet-control/drain-locks). */
-import { expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
+import type { SqlSession } from "../../src/sql/contract/sql-session.ts";
+import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import type { PlainTransaction } from "../../src/txn/transaction-service.ts";
 import { keyspaceScenario } from "./lib/keyspace-scenario.ts";
+import { openSession, rowsOf } from "./lib/sql-load.ts";
+
+beforeAll(loadParser);
 
 interface Story {
   /** Begins a transaction with a lock of the key. */
@@ -17,6 +22,8 @@ interface Story {
   overlap(ms: number): Promise<readonly string[]>;
   /** Moves the first tablet away from its leader. */
   move(): Promise<void>;
+  /** Runs a query in the SQL session with this number, which stays open. Returns its first value. */
+  query(session: number, text: string): Promise<unknown>;
   sleep(ms: number): Promise<void>;
   tablets(): Promise<number>;
   members(): Promise<number>;
@@ -53,6 +60,7 @@ async function play(durationMs: number, story: (steps: Story) => Promise<void>, 
       const commit: Story["commit"] = (transaction) => call(async () => (await transaction.commit([])).type);
       await call(({ keyspace }) => keyspace.bootstrap());
       await client.sleep(500);
+      const sessions: SqlSession[] = [];
       await story({
         lock,
         commit,
@@ -78,10 +86,13 @@ async function play(durationMs: number, story: (steps: Story) => Promise<void>, 
             const others = group.members.map(({ id }) => id).filter((id) => id !== group.leader);
             await keyspace.admin.move(tablet, others);
           }),
+        query: (number, text) =>
+          call(async ({ sql }) => (await rowsOf((sessions[number] ??= await openSession(sql)), text))[0]?.[0]),
         sleep: (ms) => client.sleep(ms),
         tablets: () => call(async ({ keyspace }) => keyspace.descriptors.length),
         members: () => call(async ({ keyspace }) => (await keyspace.admin.tablets())[0]?.leading?.members.length ?? 0),
       });
+      await call(() => Promise.all(sessions.map((session) => session.close())));
       isTold = true;
     },
   });
@@ -144,5 +155,19 @@ test("tablet-control/drain-locks: a leader that is moved away waits for a long t
     const [outcomes, outcome] = await Promise.all([overlap(15_000), sleep(5_000).then(() => commit(long))]);
     expect([...outcomes, outcome]).toEqual(["committed", "committed"]);
     expect(await members()).toBe(2);
+  });
+});
+
+test("tablet-control/drain-locks: a leader that is moved away does not wait for an advisory lock, which stays held", async () => {
+  await play(30_000, async ({ query, move, sleep, members }) => {
+    const tryLock = "select pg_try_advisory_lock(7)";
+    expect(await query(0, tryLock)).toBe(true);
+    await sleep(2_000);
+    await move();
+    await sleep(5_000);
+    expect(await members()).toBe(2);
+    await sleep(10_000);
+    expect([await query(1, tryLock), await query(0, "select pg_advisory_unlock(7)")]).toEqual([false, true]);
+    expect(await query(1, tryLock)).toBe(true);
   });
 });

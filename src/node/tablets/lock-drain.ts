@@ -5,7 +5,7 @@
  *
  * A busy tablet is never free of locks on its own. So for up to a second only transactions that already hold a lock
  * there get new ones. This is not attempted while a long transaction holds one of the locks, because all others would
- * wait in vain.
+ * wait in vain. Advisory locks survive the change, so it does not wait for their row locks.
  *
  * Example: a tablet is to be split at "m".
  *     0.00 s  T1 holds a lock on "p". It may be a long transaction, so nothing happens.
@@ -13,6 +13,7 @@
  *     2.05 s  T2 has committed. The gate closes for all, and the tablet is split. T3 gets its lock from the new tablet.
  */
 import type { Clock } from "../../ports/clock.ts";
+import { isAdvisoryHint } from "../../sql/contract/advisory-keys.ts";
 import type { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 
@@ -58,7 +59,7 @@ export class LockDrain {
   step(from?: Uint8Array): DrainVerdict {
     const server = this.#server;
     const nowMs = this.#clock.monotonicMs();
-    const holders = new Set(server.lockHolders(from));
+    const holders = new Set(server.lockHolders(from, isAdvisoryHint));
     if (holders.size === 0) return this.#proceed();
     const wait = (this.#wait ??= { sinceMs: nowMs, seen: holders, seenMs: nowMs, triedMs: Number.NEGATIVE_INFINITY });
     if (nowMs - wait.triedMs < DRAIN_MS) return "draining";

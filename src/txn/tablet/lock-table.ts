@@ -61,6 +61,9 @@ export interface LockRequest {
   readonly epoch?: LockEpoch;
 }
 
+/** Receives a key with one character per byte. */
+export type KeyFilter = (name: string) => boolean;
+
 export type LockReply = "granted" | "waiting" | "full";
 
 export interface WaitEdge {
@@ -320,19 +323,19 @@ export class LockTable {
     return locks === undefined ? NO_NAMES : [...locks].map(({ name }) => name);
   }
 
-  /** All transactions that hold or wait. */
-  transactions(): Iterable<TransactionId> {
-    const all = new Set(this.#held.keys());
-    for (const { transaction } of this.#waiters.values()) all.add(transaction);
+  /** All transactions that hold or wait. With `isIgnored`, for at least one other key. */
+  transactions(isIgnored?: KeyFilter): Iterable<TransactionId> {
+    const all = new Set(isIgnored === undefined ? this.#held.keys() : this.holdersFrom("", isIgnored));
+    for (const { transaction, name } of this.#waiters.values()) if (isIgnored?.(name) !== true) all.add(transaction);
     return all;
   }
 
   /** Returns the transactions that hold a key at or above `from`. */
-  holdersFrom(from: string): readonly TransactionId[] {
+  holdersFrom(from: string, isIgnored?: KeyFilter): readonly TransactionId[] {
     const found: TransactionId[] = [];
     for (const [transaction, locks] of this.#held) {
       for (const { name } of locks) {
-        if (name < from) continue;
+        if (name < from || isIgnored?.(name) === true) continue;
         found.push(transaction);
         break;
       }

@@ -42,7 +42,7 @@ import type {
 } from "../tablet-protocol.ts";
 import { TOO_MANY_LOCKS, type TxnLimits } from "../txn-limits.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
-import { LockTable, type RunHolders, type WaitEdge } from "./lock-table.ts";
+import { type KeyFilter, LockTable, type RunHolders, type WaitEdge } from "./lock-table.ts";
 import { valueOf } from "./stored-value.ts";
 import { TransactionHeartbeats } from "./transaction-heartbeats.ts";
 import { intentOn, intentStrength } from "./transaction-records.ts";
@@ -113,8 +113,9 @@ export class RowLocks {
   /**
    * Returns the transactions that hold or wait for a lock. With `from`, those that hold a lock at or above this key.
    */
-  transactions(from?: Uint8Array): Iterable<TransactionId> {
-    return from === undefined ? this.#table.transactions() : this.#table.holdersFrom(this.#port.latin1(from));
+  transactions(from?: Uint8Array, isIgnored?: KeyFilter): Iterable<TransactionId> {
+    const table = this.#table;
+    return from === undefined ? table.transactions(isIgnored) : table.holdersFrom(this.#port.latin1(from), isIgnored);
   }
 
   get waiting(): number {

@@ -79,7 +79,7 @@ import {
   recordReads,
 } from "./leader-reads.ts";
 import { DONE, FORBIDDEN, responseFor, SEALED, STOPPED, UNKNOWN, YES } from "./leader-responses.ts";
-import type { WaitEdge } from "./lock-table.ts";
+import type { KeyFilter, WaitEdge } from "./lock-table.ts";
 import { type RightMerge, rightMergeOf } from "./merge-records.ts";
 import { requestError } from "./request-check.ts";
 import { RowLocks } from "./row-locks.ts";
@@ -183,8 +183,8 @@ export class TabletLeader {
     return { locks: this.#locks.size, waiting, inFlight, abandoned: this.#inFlight.abandoned + this.#runs.abandoned };
   }
 
-  lockHolders(from?: Uint8Array): Iterable<TransactionId> {
-    return this.#locks.transactions(from);
+  lockHolders(from?: Uint8Array, isIgnored?: KeyFilter): Iterable<TransactionId> {
+    return this.#locks.transactions(from, isIgnored);
   }
 
   /** Returns the wait-for edges of transactions that have waited for a lock since `sinceMs` or longer. */

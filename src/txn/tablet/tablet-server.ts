@@ -62,6 +62,7 @@ import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events
 import { type FreshTimestamps, LeaderLifecycle } from "./leader-lifecycle.ts";
 import { STOPPED, UNKNOWN } from "./leader-responses.ts";
 import { LockGate } from "./lock-gate.ts";
+import type { KeyFilter } from "./lock-table.ts";
 import { type PendingRequest, PendingRequests } from "./pending-requests.ts";
 import { StuckTransactions } from "./stuck-transactions.ts";
 import { addsData, type TabletCommand, type TabletResult } from "./tablet-command.ts";
@@ -316,8 +317,8 @@ export class TabletServer {
   }
 
   /** Transactions that hold a row lock here, or wait for one. With `from`, those that hold one from this key on. */
-  lockHolders(from?: Uint8Array): Iterable<TransactionId> {
-    return this.#lifecycle.leader?.lockHolders(from) ?? [];
+  lockHolders(from?: Uint8Array, isIgnored?: KeyFilter): Iterable<TransactionId> {
+    return this.#lifecycle.leader?.lockHolders(from, isIgnored) ?? [];
   }
 
   /** Transactions that have prepared here or wait for a lock, oldest first. */
