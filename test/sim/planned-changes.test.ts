@@ -162,6 +162,7 @@ test("tablet-control/drain-locks: a leader that is moved away does not wait for 
   await play(30_000, async ({ query, move, sleep, members }) => {
     const tryLock = "select pg_try_advisory_lock(7)";
     expect(await query(0, tryLock)).toBe(true);
+    await query(0, "select pg_advisory_lock(8)"); // a second lock also takes a key for deadlock detection
     await sleep(2_000);
     await move();
     await sleep(5_000);

@@ -3,11 +3,13 @@
 /** The prefix of `advisoryKey` without the database, with one character per byte. */
 const PREFIX = "\x60\0\0\0\0\xff\xff\xff\xfd";
 const NAME_OFFSET = PREFIX.length + 4;
+const HINTS = ["queue ", "presence ", "waiter "];
 
 /**
- * Whether `name`, a key with one character per byte, is the queue of an advisory lock or the presence of its holder. A
- * session holds row locks on these keys for as long as it likes, and is not harmed by losing them (ADR 42).
+ * Whether `name`, a key with one character per byte, is the queue of an advisory lock, the presence of its holder or
+ * the private key of a waiter. A session may hold row locks on them indefinitely, and is not harmed by their loss
+ * (ADR 42).
  */
 export function isAdvisoryHint(name: string): boolean {
-  return name.startsWith(PREFIX) && ["queue ", "presence "].some((kind) => name.startsWith(kind, NAME_OFFSET));
+  return name.startsWith(PREFIX) && HINTS.some((kind) => name.startsWith(kind, NAME_OFFSET));
 }

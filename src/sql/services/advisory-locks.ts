@@ -152,6 +152,16 @@ export class AdvisoryLocks implements SessionWaits {
     return this.#key(`waits ${this.#newName()}`);
   }
 
+  /** For the transactions of this class. They retry if they lose their key, unlike a client's (`isAdvisoryHint`). */
+  #ownWaits(): SessionWaits {
+    return {
+      clock: this.clock,
+      hasOthers: (waiter) => this.hasOthers(waiter),
+      holders: () => this.holders(),
+      newKey: () => this.#key(`waiter ${this.#newName()}`),
+    };
+  }
+
   #newName(): string {
     return `${this.#session.processId}.${hexOf(this.#session.services.random.bytes(12))}`;
   }
@@ -216,7 +226,7 @@ export class AdvisoryLocks implements SessionWaits {
   async #enqueue(held: Held, { waits, untilMs }: Wait): Promise<boolean> {
     if (this.#held.has(nameOf({ key: held.key, isShared: !held.isShared }))) return true;
     held.queue?.rollBack();
-    held.queue = this.#forStatement(untilMs, this);
+    held.queue = this.#forStatement(untilMs, this.#ownWaits());
     const keys = [this.#key(`queue ${held.key}`)];
     const strength = held.isShared ? "share" : "update";
     if (!waits) return !(await busyKeys(held.queue, keys, strength)).includes(true);
@@ -247,7 +257,7 @@ export class AdvisoryLocks implements SessionWaits {
     }
     if (!wait.waits) return false;
     // Wait on a real lock, so that deadlock detection sees it.
-    const round = this.#forStatement(Math.min(wait.untilMs, this.clock.monotonicMs() + POLL_MS), this);
+    const round = this.#forStatement(Math.min(wait.untilMs, this.clock.monotonicMs() + POLL_MS), this.#ownWaits());
     try {
       await runAndEnd(round, (transaction) => transaction.statement().getLocked(presences(present), "share"));
     } catch (error) {
