@@ -119,6 +119,6 @@ export function defineRecover(program: Command): void {
     .argument("<source>", "the data directory of a stopped node; it is not changed")
     .option("--dir <directory>", "the data directory to create (default: only report what can be recovered)")
     .option("--cluster <name>", "the new cluster's name (default: the old one)")
-    .option("--force", "continue even if some keys were only on lost nodes")
+    .option("--force", "continue even if some keys are lost or outdated")
     .action(oneShot(async () => (await import("../commands/recover.ts")).recover));
 }
