@@ -85,7 +85,15 @@ function feedLoad(): Load & { readonly replica: FeedReplica } {
     if (client.random.chance(0.05)) replica.restart();
     const acknowledge = `select althing_acknowledge_changes('s${slots}', '${replica.position}');`;
     const text = (client.random.chance(0.3) ? acknowledge : "") + replica.query(`s${slots}`, "p");
-    const { end, value } = await inSession(client, (session) => textsOf(session, text).catch(asConflict));
+    // feed/whole-transactions: after a restart, it may have acknowledged a transaction that it is receiving again.
+    const isRepeating = replica.after.endsWith(" open") && (replica.after.split(" ")[0] ?? "") <= replica.position;
+    const failed = (error: unknown): never => {
+      if (!isRepeating || !hasState(error, "55000") || !String(error).includes("was advanced"))
+        return asConflict(error);
+      replica.restart();
+      throw new SqlError("40001", "retry");
+    };
+    const { end, value } = await inSession(client, (session) => textsOf(session, text).catch(failed));
     const page = value?.at(-1)?.[0];
     if (typeof page !== "string") return { end };
     const isCurrent = !replica.add(page);

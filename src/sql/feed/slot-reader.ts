@@ -3,7 +3,7 @@
  *
  * feed/whole-transactions. The selected changes of a transaction are followed by its commit, even if they span pages. A
  *     slot is acknowledged only up to a commit, so a new reader starts at the beginning of a transaction. A reader
- *     fails if another session acknowledges the transaction that it has returned in part.
+ *     fails if the transaction that it has returned in part is acknowledged meanwhile.
  * feed/bounded-reader. A reader holds one page. It reads the next one only when its consumer asks for it.
  */
 import { assert } from "../../base/assert.ts";
@@ -160,7 +160,7 @@ function columnsOf({ columns, schema, name }: ChangedTable, via: readonly Publis
 
 const advancedSlot = (name: string): SqlError =>
   new SqlError("55000", `replication slot "${name}" was advanced past a transaction that is still being read`, {
-    detail: "Another session has acknowledged the transaction, so its remaining changes are not available.",
+    detail: "The transaction has been acknowledged, so its remaining changes are not available.",
     hint: "Discard the changes that were received since the last commit, and read the slot again.",
   });
 
