@@ -82,6 +82,6 @@ test("a cluster grows from 3 to 9 nodes and back under load, and loses nothing",
   await load.advance();
   await load.finish();
   await surely("status");
-  expect(await surely("fs", "doctor")).toContain("Every file is fully replicated");
+  expect(await surely("fs", "doctor")).toContain("Every file has all its copies or shards");
   report("3 nodes again");
 }, 3_600_000);
