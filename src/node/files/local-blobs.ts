@@ -32,6 +32,7 @@ import {
   newReadBuffers,
   type StoredBlobs,
 } from "../../storage/blobs/blob-store.ts";
+import { isTransientDiskError } from "../small-files.ts";
 import { BlobDisks, type DisksOptions } from "./disks/blob-disks.ts";
 import type { DiskStatus } from "./disks/disk-status.ts";
 
@@ -215,7 +216,7 @@ export class LocalBlobs {
     try {
       return await work();
     } catch (error) {
-      if (hasCode(error, "DISK_FAILED")) this.#fail(error);
+      if (hasCode(error, "DISK_FAILED") && !isTransientDiskError(error)) this.#fail(error);
       throw error;
     }
   }

@@ -1,6 +1,7 @@
 /** One node's blobs on several disks. `test/sim/disks.test.ts` has whole clusters. */
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { Deferred } from "../../../base/deferred.ts";
+import { AlthingError } from "../../../base/errors.ts";
 import { MemoryDisk } from "../../../host/memory-disk.ts";
 import { TaskRegistry } from "../../../ports/task-registry.ts";
 import { FakeObserver, fakeKernels, fakeRandom } from "../../../sim/testing/fake-ports.ts";
@@ -198,6 +199,17 @@ describe("a failing disk", () => {
     await work;
     expect(all.reduce((sum, { stalled }) => sum + stalled, 0)).toBeLessThanOrEqual(14);
     expect([states(), await readable(range(120, 200))]).toEqual([`ok${",failed".repeat(8)}`, range(120, 200)]);
+  });
+
+  it.each(["data", "further"])("a read that lacks a file descriptor does not fail the %s disk", async (kind) => {
+    dataFreeBytes = kind === "data" ? GB : 0;
+    await open(kind === "data" ? {} : { "/ä": a });
+    await putAll(range(0, 4 * (OPEN_FILES_MAX + 1))); // the first segment is no longer open
+    const error = new AlthingError("DISK_FAILED", "too many open files", { details: { errno: "EMFILE" } });
+    const spy = vi.spyOn(kind === "data" ? data : base, "open").mockRejectedValue(error);
+    expect(await readable([0])).toEqual([]);
+    spy.mockRestore();
+    expect(await readable(range(0, 9))).toEqual(range(0, 9));
   });
 
   it("disk-guard/missing-segment: a deleted segment fails the disk", async () => {

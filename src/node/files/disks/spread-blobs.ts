@@ -13,6 +13,7 @@ import type { Random } from "../../../ports/random.ts";
 import { type BlobId, blobIdText } from "../../../storage/blobs/blob-id.ts";
 import type { IndexEntry } from "../../../storage/blobs/blob-index.ts";
 import type { BlobStats, BlobStore, NewBlob, StoredBlobs } from "../../../storage/blobs/blob-store.ts";
+import { isTransientDiskError } from "../../small-files.ts";
 import type { BlobDisk } from "./blob-disk.ts";
 
 export interface SpreadBlobsOptions {
@@ -212,7 +213,7 @@ async function reportingFailure<T>({ disk, store }: OpenDisk, work: Promise<T>):
   try {
     return await work;
   } catch (error) {
-    if (hasCode(error, "DISK_FAILED")) disk.fail(store, error);
+    if (hasCode(error, "DISK_FAILED") && !isTransientDiskError(error)) disk.fail(store, error);
     throw error;
   }
 }
