@@ -22,7 +22,7 @@ import type { SliceMeter } from "../../base/slices.ts";
 import { KeyValue } from "../messages.ts";
 import type { HistoryStep, StoredRecord } from "../store/history-rows.ts";
 import { FIRST_REVISION, NEVER_COMPACTED } from "../store/mvcc.ts";
-import { decodeRecord, encodeRecord, leaseKey, recordKey } from "../store/record.ts";
+import { decodeRecord, encodeRecord, leaseKey, putU64, recordKey } from "../store/record.ts";
 import { decodeSnapshotHead, type SnapshotContent, type SnapshotLease } from "../store/store-snapshot.ts";
 import type { BoltEntry } from "./bolt-page.ts";
 import type { BoltFile } from "./bolt-reader.ts";
@@ -85,10 +85,9 @@ const noName = (): string => "";
 
 function revisionBytes(main: number, sub: number, isDeleted: boolean): Uint8Array {
   const bytes = new Uint8Array(isDeleted ? REVISION_BYTES + 1 : REVISION_BYTES);
-  const view = new DataView(bytes.buffer);
-  view.setBigUint64(0, BigInt(main));
+  putU64(bytes, 0, main); // a DataView would move these few bytes off the heap, for each record
   bytes[8] = SEPARATOR;
-  view.setBigUint64(9, BigInt(sub));
+  putU64(bytes, 9, sub);
   if (isDeleted) bytes[REVISION_BYTES] = DELETED;
   return bytes;
 }

@@ -119,7 +119,8 @@ export const leaseBounds = { from: new Uint8Array([LEASES]), to: new Uint8Array(
 /** A slab for records, which all have a similar lifetime: until the next checkpoint is written. */
 const slab = new Slab();
 
-function putU64(bytes: Uint8Array, at: number, value: number): void {
+/** Writes a non-negative integer in big-endian order. */
+export function putU64(bytes: Uint8Array, at: number, value: number): void {
   let high = Math.floor(value / 0x1_0000_0000);
   let low = value >>> 0;
   for (let i = 7; i >= 4; i--) {
