@@ -506,3 +506,33 @@ test.each(["begin", "advance"] as const)(
     expect((await (await world.open()).chainFor({})).backups).toHaveLength(3);
   },
 );
+
+test("a leader that was paused does not end the hold of a running increment (history-hold/fenced)", async () => {
+  const world = new World();
+  using spy = vi.spyOn(HistoryHolds.prototype, "maintain");
+  const story = storyOf(async (client) => {
+    const { id: full } = await world.call(client, async (backups) => {
+      await backups.prepareTarget(TARGET, SECRETS);
+      return await backups.jobs.submitBackup(TARGET, { mode: "full", keepHistoryMs: 5_000 }, SECRETS);
+    });
+    await world.ended(client, full);
+    await client.sleep(1_000);
+    // The call is repeated as by a leader that was paused just before it, until the deadline of the hold had passed.
+    const late = spy.mock.calls.at(-1) ?? expect.unreachable();
+    expect(late[0]).toMatchObject([{ id: full }]);
+    world.fault = (operation) => {
+      if (operation === "list") throw new AlthingError("TIMEOUT", "Cannot list the target");
+    };
+    const increment = await world.backUp(client, "incremental", async () => {
+      for (let i = 0; i < 25; i++) {
+        if (i === 6) await world.call(client, ({ env }) => env.holds.maintain(...late));
+        await world.call(client, (_, { database }) => database.put("account/01", i));
+        await client.sleep(1_000);
+      }
+      world.fault = () => undefined;
+    });
+    expect(increment).toMatchObject({ state: "succeeded", error: null, result: { parent: full } });
+  });
+  await world.run(2, { ...calm, clock, loads: [story], durationMs: 45_000 });
+  expect((await (await world.open()).chainFor({})).backups).toHaveLength(2);
+});

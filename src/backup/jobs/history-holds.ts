@@ -8,7 +8,8 @@
  * history-hold/bounded. A hold ends at its deadline, unless a job that began before is still running. So a schedule
  *     that keeps failing does not fill the disks. Its next backup is then a full one.
  * history-hold/fenced. Only the current attempt of a job begins or ends holds. A leader that resumes after a pause
- *     would otherwise end the hold of a later backup, and the next increment could not continue the chain.
+ *     would otherwise end the hold of a later backup, and the next increment could not continue the chain. For the
+ *     same reason, the transaction that ends an unneeded hold checks again that no job or schedule needs it.
  */
 import { hasCode } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -29,6 +30,14 @@ type Attempt = Chain & Pick<RunningJob, "id" | "transaction">;
 export const HEARTBEAT_MS = 30_000;
 
 const isOfChain = (a: Chain, b: Chain): boolean => a.target === b.target && a.schedule === b.schedule;
+
+const isUsedBy = (jobs: readonly JobRow[], hold: HoldRow): boolean =>
+  jobs.some((job) => isActive(job) && (job.id === hold.id || (isOfChain(job, hold) && job.createdAtMs < hold.untilMs)));
+
+/** Whether an increment that starts now could use the hold. */
+const isAwaited = (hold: HoldRow, schedules: readonly ScheduleRow[], nowMs: number): boolean =>
+  hold.untilMs > nowMs &&
+  (hold.schedule === null || schedules.some((one) => isOfChain({ ...one, schedule: one.name }, hold)));
 
 /** Methods fail as transactions do. */
 export class HistoryHolds {
@@ -93,16 +102,11 @@ export class HistoryHolds {
     schedules: readonly ScheduleRow[],
   ): Promise<readonly HoldRow[]> {
     const [nowMs, monotonicMs] = [this.#time.nowMs(), this.#clock.monotonicMs()];
-    const active = jobs.filter(isActive);
     const isDue = monotonicMs - this.#renewedAtMs >= HEARTBEAT_MS;
     const kept: HoldRow[] = [];
     for (const hold of holds) {
-      const isUsed = active.some(
-        (job) => job.id === hold.id || (isOfChain(job, hold) && job.createdAtMs < hold.untilMs),
-      );
-      const hasOwner =
-        hold.schedule === null || schedules.some((one) => isOfChain({ ...one, schedule: one.name }, hold));
-      if (!isUsed && (hold.untilMs <= nowMs || !hasOwner)) await this.#end(hold.id);
+      const isUsed = isUsedBy(jobs, hold);
+      if (!isUsed && !isAwaited(hold, schedules, nowMs)) await this.#endUnused(hold.id, nowMs);
       else if (!isDue || (await this.#renew(hold.id, nowMs)) || isUsed) kept.push(hold);
       else await this.#end(hold.id);
     }
@@ -120,6 +124,18 @@ export class HistoryHolds {
       if (hasCode(error, "SESSION_EXPIRED")) return false;
       throw error;
     }
+  }
+
+  /** history-hold/fenced. The rows that `maintain` was given may be from before a pause. */
+  async #endUnused(id: string, nowMs: number): Promise<void> {
+    const rows = this.#rows;
+    await retryIdempotent(() =>
+      rows.db.transaction(async (tx) => {
+        const hold = (await rows.holds(tx)).find((one) => one.id === id);
+        if (hold === undefined || isUsedBy(await rows.jobs(tx), hold)) return;
+        if (!isAwaited(hold, await rows.schedules(tx), nowMs)) this.#endIn(tx, id);
+      }),
+    );
   }
 
   async #end(id: string): Promise<void> {
