@@ -4,6 +4,7 @@
  */
 import { expect, it } from "vitest";
 import { AlthingError } from "../../src/base/errors.ts";
+import { sleep } from "../../src/ports/clock.ts";
 import { JobNodes } from "./lib/job-nodes.ts";
 import type { Fault } from "./lib/saga-processes.ts";
 
@@ -87,4 +88,33 @@ it("job-master/log-before-withdrawal a paused master deletes no output of a job 
   await world.cluster.pass(4_000);
   expect([...objects], status).toEqual(atEnd);
   expect([status, reason, atEnd]).toEqual(["failed", "Cannot write it", []]);
+});
+
+it("job-stage/unknown-publish a job that loses a permission says whether its table may be loaded", async () => {
+  const denial = "Cannot run the job: its key was removed";
+  const early = new JobNodes(2);
+  early.onOrder = () => {
+    early.denials.set("a", denial);
+    return "hangs";
+  };
+  const late = new JobNodes(2);
+  const { sinkOf } = late;
+  late.sinkOf = (process) => ({
+    ...sinkOf(process),
+    deliver: async (...delivery) => {
+      await sinkOf(process).deliver(...delivery);
+      late.denials.set("a", denial);
+      await sleep(late.rig.clock, 1_000);
+    },
+  });
+  const ends = [];
+  for (const world of [early, late]) {
+    world.start("1");
+    await world.submit("a", 2, null, { loadsTable: true, sorted: -1 });
+    ends.push([(await world.ended("a")).state.reason, world.table.loads]);
+  }
+  expect(ends).toEqual([
+    [denial, []],
+    [expect.stringContaining(`Cannot tell whether table:t was written: ${denial}`), ["2 files"]],
+  ]);
 });

@@ -21,6 +21,7 @@ import { textValues } from "../../database/value-codec.ts";
 import type { JobEntry, RunningTask } from "../master/job-events.ts";
 import type { PlannedStage } from "../master/stage-planner.ts";
 import type { TaskCommand, TaskReport } from "../master/task-messages.ts";
+import { unknownOutcome } from "../output-sink.ts";
 import {
   type JobHeader,
   type JobState,
@@ -28,6 +29,7 @@ import {
   type JobSummary,
   type JobView,
   key,
+  outputOf,
   pack,
   readRow,
   rowsBelow,
@@ -173,10 +175,16 @@ export class WorkStore implements SessionStore {
     });
   }
 
-  /** Ends a job as failed, regardless of its master and of the contents of its rows. Does nothing if it has ended. */
-  async abort(job: string, reason: string, endedMs: number): Promise<void> {
+  /**
+   * Ends a job as failed, regardless of its master and of the contents of its rows. Does nothing if it has ended. If
+   * its master has begun to publish, the reason says that the output may exist (job-stage/unknown-publish).
+   */
+  async abort(job: string, detail: string, endedMs: number): Promise<void> {
     await this.#db.transaction(async (tx) => {
       if ((await tx.get(key("open", job))) === undefined) return;
+      const header = validRow<JobHeader>("job", await tx.get(key("job", job)));
+      const isUnknown = header !== undefined && (await isPublishing(tx, job, header.stages.length - 1));
+      const reason = isUnknown ? unknownOutcome(outputOf(header), detail) : detail;
       endJob(tx, job, { status: "failed", owner: "", epoch: 0, reason, counters: {}, endedMs });
     });
   }
@@ -424,6 +432,15 @@ export class WorkStore implements SessionStore {
       endJob(tx, job, { ...state, ...end });
     });
   }
+}
+
+/** Whether the log of a stage has the entry `publishing`. Only new masters and the outcome are logged after it. */
+async function isPublishing(tx: Tx, job: string, stage: number): Promise<boolean> {
+  for await (const [, text] of tx.scan({ prefix: key("log", job, stage), reverse: true })) {
+    const type = validRow<JobEntry>("log", text)?.type;
+    if (type !== "master" && type !== "ended") return type === "publishing";
+  }
+  return false;
 }
 
 function endJob(tx: Tx, job: string, state: JobState & { readonly endedMs: number }): void {

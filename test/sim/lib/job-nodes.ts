@@ -107,6 +107,8 @@ export class JobNodes implements ProcessWorld {
     fault: undefined as "rejected" | "unanswered" | undefined,
   };
   sinkOf: (process: SagaProcess) => OutputSink = (process) => this.#sink(process);
+  /** The jobs whose submitters have lost a permission, each with the reason. */
+  readonly denials = new Map<string, string>();
   #started = 0;
 
   constructor(seed: number, faults: readonly Fault[] = []) {
@@ -144,6 +146,7 @@ export class JobNodes implements ProcessWorld {
         random: this.random,
         storages: { at: (type) => Promise.resolve(type === "keyspace" ? this.#keyspace(process) : storage) },
         sinkOf: () => Promise.resolve(this.sinkOf(process)),
+        authorize: () => Promise.resolve(this.denials),
         runs: faulty<NodeRuns>(this.#runsOf(node), process, new Set()),
         openProcesses: async ({ id }, print) => {
           await process.awake();
