@@ -129,7 +129,7 @@ export async function run<R, K, V, S>(
 /**
  * Runs the job that a file exports, like `althing job run`. Fails with `AlthingError` JOB_FAILED, REQUEST_INVALID,
  * NOT_FOUND for a missing input, ALREADY_EXISTS for an existing output, ABORTED or TIMEOUT. A failed job has no output,
- * unless it fails with OUTCOME_UNKNOWN, or on the nodes with a message that begins with "Cannot tell whether".
+ * unless it fails with OUTCOME_UNKNOWN.
  */
 export async function run(file: string | URL, options?: RunJobOptions): Promise<JobResult>;
 export async function run<R, K, V, S>(

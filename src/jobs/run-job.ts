@@ -30,7 +30,7 @@ import {
 } from "../mapreduce/master/stage-planner.ts";
 import { namedLocationOf, type StagePlan, StageRun } from "../mapreduce/master/stage-run.ts";
 import { isSkipped, type StageDescription } from "../mapreduce/master/task-messages.ts";
-import type { SinkLocation } from "../mapreduce/output-sink.ts";
+import { failureCodeOf, type SinkLocation } from "../mapreduce/output-sink.ts";
 import { receiptOf, storeRows, withdrawRows } from "../mapreduce/row-output.ts";
 import { Deadline } from "../ports/deadline.ts";
 import { claimDirectory, isResumable } from "./abandoned-directories.ts";
@@ -84,7 +84,7 @@ const DISK_FACTOR = 2.1;
 
 /**
  * Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, ALREADY_EXISTS for the output, ABORTED or TIMEOUT.
- * There is then no output, except for rows that the message names. After OUTCOME_UNKNOWN the output may exist.
+ * There is then no output. After OUTCOME_UNKNOWN the output may exist.
  */
 export async function runJobFile(
   program: string | StreamingCommands,
@@ -456,7 +456,7 @@ class JobRun {
       await storeRows(await this.#storages.at(from.type), from.path, target, transact);
     } catch (cause) {
       const reason = await withdrawRows(cause, target, transact);
-      if (reason !== undefined) throw new AlthingError("JOB_FAILED", reason, { cause });
+      if (reason !== undefined) throw new AlthingError(failureCodeOf(reason), reason, { cause });
     } finally {
       journal.end();
       await forget().catch(() => undefined); // a leftover receipt is harmless

@@ -82,5 +82,12 @@ export function withRetries<T>(clock: Clock, call: () => Promise<T>, signal?: Ab
   return retry({ clock }, { ...RETRIES, signal, retryIf }, call);
 }
 
+const UNKNOWN = "Cannot tell whether ";
+
+/** The reason of a job that has failed, but may have its output. */
 export const unknownOutcome = (path: string, error: unknown): string =>
-  `Cannot tell whether ${path} was written: ${messageOf(error)}. Inspect it before you run the job again`;
+  `${UNKNOWN}${path} was written: ${messageOf(error)}. Inspect it before you run the job again`;
+
+/** The state of a failed job has only a reason, so its error code is derived from that. */
+export const failureCodeOf = (reason: string): "OUTCOME_UNKNOWN" | "JOB_FAILED" =>
+  reason.startsWith(UNKNOWN) ? "OUTCOME_UNKNOWN" : "JOB_FAILED";

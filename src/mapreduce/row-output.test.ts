@@ -128,7 +128,7 @@ test("row-output/cleanup a job that fails removes its rows, or says that it coul
   rows.failsAt = 3;
   await expect(rows.store([linesOf(49_001)], pointed)).rejects.toThrow(lost);
   rows.failsAt = 4;
-  expect(await rows.withdraw()).toMatch(/^Cannot tell. Rows may be left in keyspace:\["n"\].*db delete/);
+  expect(await rows.withdraw()).toMatch(/^Cannot tell whether keyspace:\["n"\] was written.*db delete/);
   expect(await rows.withdraw()).toBe("Cannot tell. None of its rows is there");
   expect(rows.seen.map((seen) => Number.parseInt(seen, 10))).toEqual([500, 1_000, 1_500, 1_000, 500, 0]);
 });

@@ -24,6 +24,7 @@ import { byteValues, type JsonCompatible, jsonValues } from "../database/value-c
 import { parseJson } from "../formats/text/json-lines.ts";
 import { key as jobKey } from "./cluster/job-rows.ts";
 import type { JobStorage, Transact } from "./job-storage.ts";
+import { unknownOutcome } from "./output-sink.ts";
 
 export interface RowTarget {
   readonly job: string;
@@ -128,8 +129,8 @@ export async function withdrawRows(error: unknown, target: RowTarget, transact: 
     while (receipt === WRITING) receipt = await transact(removeSome);
     return receipt === DONE ? undefined : `${reason}. None of its rows is there`;
   } catch (second) {
-    const left = `Rows may be left in keyspace:${prefix} (${messageOf(second)})`;
-    return `${reason}. ${left}: remove them with althing db delete --prefix '${prefix}' before you run the job again`;
+    const left = `Rows may be left (${messageOf(second)}), which althing db delete --prefix '${prefix}' removes`;
+    return unknownOutcome(`keyspace:${prefix}`, `${reason}. ${left}`);
   }
 }
 

@@ -24,7 +24,8 @@ export class SagaJobs implements JobRunner {
       if (type === "running") return { type };
       if (type === "done") return { type, result: { job: id, output: outputOf(header), counters } };
       const fallback = `Cannot finish the job ${id}: it ${type === "failed" ? "failed" : "was cancelled"}`;
-      return { type, reason: reason ?? fallback };
+      const { failureCodeOf } = await import("../../mapreduce/output-sink.ts");
+      return { type, reason: reason ?? fallback, mayHaveOutput: failureCodeOf(reason ?? "") === "OUTCOME_UNKNOWN" };
     } catch (error) {
       if (hasCode(error, "NOT_FOUND")) return undefined;
       throw error;

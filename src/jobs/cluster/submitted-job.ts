@@ -12,7 +12,7 @@ import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";
 import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
-import type { SinkLocation } from "../../mapreduce/output-sink.ts";
+import { failureCodeOf, type SinkLocation } from "../../mapreduce/output-sink.ts";
 import { isStaged, type JobInputs, stagingBucketOf } from "../job-locations.ts";
 import type { JobResult, JobRunEvent, SubmitOptions } from "../job-options.ts";
 import { hashOf } from "../shipped-program.ts";
@@ -100,7 +100,9 @@ export async function submitJob(
     await options.confirm?.();
     const own = { ...header, stages: await uploadSideFiles(storage, header) };
     await storage.put(file, programPath(staging));
-    await jobs.submit(own, s3);
+    await jobs.submit(own, s3).catch((error: unknown) => {
+      throw error instanceof AlthingError && error.retry === "unsafe" ? lostJob(id, error) : error;
+    });
     return id;
   } catch (error) {
     // The first error is reported. A worker removes whatever remains (job-submit/abandoned-upload).
@@ -159,6 +161,7 @@ export async function followJob(
   let isCancelled = false;
   const startedMs = performance.now();
   for (let respondedMs = startedMs; ; ) {
+    let view: JobView | undefined;
     try {
       if (signal?.aborted === true && !isCancelled) {
         await jobs.cancel(id).catch((error: unknown) => {
@@ -166,15 +169,39 @@ export async function followJob(
         });
         isCancelled = true; // not earlier: a failed call is retried
       }
-      const result = await follower.poll();
-      if (result !== undefined) return result;
+      view = await follower.poll();
       respondedMs = performance.now();
     } catch (error) {
-      const isTransient = error instanceof AlthingError && error.retry !== "never" && !hasCode(error, "ABORTED");
-      if (!isTransient || performance.now() - respondedMs > UNRESPONSIVE_MS) throw error;
+      if (!(error instanceof AlthingError)) throw error;
+      if (error.retry === "never" || performance.now() - respondedMs > UNRESPONSIVE_MS) throw lostJob(id, error);
     }
+    const result = view === undefined ? undefined : resultOf(view);
+    if (result !== undefined) return result;
     await pause(Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, (performance.now() - startedMs) / 10)));
   }
+}
+
+/** Undefined while the job is running. Fails if it has ended without success. */
+function resultOf({ header, state }: JobView): JobResult | undefined {
+  switch (state.status) {
+    case "running":
+      return undefined;
+    case "done":
+      return { output: outputOf(header), counters: state.counters, job: header.id };
+    case "failed": {
+      const reason = state.reason ?? "Cannot finish the job";
+      throw new AlthingError(failureCodeOf(reason), reason);
+    }
+    case "cancelled":
+      throw new AlthingError("ABORTED", `Cannot finish ${header.name}: it was cancelled; there is no output`);
+  }
+}
+
+/** The code of `cause`, such as UNREACHABLE or TIMEOUT, would tell the caller that the job has no output. */
+function lostJob(id: string, cause: AlthingError): AlthingError {
+  const next = "It may still write its output; check `althing job list` before you run it again";
+  const message = `Cannot determine the outcome of the job ${id}: ${cause.message}. ${next}`;
+  return new AlthingError("OUTCOME_UNKNOWN", message, { details: { job: id }, cause });
 }
 
 class Follower {
@@ -193,22 +220,11 @@ class Follower {
     this.#emit = emit;
   }
 
-  /** Undefined while the job is running. */
-  async poll(): Promise<JobResult | undefined> {
+  async poll(): Promise<JobView> {
     const view = await this.#jobs.view(this.#id);
-    const { header, state } = view;
     this.#emitProgress(view);
-    if (state.status !== "running" || this.#polls++ % 4 === 0) this.#emitLines(await this.#jobs.lines(this.#id));
-    switch (state.status) {
-      case "running":
-        return undefined;
-      case "done":
-        return { output: outputOf(header), counters: state.counters, job: this.#id };
-      case "failed":
-        throw new AlthingError("JOB_FAILED", state.reason ?? "Cannot finish the job");
-      case "cancelled":
-        throw new AlthingError("ABORTED", `Cannot finish ${header.name}: it was cancelled; there is no output`);
-    }
+    if (view.state.status !== "running" || this.#polls++ % 4 === 0) this.#emitLines(await this.#jobs.lines(this.#id));
+    return view;
   }
 
   #emitLines(lines: readonly string[]): void {

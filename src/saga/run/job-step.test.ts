@@ -144,6 +144,18 @@ test("a failed job is an abort that the saga can catch, and a rehearsal runs eac
   });
 });
 
+test("a failed job that may have its output is an abort with the code OUTCOME_UNKNOWN", async () => {
+  const rig = new SagaRig();
+  const nothing = (): Promise<void> => Promise.resolve();
+  const find = (): Promise<JobProgress> => Promise.resolve({ type: "failed", reason: "unknown", mayHaveOutput: true });
+  rig.services = { jobs: { find, submit: nothing, abandon: nothing, cancel: nothing } };
+  const report = saga("report", (ctx) =>
+    ctx.job("count", "count.ts").catch((error: Error & { code: string }) => error.code),
+  );
+  const run = await rig.until((await rig.engine([report])).start(report, undefined));
+  expect(await rig.until(run.result())).toBe("OUTCOME_UNKNOWN");
+});
+
 test("a job that loses a race is cancelled before the saga continues", async () => {
   let stop: AbortSignal | undefined;
   const jobs = ({ signal }: { readonly signal: AbortSignal }) => new Promise<never>(() => void (stop = signal));

@@ -22,7 +22,7 @@ import type { CallOutcome } from "./outcome.ts";
 export type JobProgress =
   | { readonly type: "running" }
   | { readonly type: "done"; readonly result: JobStepResult }
-  | { readonly type: "failed" | "cancelled"; readonly reason: string };
+  | { readonly type: "failed" | "cancelled"; readonly reason: string; readonly mayHaveOutput?: boolean };
 
 export interface Submitter {
   readonly signal: AbortSignal;
@@ -96,7 +96,8 @@ export class JobSteps {
       if (found === undefined) throw new Error(`the job ${id} was deleted`);
       if (found.type === "done") return found.result;
       if (found.type !== "running") {
-        const code = found.type === "failed" ? "JOB_FAILED" : "ABORTED";
+        const failed = found.mayHaveOutput === true ? "OUTCOME_UNKNOWN" : "JOB_FAILED";
+        const code = found.type === "failed" ? failed : "ABORTED";
         throw new SagaAbort(found.reason, { job: id }, { code, cause: new AlthingError(code, found.reason) });
       }
       await sleep(this.#clock, POLL_MS, signal);
