@@ -337,6 +337,21 @@ test("a JSON member with a long name fills the column with the truncated name", 
   expect((await failure(select("two.jsonl"))).code).toBe("42702");
 });
 
+test("CSV columns whose names differ only after 63 bytes are not confused", async () => {
+  const long = "größe".repeat(10);
+  await put("survey/0.csv", `id,${long}a,${long}b\n0,1,2\n`);
+  await put("survey/1.csv", `id,${long}b,${long}a\n0,4,3\n`);
+  await put("surveys/0.csv", `${long}a\n1\n`);
+  await put("surveys/1.csv", `${long}b\n2\n`);
+  const select = (path: string, columns: string): string =>
+    `select * from read_csv('s3://lake/${path}', header => true) as t(${columns})`;
+  expect(await rowsOf(select("survey/", "x int, y int, z int"))).toEqual(["(0,1,2)", "(0,3,4)"]);
+  expect(await rowsOf(select("survey/", "id int"))).toEqual(["(0)", "(0)"]);
+  expect(await rowsOf(select("surveys/0.csv", `${long}a int`))).toEqual(["(1)"]);
+  expect((await failure(select("survey/0.csv", `${long}b int`))).code).toBe("42702");
+  expect((await failure(select("surveys/", `${long}a int`))).code).toBe("22P04");
+});
+
 test("a value from the path replaces no other column of the file", async () => {
   await put("own/year=1/a.csv", "Year,FileName\n5,x.png\n");
   expect(await rowsOf("select * from read_csv('s3://lake/own/', filename => true)")).toEqual([

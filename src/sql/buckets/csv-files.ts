@@ -54,17 +54,31 @@ export function csvPump({ environment }: FileContext, file: BucketFile, separato
   });
 }
 
-/** The names of the columns that a header row defines. */
-export function headerNames(row: CsvRow, file: BucketFile): readonly string[] {
+function headerTexts(row: CsvRow, file: BucketFile): readonly string[] {
   if (row.length > COLUMNS_MAX) throw new SqlError("54011", `${urlOf(file)} has more than ${COLUMNS_MAX} columns`);
-  const texts = row.map((name) => withoutNul(name ?? "").trim());
-  return distinctNames(texts.map((text, i) => (text === "" ? `column${i}` : nameOfText(text.slice(0, 200)))));
+  return row.map((name) => withoutNul(name ?? "").trim()).map((text, i) => (text === "" ? `column${i}` : text));
+}
+
+/** The names of the columns that a header row defines. SQL truncates them to 63 bytes. */
+export function headerNames(row: CsvRow, file: BucketFile): readonly string[] {
+  return distinctNames(headerTexts(row, file).map(nameOfText));
+}
+
+/** Fails with 42702 if the name of a selected column is also what remains of another column's name. */
+function checkUnambiguous(texts: readonly string[], positions: readonly number[], file: BucketFile): void {
+  const names = texts.map(nameOfText);
+  const at = positions.find((at) => names.some((name, i) => name === names[at] && texts[i] !== texts[at]));
+  if (at === undefined) return;
+  throw new SqlError("42702", `the names of two columns are truncated to "${names[at]}"`, {
+    hint: "Read the columns by position: pass header => true, and list all of them with other names after the call.",
+    where: `${urlOf(file)}, row 1`,
+  });
 }
 
 export class CsvFiles {
   readonly #context: FileContext;
   readonly #options: CsvOptions;
-  /** The first file decides whether all have a header. */
+  /** The first file decides whether all have a header. Its names are not truncated. */
   #first: { readonly file: BucketFile; readonly names: readonly string[] | undefined } | undefined;
 
   constructor(context: FileContext, options: CsvOptions) {
@@ -104,22 +118,26 @@ export class CsvFiles {
     const names = headerNames(row, file);
     const byName = fields.map(({ name }, i) => (isFixed[i] === true ? -1 : indexOfName(names, name)));
     const hasName = byName.some((at) => at >= 0);
-    const first = (this.#first ??= { file, names: (this.#options.header ?? hasName) ? names : undefined });
+    const texts = headerTexts(row, file);
+    const fullNames = distinctNames(texts);
+    const first = (this.#first ??= { file, names: (this.#options.header ?? hasName) ? fullNames : undefined });
     if (first.names !== undefined) {
-      const [expected, found] = [new Set(first.names), new Set(names)];
-      const other = [...first.names, ...names].find((name) => expected.has(name) !== found.has(name));
+      const [expected, found] = [new Set(first.names), new Set(fullNames)];
+      const other = [...first.names, ...fullNames].find((name) => expected.has(name) !== found.has(name));
       if (other !== undefined) {
-        const reason = `only one of this file and ${urlOf(first.file)} has the column "${other}"`;
+        const reason = `only one of this file and ${urlOf(first.file)} has the column "${other.slice(0, 200)}"`;
         throw malformed(reason, `${urlOf(file)}, row 1`, "Read these files separately.");
       }
     }
     if (first.names !== undefined && hasName) {
       const lacking = fields.find((_, i) => byName[i] === -1 && isFixed[i] !== true);
       if (lacking !== undefined) throw missingColumn(urlOf(file), lacking.name, names).with({ detail: HEADER_DETAIL });
+      checkUnambiguous(texts, byName, file);
       return { positions: byName, width: row.length };
     }
     // By position in the first file. Another file may have its header in another order.
-    const moved = first.names?.map((name) => names.indexOf(name));
+    const own = new Map(fullNames.map((name, i) => [name, i]));
+    const moved = first.names?.map((name) => own.get(name));
     let width = 0;
     const positions = isFixed.map((is) => (is ? -1 : width++));
     return { positions: positions.map((at) => moved?.[at] ?? at), width };
