@@ -3,7 +3,8 @@
  * commit with its status (saga-queue/slot-with-status, saga-due/with-cause).
  *
  * A parent in this worker's memory needs no entry: it learns of its child's end directly. It is kept in memory until
- * then, and if the worker dies, the parent's replay finds that the child has ended.
+ * then, and if the worker dies, the parent's replay finds that the child has ended. That holds only if the worker owns
+ * the parent until the child's end is durable: not for a duplicate start, nor for a parent that is being suspended.
  */
 import type { Clock } from "../../ports/clock.ts";
 import { COMMON, dueRow } from "../admission/due-list.ts";
@@ -19,16 +20,19 @@ interface Departure {
   readonly hasEntries: boolean;
 }
 
+/** Returns the run if it is in memory, and its start is durable. */
+type OwnedRun = (id: string) => LiveRun | undefined;
+
 export class Departures {
   readonly #clock: Clock;
-  readonly #runs: ReadonlyMap<string, LiveRun>;
+  readonly #ownedRun: OwnedRun;
   readonly #queues: Pick<Queues, "changed" | "expect">;
   /** Runs whose last write is not acknowledged yet. */
   readonly #leaving = new Map<string, Departure>();
 
-  constructor(clock: Clock, runs: ReadonlyMap<string, LiveRun>, queues: Pick<Queues, "changed" | "expect">) {
+  constructor(clock: Clock, ownedRun: OwnedRun, queues: Pick<Queues, "changed" | "expect">) {
     this.#clock = clock;
-    this.#runs = runs;
+    this.#ownedRun = ownedRun;
     this.#queues = queues;
   }
 
@@ -37,8 +41,8 @@ export class Departures {
     const status = change.status?.status;
     if (status === undefined || (placement === undefined && !hasLocks)) return change;
     if (!hasEnded(status) && !isSuspended(status)) return change;
-    const found = placement?.parent === undefined ? undefined : this.#runs.get(placement.parent);
-    const parent = found?.isDropped === false ? found : undefined;
+    const found = placement?.parent === undefined ? undefined : this.#ownedRun(placement.parent);
+    const parent = found?.status === undefined ? undefined : found;
     if (parent !== undefined) parent.activity.holds++;
     const nowMs = Math.floor(this.#clock.wallMs());
     const place = placement && (parent === undefined ? placement : { ...placement, parent: undefined });

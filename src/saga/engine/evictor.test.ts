@@ -1,6 +1,7 @@
 /** Waiting runs leave memory, and wake up. With crashes: `test/sim/saga-waits.test.ts`. */
 import { describe, expect, it } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
+import { sleep } from "../../ports/clock.ts";
 import type { SagaContext } from "../context.ts";
 import type { JournalChange } from "../journal.ts";
 import { saga } from "../saga.ts";
@@ -136,6 +137,57 @@ it("saga-evict/no-lost-wake-up: a parent stays if its child ends after the wait 
   await rig.clock.advance(3_000);
   await rig.until(client.run("p/c").signal("end", "ü"));
   expect(await rig.until(client.run("p").result(), 10_000)).toBe("ü");
+});
+
+describe("saga-evict/no-lost-wake-up: a child wakes a parent that is in memory but not owned", () => {
+  function family() {
+    const rig = new SagaRig();
+    const end = new Deferred<string>();
+    const slow = saga("slow", (ctx) => ctx.step("work", () => end.promise));
+    const parent = saga("parent", (ctx) => ctx.child("c", slow, undefined));
+    const endChild = async (): Promise<void> => {
+      end.resolve("ü");
+      await sleep(rig.clock, 50);
+    };
+    return { rig, parent, sagas: [parent, slow], endChild };
+  }
+
+  it("during a duplicate start of the evicted parent", async () => {
+    const { rig, parent, sagas, endChild } = family();
+    let isEvicted = false;
+    const delaying = intercepted(async (name, call) => {
+      if (name === "write" && isEvicted) await endChild();
+      return await call();
+    });
+    const engine = await rig.engine(sagas, settings, delaying);
+    await rig.until(engine.start(parent, undefined, { id: "p" }));
+    await evicted(rig, engine, "p");
+    isEvicted = true;
+    const run = await rig.until(engine.start(parent, undefined, { id: "p" }));
+    expect(await rig.until(run.result(), 20_000)).toBe("ü");
+  });
+
+  it("while the parent is being paused, if another worker evicts it before the child's end is durable", async () => {
+    const { rig, parent, sagas, endChild } = family();
+    const moved = new Deferred<void>();
+    const delaying = intercepted(async (name, call, given) => {
+      const statuses = name === "write" ? (given[1] as JournalChange[]).map(({ status }) => status?.status) : [];
+      if (statuses.includes("paused")) await endChild();
+      if (statuses.includes("completed") || name === "claim") await moved.promise;
+      return await call();
+    });
+    const first = await rig.engine(sagas, {}, delaying);
+    await rig.until(first.start(parent, undefined, { id: "p" }));
+    const second = await rig.engine([parent], settings);
+    const run = second.run("p");
+    await rig.clock.advance(500);
+    await rig.until(run.pause());
+    await rig.when(async () => (await run.status()).status === "paused");
+    await rig.until(run.resume());
+    await evicted(rig, second, "p");
+    moved.resolve();
+    expect(await rig.until(run.result(), 20_000)).toBe("ü");
+  });
 });
 
 it("an evicted run can be cancelled and paused, meets its deadline, and ignores other signals", async () => {

@@ -94,8 +94,8 @@ export class Worker implements RunHost {
   readonly #runs = new Map<string, LiveRun>();
   /** Headers that are not written yet. */
   readonly #beginnings = new Map<LiveRun, RunBeginning>();
-  /** Runs whose header is being written. */
-  readonly #new = new Set<LiveRun>();
+  /** Runs whose header is being written. Another run may have the id. */
+  readonly #new = new Map<string, LiveRun>();
   readonly #expiry: ExpiryTracker;
   /** Ended workers whose runs are being released. */
   readonly #releasing = new Set<string>();
@@ -152,7 +152,8 @@ export class Worker implements RunHost {
       isAttempting: () => this.#isAttempting || [...this.#runs.values()].some((run) => run.lingering().length > 0),
       record: (run, isolation) => this.#recordIsolation(run, isolation),
     });
-    this.#departures = new Departures(this.clock, this.#runs, host.queues);
+    const ownedRun = (id: string): LiveRun | undefined => (this.#new.has(id) ? undefined : this.#runs.get(id));
+    this.#departures = new Departures(this.clock, ownedRun, host.queues);
     this.#evictor = new Evictor({
       ...{ clock: this.clock, runs: this.#runs, maxRuns: settings.maxRuns, page: this.#sizes.page },
       evictAfterMs: settings.evictAfterMs ?? EVICT_AFTER_MS,
@@ -242,7 +243,7 @@ export class Worker implements RunHost {
     const beginning = this.#beginnings.get(run);
     this.#beginnings.delete(run);
     this.#writer.append(run, this.#departures.withWrites(run, change), beginning);
-    if (beginning !== undefined) this.#new.add(run);
+    if (beginning !== undefined) this.#new.set(run.run, run);
     const { status, note: reason = "" } = change.status ?? {};
     const { name: saga } = run.saga;
     if (status !== undefined && isSuspended(status)) this.#suspensions.stops(run.run);
@@ -314,7 +315,10 @@ export class Worker implements RunHost {
   }
 
   #written(run: LiveRun, entries: number): void {
-    if (this.#new.delete(run)) this.#host.begun(run.run);
+    if (this.#new.get(run.run) === run) {
+      this.#new.delete(run.run);
+      this.#host.begun(run.run);
+    }
     run.dispatch({ type: "written", entries });
     if (!run.isReplaced || entries < run.recorded) return;
     // Its last entry is the checkpoint
@@ -324,7 +328,7 @@ export class Worker implements RunHost {
   #rejected(run: LiveRun): void {
     run.drop();
     this.#runs.get(run.run)?.drop(); // the continuation from its checkpoint
-    this.#new.delete(run);
+    this.#new.delete(run.run);
     this.#departures.left(run.run);
     this.#suspensions.left(run.run, false);
     this.#runs.delete(run.run);
