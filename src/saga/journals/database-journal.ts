@@ -336,7 +336,7 @@ export class DatabaseJournal implements Journal {
       checkLive(fence);
       const acquired: Unread[] = [];
       for (const [index, run] of runsIn(runs, values).entries()) {
-        const isListed = this.#checkListing(tx, runs[index] ?? "", run);
+        const isListed = this.#checkListing(tx, worker, runs[index] ?? "", run);
         if (!isListed || run === undefined || !isClaimable(run.state, worker)) continue;
         const { state } = run;
         const isUnbound = run.header.version === LATEST_VERSION;
@@ -359,11 +359,13 @@ export class DatabaseJournal implements Journal {
   }
 
   /** Deletes the row that lists the run as free if no worker could ever claim it: each poll would find it again. */
-  #checkListing(tx: Tx, id: string, run: StoredRun | undefined): boolean {
+  #checkListing(tx: Tx, worker: string, id: string, run: StoredRun | undefined): boolean {
     const listed = this.#free.get(id);
     if (listed === undefined) return true;
     const { saga, version } = listed;
-    const isListed = run?.header.saga === saga && run.header.version === version;
+    // An earlier claim of this worker has set the version, and has left the run's history for a later call.
+    const isBound = version === LATEST_VERSION && run?.state.owner === worker;
+    const isListed = run?.header.saga === saga && (run.header.version === version || isBound);
     if (isListed && isClaimable(run.state, run.state.owner)) return true;
     if (isCorrupt(run)) this.#report(`the header or state of the run ${id}; it is parked`);
     tx.delete(key("dispatch", "free", saga, version, id));

@@ -5,7 +5,7 @@ import type { Database } from "../../database/database.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { textValues } from "../../database/value-codec.ts";
 import type { PostgresLink } from "../../ports/postgres.ts";
-import type { Journal, JournalChange, RunHeader } from "../journal.ts";
+import { type Journal, type JournalChange, LATEST_VERSION, type RunHeader } from "../journal.ts";
 import { PostgresInVirtualTime } from "../testing/postgres-in-virtual-time.ts";
 import { journalKinds, SagaRig } from "../testing/saga-rig.ts";
 import { DatabaseJournal } from "./database-journal.ts";
@@ -94,6 +94,17 @@ it("gives a run its whole history, although its last owner is still deleting the
   const journal = new DatabaseJournal(interrupted(cluster.db, "second read", () => old.trim("r", 2)));
   const [run] = await cluster.until(journal.claim("two", ["r"]));
   expect(run?.entries.slice(-2)).toEqual(["checkpoint", "after"]);
+});
+
+it("returns runs that were started without a version in later calls, if their histories exceed one claim", async () => {
+  const cluster = new MemoryCluster();
+  const journal = new DatabaseJournal(cluster.db);
+  await cluster.until(journal.join("one"));
+  const input = JSON.stringify("x".repeat(40_000));
+  for (const id of ["q", "r"]) await cluster.until(journal.create({ ...header(id), version: LATEST_VERSION, input }));
+  const { free } = await cluster.until(journal.poll("one", served, 10));
+  expect(await cluster.until(journal.claim("one", free, 50_000))).toMatchObject([{ id: "q", version: 1 }]);
+  expect(await cluster.until(journal.claim("one", ["r"], 50_000))).toMatchObject([{ id: "r", version: 1 }]);
 });
 
 it("does not delete a new run that has got the id of an old one, which another process has just deleted", async () => {
