@@ -263,6 +263,14 @@ describe.each(journalKinds)("the %s journal", (kind) => {
     return { rig, journal };
   };
 
+  it("saga-journal/signal-once: a rejected start removes no message of the run that has the id", async () => {
+    const { rig, journal } = await open("one");
+    await rig.until(journal.create(header("r")));
+    await rig.until(journal.send("r", { id: "m", type: "signal", name: "go", data: undefined, sentMs: 1 }));
+    expect(await rig.until(journal.write("one", [{ ...started("r", "other"), received: ["m"] }]))).toEqual(["r"]);
+    expect(await rig.until(journal.claim("one", ["r"]))).toMatchObject([{ seed: "s", messages: [{ id: "m" }] }]);
+  });
+
   it("saga-journal/fenced: rejects whatever a worker does that was ended", async () => {
     const { rig, journal } = await open("one", "two");
     await rig.until(journal.write("one", [started("r")]));

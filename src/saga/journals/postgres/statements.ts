@@ -195,6 +195,7 @@ export const write: SqlStatement = statement(
 ), received as (
   delete from althing_saga.inbox
   where exists (select from fence) and run = any(array(select jsonb_object_keys($5::jsonb))) and $5::jsonb -> run ? id
+    and run not in (select s.id from json_to_recordset($2::json) as s (id text) except select id from started)
 ), notified as (
   delete from althing_saga.awaited using fence where run = any($6::text[]) returning run
 )
