@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { utf8 } from "../../src/base/bytes.ts";
+import { nodeId } from "../../src/base/ids.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { upperLayerEngines } from "../../src/sim/testing/engines.ts";
 import type { KeyspaceNode } from "./lib/keyspace-scenario.ts";
@@ -86,6 +87,35 @@ test("handover/no-return: a node that is already closing declines, and does not 
     await drain(client, 1);
     expect(await leader(client)).toBe(2);
     await until(6_000);
+  });
+});
+
+test("a tablet's leader completes a move although its target was closing when it was called", async () => {
+  const faults = [{ type: "crash", node: 3, mode: "process", atMs: 6_000, downMs: 500 }] as const;
+  await story({ faults, durationMs: 15_000 }, async (client, until) => {
+    await splitAndGather(client, [], 1, [1]);
+    await until(4_000);
+    await at(client, 3, ({ keyspace }) => keyspace.close());
+    await toFirst(client, 1, (admin, tablet) => admin.move(tablet, [nodeId(3)]));
+    await until(12_000);
+    const [first] = await at(client, 1, ({ keyspace }) => keyspace.admin.tablets());
+    expect(first?.leading?.members).toEqual([{ id: 3, role: "voter" }]);
+  });
+});
+
+test("a merge and an operator's queries use a tablet's other replicas while one node is closing", async () => {
+  const faults = [{ type: "crash", node: 4, mode: "process", atMs: 12_000, downMs: 500 }] as const;
+  await story({ nodes: 4, faults, durationMs: 15_000 }, async (client, until) => {
+    await splitAndGather(client, ["m"], 4, [4, 2, 3]);
+    await lead(client, undefined, 1);
+    await toFirst(client, 1, (admin, tablet) => admin.move(tablet, [nodeId(1)]));
+    await until(6_000);
+    await at(client, 4, ({ keyspace }) => keyspace.close());
+    await until(8_000);
+    await toFirst(client, 1, (admin, tablet) => admin.merge(tablet));
+    expect(await at(client, 1, ({ keyspace }) => keyspace.admin.tablets())).toHaveLength(1);
+    expect((await at(client, 1, ({ keyspace }) => keyspace.admin.surveyTransactions())).silentNodes).toEqual([4]);
+    await until(12_000);
   });
 });
 

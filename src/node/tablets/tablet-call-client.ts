@@ -5,6 +5,9 @@
  * Source  Birrell & Nelson 1984, section 3, as `group/peers/node-calls.ts`.
  *
  * Every call is idempotent: a command that `propose` retries detects that it was already applied.
+ *
+ * No call fails with CLOSED. Another node that shuts down replies with that code too, and a caller would take it for
+ * the shutdown of its own node.
  */
 import { ByteReader } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -27,7 +30,7 @@ export class TabletCallClient {
     this.#options = options;
   }
 
-  /** Tries the replicas in order until one can respond. Undefined: none has responded in time. Fails with CLOSED. */
+  /** Tries the replicas in order until one can respond. Undefined: none has responded in time. */
   async call(replicas: readonly NodeId[], call: TabletCall, timeoutMs: number): Promise<Uint8Array | undefined> {
     const { calls, clock, leaderOf } = this.#options;
     const bytes = encodeTabletCall(call);
@@ -41,7 +44,7 @@ export class TabletCallClient {
         const response = await calls.call(id, CallService.tabletCalls, bytes, { timeoutMs: leftMs });
         if (new ByteReader(response).u8() === SERVED) return response.subarray(1);
       } catch (error) {
-        if (!(error instanceof AlthingError) || error.code === "CLOSED") throw error;
+        if (!(error instanceof AlthingError)) throw error;
       }
     }
     return undefined;
@@ -59,8 +62,8 @@ export class TabletCallClient {
       });
       return response[0] === SERVED ? response[1] === 1 : undefined;
     } catch (error) {
-      if (!(error instanceof AlthingError) || error.code === "CLOSED") throw error;
-      return undefined;
+      if (!(error instanceof AlthingError)) throw error;
+      return error.code === "CLOSED" ? false : undefined; // handover/no-return
     }
   }
 
@@ -71,7 +74,7 @@ export class TabletCallClient {
         await this.#options.calls.call(node, CallService.tabletCalls, BUSY_TABLETS_CALL, { timeoutMs }),
       );
     } catch (error) {
-      if (!(error instanceof AlthingError) || error.code === "CLOSED") throw error;
+      if (!(error instanceof AlthingError)) throw error;
       return undefined;
     }
   }

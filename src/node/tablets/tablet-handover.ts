@@ -9,7 +9,6 @@
  *     and one that outlasts the deadline takes no short ones with it.
  * handover/no-return. No leadership is moved to a node that has declined it because it shuts down.
  */
-import { hasCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
@@ -35,12 +34,7 @@ export async function handOverTablets({ tablets, calls, clock }: HandoverOptions
 
   const decliningNodes = async ({ replica: { group, tablet } }: TabletService): Promise<readonly NodeId[]> => {
     const others = group.members.map(({ id }) => id).filter((id) => id !== group.nodeId);
-    const ask = (id: NodeId): Promise<boolean | undefined> =>
-      calls.accepts(id, { type: "may-lead", tablet }, CALL_MS).catch((error: unknown) => {
-        if (hasCode(error, "CLOSED")) return false; // that node is further along in its own shutdown
-        throw error;
-      });
-    const responses = await Promise.all(others.map(ask));
+    const responses = await Promise.all(others.map((id) => calls.accepts(id, { type: "may-lead", tablet }, CALL_MS)));
     return others.filter((_, i) => responses[i] === false);
   };
   const attempt = async (tablet: TabletService): Promise<void> => {
