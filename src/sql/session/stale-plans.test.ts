@@ -8,6 +8,7 @@ const SCHEMA = `
   create view v as select 1 as n; create type e as enum ('a'); create domain d as int constraint c check (value > 0);
   create role clerk; grant all on p, p1, t, v to clerk`;
 const NEW_PARTITION = "create table p2 partition of p for values in (2); insert into p values (2)";
+const NEW_SCHEMA = "create schema s; grant usage on schema s to clerk";
 
 async function setUp(options = {}) {
   const memory = new MemoryServer();
@@ -28,6 +29,11 @@ test.each([
   ["select enum_range(null::e)", "alter type e add value 'b'", /^\{a,b\}$/],
   ["select 0::d", "alter domain d drop constraint c", /^0$/],
   ["select 't'::regclass", "drop table t", /^42P01/],
+  ["select count(*) from pg_partition_tree('p')", NEW_PARTITION, /^3$/],
+  ["select nextval('s' || 1)", "create sequence s1; grant all on s1 to clerk", /^1$/],
+  ["select pg_get_serial_sequence('u', 'k')", "create table u (k serial)", /^public.u_k_seq$/],
+  ["set search_path = s; select current_schema", NEW_SCHEMA, /^SET,s$/],
+  ["set search_path = s; select current_schemas(false)", NEW_SCHEMA, /^SET,\{s\}$/],
 ])("%s after %s", async (query, change, expected) => {
   for (const options of [{}, eagerLeases]) {
     const { ddl, reader } = await setUp(options);

@@ -83,7 +83,7 @@ export class Binding {
   /** Some type has a collation, so results must derive theirs (`collations.ts`). */
   hasCollations = false;
   resolvesNames = false;
-  /** It names a user-defined type, or one such as `regclass`. */
+  /** It names a user-defined type, or uses one such as `regclass`. */
   usesCatalogType = false;
   /** It calls a built-in function that changes the session or a sequence. */
   hasSideEffects = false;

@@ -55,6 +55,7 @@ function convert(
   { typmod = -1, context = "implicit" }: CoerceOptions = {},
 ): Expression | undefined {
   const isExplicit = context === "explicit";
+  binding.usesCatalogType ||= to.name.startsWith("reg"); // also without a type name, as in `nextval('s' || 1)`
   if (isUnknown(e)) {
     const typed = assignType(binding, e, to, typmod);
     if (typed !== undefined) return applyTypmod(typed, typmod, isExplicit);

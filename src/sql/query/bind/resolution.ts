@@ -108,6 +108,9 @@ export function findOperator(
   }
 }
 
+/** Functions that read the catalog at run time, and do not verify its version themselves. */
+const NAME_LOOKUPS = /^to_reg|^(format_type|pg_get_serial_sequence|current_schemas?)$/;
+
 /** A session function takes precedence over a built-in function of the same name. */
 export function findFunction(
   binding: Binding,
@@ -117,7 +120,7 @@ export function findFunction(
 ): FoundRoutine {
   spend(50);
   const name = names.at(-1) ?? "";
-  if (name.startsWith("to_reg") || name === "format_type") binding.resolvesNames = true;
+  if (NAME_LOOKUPS.test(name)) binding.resolvesNames = true;
   const schema = names.at(-2);
   const own = schema === ALTHING_SCHEMA ? findAlthingFunction(binding, name, args, form) : undefined;
   if (own !== undefined) return { type: "session", call: own };
