@@ -81,39 +81,6 @@ describe("advisory/exclusive-claim: under new leaders", () => {
   );
 });
 
-describe("advisory/few-queues: a session with many locks", () => {
-  const LOCK_MANY = "select count(pg_advisory_lock(n)) from generate_series(1, 200) n";
-
-  test("does not send a request for each of them while it waits", async () => {
-    const { server, a, b, starts } = await setUp();
-    await a.run(LOCK_MANY);
-    await b.run("select pg_advisory_lock(0)");
-    await starts(a, "select pg_advisory_lock(0)");
-    expect(server.cluster.link.busy).toBeLessThan(200);
-  });
-
-  test("keeps the last one until it releases it", async () => {
-    const { pass, a, b, starts } = await setUp();
-    await a.run(LOCK_MANY);
-    expect(await b.run("select pg_try_advisory_lock(200)")).toEqual(["f"]);
-    const waiting = await starts(b, "select pg_advisory_lock(200)");
-    await pass(8_000);
-    expect(waiting.answer).toBeUndefined();
-    expect(await a.run("select pg_advisory_unlock(200)")).toEqual(["t"]);
-    await pass(1_500);
-    expect(waiting.answer).toBe("");
-  });
-
-  test("does not hide a deadlock on the last one", async () => {
-    const { pass, a, b, starts } = await setUp();
-    await a.run(LOCK_MANY);
-    await b.run("select pg_advisory_lock(0)");
-    const waits = [await starts(a, "select pg_advisory_lock(0)"), await starts(b, "select pg_advisory_lock(200)")];
-    await pass(3_000);
-    expect(waits.map(({ answer }) => answer)).toContain("40P01 deadlock detected");
-  });
-});
-
 describe("a session on an unresponsive node", () => {
   test.each(["read committed", "repeatable read", "serializable"])(
     "advisory/commit-fenced: does not commit at %s",

@@ -19,9 +19,6 @@
  * advisory/counted-once. Of a statement that is retried, only the last attempt changes the counts of session-level
  *     locks. Otherwise one that locks would leave an acquisition that its client never releases, and one that unlocks
  *     would release two.
- * advisory/few-queues. A session keeps the queues of at most `QUEUES_MAX` locks. Each is a transaction that sends
- *     heartbeats, and that requests one key whenever the session waits (`session-waits.ts`). Thousands would block that
- *     key's leader for seconds. Waiters for a further lock poll its claim, as after a leader change.
  */
 import { hexOf } from "../../base/bytes.ts";
 import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
@@ -90,7 +87,6 @@ interface LockingSession {
   terminate(error: SqlError): void;
 }
 
-const QUEUES_MAX = 32;
 const HEARTBEAT_MS = 500;
 /** How often a waiter polls a claim that blocks it. */
 const POLL_MS = 1_000;
@@ -203,10 +199,6 @@ export class AdvisoryLocks implements SessionWaits {
       if (!(await this.#retry(wait, () => this.#claim(held, wait)))) return undefined;
       session.check();
       this.#held.set(nameOf(lock), held);
-      if (this.#held.size > QUEUES_MAX) {
-        held.queue?.rollBack(); // advisory/few-queues
-        held.queue = undefined;
-      }
       this.#scheduleHeartbeat();
       return held;
     } finally {
