@@ -79,6 +79,20 @@ describe("advisory/exclusive-claim: under new leaders", () => {
       expect([first.answer, second.answer]).toContain("40P01 deadlock detected");
     },
   );
+
+  test("a deadlock ends if another waiter has the queue of one of its locks", async () => {
+    const { server, pass, a, b, starts, changeLeaders } = await setUp();
+    const c = await server.connect();
+    await a.run("select pg_advisory_lock(1)");
+    changeLeaders();
+    await c.run("select pg_advisory_lock(2)");
+    const waits = [await starts(b, "select pg_advisory_lock(1)"), await starts(c, "select pg_advisory_lock(1)")];
+    await pass(3_000);
+    expect(waits.map(({ answer }) => answer)).toEqual([undefined, undefined]);
+    waits.push(await starts(a, "select pg_advisory_lock(2)"));
+    await pass(6_000);
+    expect(waits.map(({ answer }) => answer)).toContain("40P01 deadlock detected");
+  });
 });
 
 describe("a session on an unresponsive node", () => {

@@ -98,8 +98,6 @@ const REMOVAL_WAIT_MS = 1_000;
 
 export class AdvisoryLocks implements SessionWaits {
   readonly clock: Clock;
-  /** The lock that the running call waits for. */
-  awaited: AdvisoryLock | undefined;
   readonly #session: LockingSession;
   readonly #held = new Map<string, Held>();
   /** The locks that the open transaction has acquired, in order. */
@@ -109,6 +107,8 @@ export class AdvisoryLocks implements SessionWaits {
   /** By `nameOf`: releases of earlier attempts that gave up the lock. The next attempt repeats them without effect. */
   readonly #released = new Map<string, number>();
   readonly #removals = new Set<Promise<void>>();
+  /** The lock that the running call waits for. After a leader change it may have its queue, but not yet its claim. */
+  #awaited: Held | undefined;
   #holder: string | undefined;
   #claims = 0;
   #presence: SqlTransaction | undefined;
@@ -121,13 +121,18 @@ export class AdvisoryLocks implements SessionWaits {
   }
 
   hasOthers(waiter: PlainTransaction): boolean {
-    return this.#held.size > 0 || (this.#session.block?.transaction.holder ?? waiter) !== waiter;
+    if (this.#held.size > 0 || (this.#awaited?.queue?.holder ?? waiter) !== waiter) return true;
+    return (this.#session.block?.transaction.holder ?? waiter) !== waiter;
   }
 
   holders(): readonly PlainTransaction[] {
-    const own = [this.#session.block?.transaction.holder, this.#presence?.holder];
+    const own = [this.#session.block?.transaction.holder, this.#presence?.holder, this.#awaited?.queue?.holder];
     for (const { queue } of this.#held.values()) own.push(queue?.holder);
     return own.filter((holder) => holder !== undefined);
+  }
+
+  get awaited(): AdvisoryLock | undefined {
+    return this.#awaited;
   }
 
   get holdsAny(): boolean {
@@ -193,7 +198,7 @@ export class AdvisoryLocks implements SessionWaits {
     const limitMs = waits ? session.settings.number("lock_timeout") : 0;
     const untilMs = limitMs === 0 ? Number.POSITIVE_INFINITY : this.clock.monotonicMs() + limitMs;
     const wait: Wait = { waits, untilMs, absences: new Map(), hasTried: false };
-    if (waits) this.awaited = lock;
+    if (waits) this.#awaited = held;
     try {
       if (!(await this.#retry(wait, () => this.#enqueue(held, wait)))) return undefined;
       if (!(await this.#retry(wait, () => this.#claim(held, wait)))) return undefined;
@@ -202,7 +207,7 @@ export class AdvisoryLocks implements SessionWaits {
       this.#scheduleHeartbeat();
       return held;
     } finally {
-      this.awaited = undefined;
+      this.#awaited = undefined;
       if (!wait.hasTried) held.queue?.rollBack();
       else if (this.#held.get(nameOf(lock)) !== held) this.#removeClaim(held);
     }
