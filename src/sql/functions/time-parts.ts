@@ -20,6 +20,7 @@ import { unitOf } from "../values/interval-parser.ts";
 import { Numeric } from "../values/numeric.ts";
 import { addNumeric, divideNumeric, numericOf } from "../values/numeric-arithmetic.ts";
 import { Interval } from "../values/sql-value.ts";
+import { nameOfText } from "../values/text-types.ts";
 
 const HOUR = 3_600_000_000;
 const MINUTE = 60_000_000;
@@ -44,10 +45,13 @@ export const eraYear = (year: number): number => (year > 0 ? year : year - 1);
 const floorYears = (year: number, size: number): number =>
   year > 0 ? Math.floor((year + size - 1) / size) : -Math.floor((size - 1 - (year - 1)) / size);
 
+/** As in PostgreSQL, a unit is truncated like a name. So a huge one costs no more than a short one. */
+const lowerUnit = (unit: string): string => asciiLower(nameOfText(unit));
+
 const unknownUnit = (unit: string, typeName: string): SqlError =>
-  new SqlError("22023", `unit "${unit.toLowerCase()}" not recognized for type ${typeName}`);
+  new SqlError("22023", `unit "${lowerUnit(unit)}" not recognized for type ${typeName}`);
 const unsupportedUnit = (unit: string, typeName: string): SqlError =>
-  new SqlError("0A000", `unit "${unit.toLowerCase()}" not supported for type ${typeName}`);
+  new SqlError("0A000", `unit "${lowerUnit(unit)}" not supported for type ${typeName}`);
 
 const scaled = (micros: number | bigint, scale: number): Numeric => new Numeric(BigInt(micros), scale);
 
@@ -82,11 +86,11 @@ const unitAliases = new Map(
 const inputWords = new Map(Object.entries({ mm: "minute", j: "julian", jd: "julian" }));
 
 function truncationUnit(text: string): string {
-  const lower = asciiLower(text);
+  const lower = lowerUnit(text);
   return unitOf(lower) ?? unitAliases.get(lower.slice(0, 10)) ?? lower;
 }
 
-const canonical = (text: string): string => inputWords.get(asciiLower(text)) ?? truncationUnit(text);
+const canonical = (text: string): string => inputWords.get(lowerUnit(text)) ?? truncationUnit(text);
 
 export function partOfDate(unitText: string, date: number): Numeric | null {
   const unit = canonical(unitText);

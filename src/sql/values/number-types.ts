@@ -35,6 +35,7 @@ export const boolType: SqlType = defineType({
 
 /** Accepts any unambiguous prefix of a boolean keyword. */
 export function booleanOf(text: string): boolean | undefined {
+  if (text.length > "false".length) return undefined; // converting a huge text would block the event loop
   const word = text.toLowerCase();
   const isPrefixOf = (keyword: string, minLength = 1): boolean => word.length >= minLength && keyword.startsWith(word);
   if (isPrefixOf("true") || isPrefixOf("yes") || word === "on" || word === "1") return true;

@@ -9,7 +9,7 @@ export function compareText(a: string, b: string): number {
 
 /** Like `compareText`, but ignores the trailing spaces that pad char(n). */
 export const comparePadded = (a: string, b: string): number =>
-  comparePrefixes(a, trimmedLength(a, " "), b, trimmedLength(b, " "));
+  a === b ? 0 : comparePrefixes(a, trimmedLength(a, " "), b, trimmedLength(b, " "));
 
 function comparePrefixes(a: string, aLength: number, b: string, bLength: number): number {
   const length = Math.min(aLength, bLength);
