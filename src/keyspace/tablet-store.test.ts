@@ -15,6 +15,7 @@ import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts"
 import { MapEngine } from "../coordination/testing/map-engine.ts";
 import { LmdbEngine } from "../host/lmdb/lmdb-engine.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
+import { isLong } from "../sim/testing/engines.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { openExportedRange } from "./exported-range.ts";
 import { EVERY_KEY, singleKeyRange } from "./key-range.ts";
@@ -32,13 +33,14 @@ afterEach(() => {
 });
 
 describe("TabletStore equals its naive twin", () => {
-  test("on the memory engine, with power failures", async () => {
+  // 3,000 runs take about half an hour.
+  test("on the memory engine, with power failures", isLong ? { timeout: 7_200_000 } : {}, async () => {
     const seen = new Map<string, number>();
     await fc.assert(
       fc.asyncProperty(fc.nat(), async (seed) => {
         for (const [name, count] of Object.entries(await fuzzOnce(seed))) seen.set(name, (seen.get(name) ?? 0) + count);
       }),
-      { numRuns: process.env["ALTHING_LONG"] === "1" ? 3_000 : 20, seed: 4 },
+      { numRuns: isLong ? 3_000 : 20, seed: 4 },
     );
     for (const [name, count] of seen) expect(count, name).toBeGreaterThan(20);
   });
