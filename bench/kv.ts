@@ -11,7 +11,7 @@ import { althingSpec } from "../test/e2e/lib/althing-spec.ts";
 import { Cluster, type ClusterSpec } from "../test/e2e/lib/cluster.ts";
 import { etcdSpec } from "../test/e2e/lib/etcd-spec.ts";
 import { freePorts } from "../test/e2e/lib/free-ports.ts";
-import { fill, measureSteadiness } from "../test/e2e/lib/steadiness.ts";
+import { type Disturbance, disturbances, fill, measureSteadiness } from "../test/e2e/lib/steadiness.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
 import { coldVariant, runVariant, type Variant, variants } from "./lib/kv-load.ts";
 import { type KvResult, renderReport, type SystemResult } from "./lib/kv-report.ts";
@@ -22,6 +22,11 @@ const NODES = 3;
 const QUICK_DIVISOR = 10;
 /** For the part about steadiness: 60 MB that are read, and small keys that are deleted. */
 const STORED = { largeRows: 60_000, manyKeys: 100_000 };
+/** After the loads, a snapshot has a million revisions and needs more time. etcdctl uses the last timeout. */
+const DISTURBANCES = disturbances.map((one): Disturbance => {
+  if (one.name !== "snapshot") return one;
+  return { ...one, command: (endpoint) => [...one.command(endpoint), "--command-timeout=120s"] };
+});
 
 interface Options {
   readonly rounds: number;
@@ -114,7 +119,7 @@ async function finish(contestant: Contestant, kills: number): Promise<SystemResu
   const { spec, cluster, rates, latenciesMs } = contestant;
   const memoryAfterLoad = residentBytes(cluster);
   await fill(cluster, STORED);
-  const steadiness = await measureSteadiness(cluster);
+  const steadiness = await measureSteadiness(cluster, DISTURBANCES);
   say(`${spec.name}: ${steadiness.lostTerms} term changes during large requests`);
   let gapsMs: SystemResult["gapsMs"];
   if (kills > 0) {

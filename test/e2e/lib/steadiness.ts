@@ -42,7 +42,7 @@ export interface Disturbance {
 const etcdctl = (endpoint: string, ...args: readonly string[]): readonly string[] => [
   "etcdctl",
   `--endpoints=${endpoint}`,
-  "--command-timeout=120s", // in `npm run bench kv`, the snapshot has a million revisions
+  "--command-timeout=30s",
   ...args,
 ];
 const jsonRange = JSON.stringify({
