@@ -19,6 +19,7 @@ import type { NodeAction, NodeEvent } from "../dev/node-events.ts";
 import { SupervisorLink } from "../dev/supervisor-link.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
+import { hint } from "../invocation.ts";
 import { StopRequests } from "../stop-signal.ts";
 import { scheduleHeapFlags } from "../v8-flags.ts";
 import { VERSION } from "../version.ts";
@@ -79,13 +80,17 @@ export async function node(context: CommandContext, flags: NodeFlags): Promise<E
   }
 }
 
-/** Only a node's own damage is remedied by emptying its directory. After a client's error that would destroy data. */
-function nodeFailure(error: unknown): CliFailure {
+/**
+ * Only a node's own damage is remedied by emptying its directory. After a client's error that would destroy data. So it
+ * would if the node has the only copy of a tablet, although other nodes are running.
+ */
+export function nodeFailure(error: unknown): CliFailure {
   const failure = toFailure(error);
   const { exit, message, code, cause } = failure;
   if (code !== "DATA_CORRUPT" || failure.next !== undefined) return failure;
   const next =
-    "if other nodes are running, start this one with an empty data directory and the same id; otherwise restore a backup";
+    `if ${hint("status")} shows a leader and no unavailable data, start this node with an empty data directory and ` +
+    "the same id; otherwise keep the directory, which may have the only copy, and restore a backup";
   return new CliFailure(exit, message, { code, next, cause });
 }
 
