@@ -152,6 +152,8 @@ export class DatabaseJournal implements Journal {
   #free: ReadonlyMap<string, Served> = new Map();
   /** The highest version of each saga that the last poll served. */
   #latest: ReadonlyMap<string, number> = new Map();
+  /** What the last poll with capacity served. */
+  #served: readonly Served[] | undefined;
   #report: (what: string) => void = () => undefined;
 
   /** The journal closes the home. Only the default namespace has homes. */
@@ -225,6 +227,7 @@ export class DatabaseJournal implements Journal {
   async poll(worker: string, registered: readonly Served[], limit: number): Promise<PollResult> {
     this.#latest = new Map(registered.toSorted((a, b) => a.version - b.version).map((one) => [one.saga, one.version]));
     const served = [...registered, ...[...this.#latest.keys()].map((saga) => ({ saga, version: LATEST_VERSION }))];
+    if (served.length > 0) this.#served = served;
     this.#isSubscribed = await this.#notifier.subscribe(worker); // subscribe before reading
     const dispatch = await scanned(this.#db, {
       prefix: key("dispatch"),
@@ -339,6 +342,7 @@ export class DatabaseJournal implements Journal {
         const isListed = this.#checkListing(tx, worker, runs[index] ?? "", run);
         if (!isListed || run === undefined || !isClaimable(run.state, worker)) continue;
         const { state } = run;
+        if (state.owner === "" && !this.#isServed(run.header)) continue;
         const isUnbound = run.header.version === LATEST_VERSION;
         const header = isUnbound ? { ...run.header, version: this.#latest.get(run.header.saga) ?? 0 } : run.header;
         if (header.version === LATEST_VERSION) continue;
@@ -356,6 +360,11 @@ export class DatabaseJournal implements Journal {
       }
       return acquired;
     });
+  }
+
+  /** Before a failed claim is retried, another worker may have given the run its own version, and released it. */
+  #isServed({ saga, version }: Served): boolean {
+    return this.#served?.some((one) => one.saga === saga && one.version === version) ?? true;
   }
 
   /** Deletes the row that lists the run as free if no worker could ever claim it: each poll would find it again. */

@@ -107,6 +107,22 @@ it("returns runs that were started without a version in later calls, if their hi
   expect(await cluster.until(journal.claim("one", ["r"], 50_000))).toMatchObject([{ id: "r", version: 1 }]);
 });
 
+it.each([[served], [[]]])("a retried claim skips a run that has got a version other than %j", async (polled) => {
+  const cluster = new MemoryCluster();
+  const [old, newer] = [new DatabaseJournal(cluster.db), new DatabaseJournal(cluster.db)];
+  await cluster.until(Promise.all([old.join("old"), newer.join("newer")]));
+  await cluster.until(old.create({ ...header("r"), version: LATEST_VERSION }));
+  const { free } = await cluster.until(old.poll("old", served, 10)); // the claim that follows fails
+  await cluster.until(newer.poll("newer", [{ saga: "a", version: 2 }], 10));
+  expect(await cluster.until(newer.claim("newer", free))).toMatchObject([{ version: 2 }]);
+  await cluster.until(newer.end("newer"));
+  await cluster.until(newer.release("newer", 10));
+  await cluster.until(old.create(header("q")));
+  await cluster.until(old.poll("old", polled, 10)); // a full worker polls for no saga
+  expect(await cluster.until(old.claim("old", [...free, "q"]))).toMatchObject([{ id: "q" }]);
+  expect((await cluster.until(newer.poll("next", [{ saga: "a", version: 2 }], 10))).free).toEqual(["r"]);
+});
+
 it("does not delete a new run that has got the id of an old one, which another process has just deleted", async () => {
   const cluster = new MemoryCluster();
   const other = new DatabaseJournal(cluster.db);
