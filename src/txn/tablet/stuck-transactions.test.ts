@@ -47,3 +47,16 @@ test.each([1, 255, 256, 257, 512, 700])("finds all of %i abandoned transactions,
   pass(stuck, 25_000);
   expect(stuck.dueMs).toBeUndefined();
 });
+
+test("reads a key once for a request that is queued behind many others", () => {
+  const { intents } = rig(1_000);
+  const [key, state] = [utf8("k"), new NaiveTablet()];
+  const unexpected = (): never => expect.unreachable();
+  let reads = 0;
+  state.row = () => void reads++;
+  const stuck = new StuckTransactions({ machine: { query: unexpected, state }, suspect: unexpected });
+  const blockers = intents.map(({ transaction }) => ({ transaction, key, anchor: undefined }));
+  stuck.blocked(1, [...blockers, ...blockers.slice(0, 1).map((one) => ({ ...one, key: utf8("other") }))], 0);
+  stuck.suspectBlockers(1_000);
+  expect(reads).toBe(2);
+});

@@ -83,8 +83,9 @@ export class StuckTransactions {
     this.#sweepMs ??= nowMs + SWEEP_MS;
   }
 
+  /** A lock request has a blocker for each request ahead of it, all with the same key object. It is checked once. */
   blocked(id: number, by: readonly Blocker[], nowMs: number): void {
-    this.#waiters.set(id, { keys: by.map(({ key }) => key), sinceMs: nowMs });
+    this.#waiters.set(id, { keys: [...new Set(by.map(({ key }) => key))], sinceMs: nowMs });
   }
 
   freed(id: number): void {
