@@ -16,7 +16,7 @@ import { checkWaitOptions, withDeadline } from "../../ports/deadline.ts";
 import { Retries, type RetryPolicy, type RetryPorts } from "../../ports/retry.ts";
 import type { FeedChanges, FeedPage } from "../../sql/contract/feed-pages.ts";
 import type { TextRow } from "../../sql/contract/table-changes.ts";
-import { SqlError } from "../../sql/sql-error.ts";
+import { hasState, SqlError } from "../../sql/sql-error.ts";
 import type { SqlService } from "./sql-service.ts";
 import { parameterText, valueOf } from "./sql-values.ts";
 
@@ -131,7 +131,8 @@ class FeedConnection {
   readonly #context: FeedContext;
   readonly #options: ChangeFeedOptions;
   #session: Promise<number> | undefined;
-  /** Before the first page an error is final, so that a wrong address or a second consumer is reported immediately. */
+  /** Before the first session an error is final, so that a wrong address is reported immediately. */
+  #hasConnected = false;
   #hasRead = false;
 
   constructor(context: FeedContext, options: ChangeFeedOptions) {
@@ -142,7 +143,7 @@ class FeedConnection {
   async read(after: string): Promise<FeedPage> {
     const { slot, publications, signal } = this.#options;
     const text = await this.#retried(async () => {
-      const session = (this.#session ??= this.#context.service.open({ signal }));
+      const session = (this.#session ??= this.#open());
       try {
         const parameters = [slot, publications, after, this.#hasRead];
         return await this.#run(session, "althing_read_changes($1, $2, $3, $4)", parameters, CALL_MS, signal);
@@ -153,6 +154,12 @@ class FeedConnection {
     });
     this.#hasRead = true;
     return JSON.parse(text) as FeedPage; // as the function returns it
+  }
+
+  async #open(): Promise<number> {
+    const session = await this.#context.service.open({ signal: this.#options.signal });
+    this.#hasConnected = true;
+    return session;
   }
 
   async acknowledge(position: string): Promise<void> {
@@ -189,11 +196,14 @@ class FeedConnection {
 
   /** sql-changes/seamless-reconnect */
   async #retried(call: () => Promise<string>): Promise<string> {
-    for (const retries = new Retries(this.#context.ports, RECONNECT); ; ) {
+    const retries = new Retries(this.#context.ports, RECONNECT);
+    for (let isFirstCall = !this.#hasRead; ; isFirstCall = false) {
       try {
         return await call();
       } catch (error) {
-        if (!this.#hasRead || !isTransient(error) || !(await retries.wait())) throw error;
+        // Later, a lost session of this consumer may hold the slot.
+        const isSecondConsumer = isFirstCall && hasState(error, "55006");
+        if (!this.#hasConnected || isSecondConsumer || !isTransient(error) || !(await retries.wait())) throw error;
       }
     }
   }

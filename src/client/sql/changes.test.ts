@@ -1,0 +1,43 @@
+/** Failures before the first page of a change feed. With a node: `embedded/changes.test.ts`. */
+import { expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
+import { NodeClock } from "../../host/node-clock.ts";
+import { NodeRandom } from "../../host/node-random.ts";
+import { SqlError } from "../../sql/sql-error.ts";
+import { openChangeFeed } from "./changes.ts";
+import { EMPTY_RESPONSE, type SqlService } from "./sql-service.ts";
+
+const unreachable = new AlthingError("UNREACHABLE", "Cannot connect");
+const lost = new SqlError("08006", "the connection was lost");
+const busy = new SqlError("55006", "the slot is active");
+const missing = new SqlError("42704", "the slot does not exist");
+const PAGE = JSON.stringify({ items: [{ type: "commit", position: "0/1", timeMs: 0 }], next: "0/1" });
+
+/** The first item of a feed, or its error. The first calls of `open` and the first reads fail with these errors. */
+async function firstItem(opens: (Error | undefined)[], reads: Error[]): Promise<unknown> {
+  const unless = <T>(error: Error | undefined, result: T): Promise<T> =>
+    error === undefined ? Promise.resolve(result) : Promise.reject(error);
+  const service: SqlService = {
+    open: () => unless(opens.shift(), 1),
+    close: () => Promise.resolve(),
+    run: ({ text }) =>
+      unless(text.includes("read_changes") ? reads.shift() : undefined, { ...EMPTY_RESPONSE, rows: [[PAGE]] }),
+  };
+  const context = { service, ports: { clock: new NodeClock(), random: new NodeRandom() }, defaults: {} };
+  try {
+    for await (const change of openChangeFeed(context, { slot: "s", publications: ["p"] })) return change;
+  } catch (error) {
+    return error;
+  }
+  return undefined;
+}
+
+test("sql-changes/seamless-reconnect: the first read is retried, also while its lost session has the slot", async () => {
+  expect(await firstItem([undefined, unreachable], [lost, busy])).toMatchObject({ type: "commit", position: "0/1" });
+});
+
+test("a wrong address, a second consumer and a missing slot are reported without a retry", async () => {
+  expect(await firstItem([unreachable], [])).toBe(unreachable);
+  expect(await firstItem([], [busy])).toBe(busy);
+  expect(await firstItem([], [missing])).toBe(missing);
+});
