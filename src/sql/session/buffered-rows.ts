@@ -48,7 +48,7 @@ export class BufferedRows {
   async #spill(batch: readonly SqlRow[], columns: readonly ResultColumn[]): Promise<void> {
     const runtime = runtimeOf(this.#execution);
     const types = columns.map(({ type }) => type);
-    this.#file ??= await RowFile.create(new RowFormat(types, runtime.environment.types), runtime);
+    this.#file ??= new RowFile(new RowFormat(types, runtime.environment.types), runtime);
     for (const row of batch) {
       const added = this.#file.add(row);
       if (added !== undefined) await added;

@@ -182,7 +182,7 @@ class HashAggregate {
             let found = table.byKey.get(key);
             if (found === undefined) {
               if (isFull) {
-                table.files ??= await Partitions.create(runtime, rowFormat(input, runtime), level);
+                table.files ??= new Partitions(runtime, rowFormat(input, runtime), level);
                 const written = table.files.add(key, row);
                 if (written !== undefined) await written;
                 continue;

@@ -77,7 +77,7 @@ export class BufferedArguments {
   /** Spills the buffered arguments. Returns the number of bytes freed. */
   async write(): Promise<number> {
     if (this.#groups.size === 0) return 0;
-    this.#file ??= await RowFile.create(this.#format(), this.#runtime);
+    this.#file ??= new RowFile(this.#format(), this.#runtime);
     for (const [group, { rows }] of this.#groups) {
       for (const { item, values } of rows) {
         const written = this.#file.add([group, ...values, ...item]);

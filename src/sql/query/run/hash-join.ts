@@ -93,7 +93,7 @@ class HashJoin {
             reserved += bytes;
             continue;
           }
-          files = await Partitions.create(runtime, rowFormat(right, runtime), level);
+          files = new Partitions(runtime, rowFormat(right, runtime), level);
         }
         await files.addAll(rows, (row) => {
           const key = rightKey(row);
@@ -147,7 +147,7 @@ class HashJoin {
     const { left } = this.#spec;
     const extraTypes = this.#keys.isOrderNeeded ? [sequenceType(runtime)] : [];
     const addsNumbers = this.#keys.isOrderNeeded && level === 0;
-    const others = await Partitions.create(runtime, rowFormat(left, runtime, extraTypes), level);
+    const others = new Partitions(runtime, rowFormat(left, runtime, extraTypes), level);
     try {
       let count = 0;
       for await (const batch of lefts) {

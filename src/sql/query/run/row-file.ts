@@ -146,22 +146,20 @@ export async function readLongRow(
   return await runSteps(format.readSteps(out.finish(), execution.environment), execution);
 }
 
-/** Yields to the event loop between rows (executor/yield-regularly), because one chunk holds thousands of them. */
+/**
+ * Yields to the event loop between rows (executor/yield-regularly), because one chunk holds thousands of them. The file
+ * is created by the first write, because many partitions stay empty.
+ */
 export class RowFile {
-  readonly #file: RowsFile;
+  #file: RowsFile | undefined;
   readonly #format: RowFormat;
   readonly #runtime: Runtime;
   #out = new ByteWriter(chunkBytes);
   count = 0;
 
-  private constructor(file: RowsFile, format: RowFormat, runtime: Runtime) {
-    this.#file = file;
+  constructor(format: RowFormat, runtime: Runtime) {
     this.#format = format;
     this.#runtime = runtime;
-  }
-
-  static async create(format: RowFormat, runtime: Runtime): Promise<RowFile> {
-    return new RowFile(await runtime.files.create(), format, runtime);
   }
 
   /** The caller must await the promise, if one is returned. */
@@ -178,26 +176,34 @@ export class RowFile {
   async #addLong(row: SqlRow): Promise<void> {
     await this.flush();
     this.count++;
-    await appendLongRow(this.#file, this.#format, row, this.#runtime);
+    await appendLongRow(await this.#fileToWrite(), this.#format, row, this.#runtime);
   }
 
   async flush(): Promise<void> {
     if (this.#out.length === 0) return;
     const bytes = this.#out.finish();
     this.#out = new ByteWriter(chunkBytes);
-    await this.#file.append(bytes);
+    await (await this.#fileToWrite()).append(bytes);
+  }
+
+  /** Checks for cancellation, because a small file costs far more time than its rows count as work. */
+  async #fileToWrite(): Promise<RowsFile> {
+    this.#runtime.execution.check?.();
+    return (this.#file ??= await this.#runtime.files.create());
   }
 
   /** Reads all rows in order. May be called repeatedly, but no rows may be added afterwards. */
   async *rows(): AsyncGenerator<Batch, void> {
     await this.flush();
+    const file = this.#file;
+    if (file === undefined) return;
     let rest: Uint8Array = new Uint8Array(0);
     for (let at = 0; ; ) {
       // A long row is read in one call, because appending chunk by chunk would copy it each time.
       const rowBytes = rest.length < 4 ? 0 : new DataView(rest.buffer, rest.byteOffset).getUint32(0, true);
       if (rowBytes > LONG_VALUE_LENGTH) {
         const span = { at: at - rest.length, length: 4 + rowBytes };
-        const batch = [await readLongRow(this.#file, this.#format, span, this.#runtime)];
+        const batch = [await readLongRow(file, this.#format, span, this.#runtime)];
         [at, rest] = [span.at + span.length, new Uint8Array(0)];
         this.#runtime.budget.hold(rowBytes); // a merge has such a row from each of its files
         try {
@@ -207,7 +213,7 @@ export class RowFile {
         }
         continue;
       }
-      const chunk = await this.#file.read(at, Math.max(chunkBytes, 4 + rowBytes - rest.length));
+      const chunk = await file.read(at, Math.max(chunkBytes, 4 + rowBytes - rest.length));
       at += chunk.length;
       rest = concatBytes([rest, chunk]);
       for (;;) {
@@ -222,7 +228,7 @@ export class RowFile {
   }
 
   async remove(): Promise<void> {
-    await this.#file.remove();
+    await this.#file?.remove();
   }
 }
 
@@ -237,15 +243,9 @@ export class Partitions {
   readonly #files: readonly RowFile[];
   readonly #level: number;
 
-  private constructor(files: readonly RowFile[], level: number) {
-    this.#files = files;
+  constructor(runtime: Runtime, format: RowFormat, level: number) {
+    this.#files = Array.from({ length: 1 << partitionBits }, () => new RowFile(format, runtime));
     this.#level = level;
-  }
-
-  static async create(runtime: Runtime, format: RowFormat, level: number): Promise<Partitions> {
-    const created: RowFile[] = [];
-    for (let i = 0; i < 1 << partitionBits; i++) created.push(await RowFile.create(format, runtime));
-    return new Partitions(created, level);
   }
 
   add(key: RowKey | undefined, row: SqlRow): Promise<void> | undefined {
@@ -266,6 +266,6 @@ export class Partitions {
   }
 
   async remove(): Promise<void> {
-    for (const file of this.#files) await file.remove();
+    await Promise.all(this.#files.map((file) => file.remove()));
   }
 }

@@ -34,19 +34,19 @@ class Overflow {
   }
 
   /** Accounts for growth of the table. The keys of the last batch stay in memory, because they are small. */
-  async grown(bytes: number): Promise<void> {
+  grown(bytes: number): void {
     const [runtime, before] = [this.#runtime, this.#reserved];
     this.#reserved += bytes;
     if (!canPartition(this.#level)) runtime.reserve(bytes);
     else if (!runtime.tryReserve(bytes, before)) {
       runtime.forceReserve(bytes);
-      this.files = await this.newFiles();
+      this.files = this.newFiles();
     }
   }
 
-  async newFiles(): Promise<Partitions> {
+  newFiles(): Partitions {
     const { types } = this.#runtime.environment;
-    return await Partitions.create(this.#runtime, new RowFormat(this.#columns, types), this.#level);
+    return new Partitions(this.#runtime, new RowFormat(this.#columns, types), this.#level);
   }
 
   release(): void {
@@ -93,14 +93,14 @@ async function* firstRows(
           bytes += bytesOf(values);
           rows.push(row);
           if (bytes < BATCH_BYTES) continue;
-          await overflow.grown(bytes);
+          overflow.grown(bytes);
           bytes = 0;
           continue;
         }
         const written = overflow.files.add(key, keepsOrder ? [...row, count++] : row);
         if (written !== undefined) await written;
       }
-      if (bytes > 0) await overflow.grown(bytes);
+      if (bytes > 0) overflow.grown(bytes);
       yield rows;
     }
     if (overflow.files === undefined) return;
@@ -193,9 +193,9 @@ export function setOperation(spec: SetOperationSpec): Operator {
           }
         }
         await overflow.files?.addAll(spilled, keyOf);
-        if (bytes > 0) await overflow.grown(bytes);
+        if (bytes > 0) overflow.grown(bytes);
       }
-      if (overflow.files !== undefined) leftFiles = await overflow.newFiles();
+      if (overflow.files !== undefined) leftFiles = overflow.newFiles();
       for await (const batch of lefts) {
         const [rows, spilled]: [SqlRow[], SqlRow[]] = [[], []];
         for (const row of batch) {

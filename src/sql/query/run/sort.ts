@@ -127,7 +127,7 @@ class SortedRuns {
   }
 
   async add(items: readonly Sortable<SqlRow>[], format: RowFormat): Promise<void> {
-    const file = await RowFile.create(format, this.#runtime);
+    const file = new RowFile(format, this.#runtime);
     this.#files.push(file);
     for (const { item } of items) {
       const written = file.add(item);
@@ -136,11 +136,11 @@ class SortedRuns {
     // Merges cascade like the carries of a counter.
     for (let count = ++this.#added; count % mergeFanIn === 0; count /= mergeFanIn) {
       const parts = this.#files.slice(-mergeFanIn);
-      const output = await RowFile.create(format, this.#runtime);
+      const output = new RowFile(format, this.#runtime);
       this.#files.push(output);
       for await (const batch of this.merged([], parts)) for (const row of batch) await output.add(row);
       this.#files.splice(-mergeFanIn - 1, mergeFanIn);
-      for (const part of parts) await part.remove();
+      await Promise.all(parts.map((part) => part.remove()));
     }
   }
 
@@ -196,7 +196,7 @@ class SortedRuns {
   }
 
   async remove(): Promise<void> {
-    for (const file of this.#files) await file.remove();
+    await Promise.all(this.#files.map((file) => file.remove()));
   }
 }
 

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { NodeDisk } from "../../../host/node-disk.ts";
 import { loadParser } from "../../syntax/parse-statement.ts";
 import { loopOptions } from "../loops/loop-options.ts";
+import type { Execution } from "../query-plan.ts";
 import { MemoryTables } from "../testing/memory-tables.ts";
 import { type QueryResult, runQuery } from "../testing/run-query.ts";
 import { RowFormat } from "./row-file.ts";
@@ -162,6 +163,39 @@ describe("executor/yield-regularly: between two pauses", () => {
     const sql = `SELECT 0 NOT IN (SELECT g FROM ${numbers})`;
     await runQuery(tables, sql, undefined, { memoryBytesMax: 1_000_000, temporaryFiles: files, pause });
     expect(Math.max(...counts.map((count, i) => count - (counts[i - 1] ?? 0)))).toBeLessThan(3);
+  });
+});
+
+describe.each([
+  ...["INTERSECT ALL", "EXCEPT", "UNION"].map(
+    (operation) => `SELECT n FROM ${many} ${operation} SELECT n FROM ${many}`,
+  ),
+  `SELECT n, count(*) FROM ${many} GROUP BY n`,
+  "SELECT g FROM generate_series(1, 12000) g FULL JOIN generate_series(1, 12000) h ON g = h",
+])("with partitions of few rows: %s", (sql) => {
+  const options = (): Partial<Execution> => ({ memoryBytesMax: 5_000, temporaryFiles: files, loops: loopOptions.off });
+
+  it("checks for cancellation before each file, and creates no empty one", async () => {
+    using create = vi.spyOn(files, "create").mockClear();
+    using append = vi.spyOn(TemporaryFile.prototype, "append");
+    let [checkedCount, uncheckedMax] = [0, 0];
+    const check = (): void => {
+      uncheckedMax = Math.max(uncheckedMax, create.mock.calls.length - checkedCount);
+      checkedCount = create.mock.calls.length;
+    };
+    await runQuery(tables, sql, undefined, { ...options(), check });
+    check();
+    expect(uncheckedMax).toBe(1);
+    expect(new Set(append.mock.contexts).size).toBe(create.mock.calls.length);
+  });
+
+  it("leaves no files if one cannot be created", async () => {
+    let created = 0;
+    const create = (): Promise<TemporaryFile> =>
+      ++created > 5 ? Promise.reject(new Error("too many open files")) : files.create();
+    const run = runQuery(tables, sql, undefined, { ...options(), temporaryFiles: { create } });
+    await expect(run).rejects.toThrow("too many open files");
+    expect(readdirSync(join(folder, "rows"))).toEqual([]);
   });
 });
 
