@@ -107,6 +107,11 @@ export class Budget {
     this.stepBytes = 0;
   }
 
+  /** Called once the statement has committed. A timeout while its rows are sent would suggest a rollback. */
+  endTimeout(): void {
+    this.#deadlineMs = Number.POSITIVE_INFINITY;
+  }
+
   /** The current step has kept other requests waiting noticeably. */
   get isLongStep(): boolean {
     return this.#sleepMs > 0;

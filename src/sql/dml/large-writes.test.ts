@@ -418,6 +418,45 @@ test("spill-files/removed: writes, checks and RETURNING spill, and no file outli
   }
 });
 
+describe("a timeout or a cancel request while the client reads the rows of RETURNING", () => {
+  const insert = "insert into t select generate_series(1, 3000) returning repeat('x', 500)::bytea";
+
+  /** Returns the number of rows or the SQLSTATE, and the number of rows in the table afterwards. */
+  async function readLate(setUp: string, sql: string, event: "timeout" | "cancel"): Promise<readonly string[]> {
+    const { server, session } = await open({ disk: new MemoryDisk() });
+    await session.run(`create table t (id int primary key); set statement_timeout = '5s';
+      create procedure p(out b bytea) language sql as $$ insert into t values (1); select repeat('x', 900000)::bytea $$`);
+    await session.run(setUp);
+    const read = async (): Promise<string> => {
+      let count = 0;
+      for await (const result of session.session.query(sql)) {
+        if (event === "cancel") session.session.cancel();
+        else await new Promise<void>((resolve) => server.cluster.link.clock.timer(6_000, resolve));
+        count += (await session.textOf(result)).split("\n").length;
+      }
+      return String(count);
+    };
+    const outcome = await server.until(read().catch((error: unknown) => (error as SqlError).sqlState));
+    return [outcome, ...(await session.run("rollback; select count(*) from t")).slice(1)];
+  }
+
+  test.each([
+    ["64MB", "timeout"],
+    ["64kB", "timeout"],
+    ["64kB", "cancel"],
+  ] as const)("does not fail a statement that has committed: work_mem %s, %s", async (workMem, event) => {
+    expect(await readLate(`set work_mem = '${workMem}'`, insert, event)).toEqual(["3000", "3000"]);
+  });
+
+  test("does not fail a CALL that has committed", async () => {
+    expect(await readLate("", "call p(null)", "timeout")).toEqual(["1", "1"]);
+  });
+
+  test.each(["timeout", "cancel"] as const)("fails a statement in a transaction block: %s", async (event) => {
+    expect(await readLate("begin; set work_mem = '64kB'", insert, event)).toEqual(["57014", "0"]);
+  });
+});
+
 test("trigger/row-unchanged: a streamed UPDATE fails if a stable function changes its table", async () => {
   const { session, stored } = await open(withBatchesOf(2));
   await session.run(`create table u (id int primary key, n int, k int); create index on u (k);

@@ -153,7 +153,10 @@ export class RoutineRunner implements SessionRoutines {
         block.isUsed = true;
         try {
           const run = await this.#runOnce(statement, options, mayEndTransaction);
-          if (isSingle) await session.commit();
+          if (isSingle) {
+            await session.commit();
+            session.budget.endTimeout();
+          }
           return run;
         } catch (error) {
           const mayRetry =

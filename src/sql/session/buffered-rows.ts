@@ -1,6 +1,7 @@
 /** The rows of a statement that writes or locks. The client receives them after the statement has ended. */
+import type { SessionExecution } from "../execution/session-context.ts";
 import { awaited, type Coroutine } from "../maybe-promise.ts";
-import type { Execution, QueryRows } from "../query/query-plan.ts";
+import type { QueryRows } from "../query/query-plan.ts";
 import { RowFile, RowFormat } from "../query/run/row-file.ts";
 import { bytesOf, runtimeOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
@@ -11,13 +12,13 @@ import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 export class BufferedRows {
   /** The first rows. */
   readonly rows: SqlRow[] = [];
-  readonly #execution: Execution;
+  readonly #execution: SessionExecution;
   readonly #columns: readonly ResultColumn[] | undefined;
   #bytes = 0;
   #file: RowFile | undefined;
 
   /** Without `columns`, all rows have to fit in memory. */
-  constructor(execution: Execution, columns?: readonly ResultColumn[]) {
+  constructor(execution: SessionExecution, columns?: readonly ResultColumn[]) {
     this.#execution = execution;
     this.#columns = columns;
   }
@@ -46,13 +47,21 @@ export class BufferedRows {
   }
 
   async #spill(batch: readonly SqlRow[], columns: readonly ResultColumn[]): Promise<void> {
-    const runtime = runtimeOf(this.#execution);
-    const types = columns.map(({ type }) => type);
-    this.#file ??= new RowFile(new RowFormat(types, runtime.environment.types), runtime);
+    this.#file ??= this.#newFile(columns);
     for (const row of batch) {
       const added = this.#file.add(row);
       if (added !== undefined) await added;
     }
+  }
+
+  /** After the commit, a timeout or a cancel request no longer applies: its error would suggest a rollback. */
+  #newFile(columns: readonly ResultColumn[]): RowFile {
+    const execution = this.#execution;
+    const check = (): void => {
+      if (execution.owner.block === execution.block) execution.check?.();
+    };
+    const types = columns.map(({ type }) => type);
+    return new RowFile(new RowFormat(types, execution.environment.types), runtimeOf({ ...execution, check }));
   }
 
   /** Adds all rows of a query. */

@@ -208,7 +208,10 @@ export class StatementRunner implements StatementServices {
             ? yield* this.#runOnce(statement, options, block, isSingleStatement)
             : yield* awaited(this.#runDdl(statement, block, isSingleStatement, definition));
           // Commit before sending RETURNING rows, because they cannot be taken back if the commit fails.
-          if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) yield* awaited(session.commit());
+          if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) {
+            yield* awaited(session.commit());
+            if (run.type === "rows") session.budget.endTimeout(); // online DDL continues after this commit
+          }
           return run;
         } catch (error) {
           if (run?.type === "rows") yield* awaited(run.rows.close());
