@@ -175,6 +175,15 @@ describe("HttpInodes", () => {
 });
 
 describe("file handles", () => {
+  it("follow a directory whose old path no longer exists", async () => {
+    await using created = await files.open("box/früher/moved/sub/f", "w");
+    await using opened = await files.open("box/früher/moved/sub/f", "r");
+    await files.rename("box/früher/moved/", "box/später/");
+    await files.remove("box/früher/", { recursive: true });
+    await created.pwrite("abc", 0);
+    expect(await opened.stat()).toMatchObject({ path: "box/später/sub/f", size: 3 });
+  });
+
   it("file-handle/unbuffered: read, write and truncate at any position, and follow a rename", async () => {
     await using file = await files.open("box/neu/größe/a.bin", "w+", 0o600);
     expect(await file.pwrite("ünd", 4)).toEqual({ bytesWritten: 4 });

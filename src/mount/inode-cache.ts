@@ -7,7 +7,13 @@
  * mount/bounded-inodes. Above a limit, the kernel is asked to forget the oldest files that are not open. Directories
  *     are left to the kernel, because invalidating one breaks `getcwd` of the processes in it.
  */
-import type { Found, InodeAttributes, InodeRef, InodeTime } from "../fs/inodes/inode-service.ts";
+import {
+  ancestorsIn,
+  type Found,
+  type InodeAttributes,
+  type InodeRef,
+  type InodeTime,
+} from "../fs/inodes/inode-service.ts";
 import type { Cluster } from "./cluster.ts";
 import type { KernelCache } from "./fuse/channel.ts";
 import { namedErrno, SyscallError } from "./fuse/errno.ts";
@@ -66,16 +72,21 @@ export class Inode {
   hasMoved = false;
   /** The threads whose `open` has failed for that reason. The kernel repeats an `open` only once. */
   reopeners: Set<number> | undefined;
+  readonly #ancestors: readonly string[];
+  /** The entries of a directory share one list. */
+  #ancestorsOfEntries: readonly string[] | undefined;
 
-  constructor(id: number, found: Found, fetchedMs: number) {
+  constructor(id: number, found: Found, fetchedMs: number, parent?: Inode) {
     this.id = id;
+    this.#ancestors =
+      parent === undefined ? (found.ancestors ?? []) : (parent.#ancestorsOfEntries ??= ancestorsIn(parent.ref));
     this.path = found.path;
     this.attributes = found.attributes;
     this.fetchedMs = fetchedMs;
   }
 
   get ref(): InodeRef {
-    return { path: this.path, inode: this.attributes.inode };
+    return { path: this.path, inode: this.attributes.inode, ancestors: this.#ancestors };
   }
 
   /** The attributes including buffered changes. */
@@ -154,7 +165,7 @@ export class InodeCache {
   enter(parent: Inode, name: string, found: Found, startedMs: number): { inode: Inode; entry: Buffer } {
     let inode = this.#byNumber.get(found.attributes.inode);
     if (inode === undefined || inode.isDeleted || inode.attributes.type !== found.attributes.type) {
-      inode = new Inode(++this.#lastId, found, startedMs);
+      inode = new Inode(++this.#lastId, found, startedMs, parent);
       this.#byNumber.set(inode.attributes.inode, inode);
     } else {
       this.observe(inode, found, startedMs);

@@ -212,7 +212,7 @@ export class InodeHandle implements FileHandle {
 
   /** With the current path, the node need not search for the inode. */
   #follow<Result extends Found>(found: Result): Result {
-    this.#file = { path: found.path, inode: this.#file.inode };
+    this.#file = { ...this.#file, path: found.path };
     return found;
   }
 

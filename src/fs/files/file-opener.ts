@@ -15,6 +15,7 @@ import {
   type Found,
   type InodeRef,
   type InodeService,
+  refOf,
 } from "../inodes/inode-service.ts";
 import { type ClientSession, ClientSessions } from "../sessions/client-session.ts";
 import {
@@ -158,7 +159,7 @@ async function openInode(
   if (found === undefined) {
     const entry = await entryAt(parts, path, call);
     const changed = await inSession((session) => session.change("create", { ...entry, type: "file", mode }, call));
-    return { file: refOf(changed), changed };
+    return { file: refOf(changed, entry.parent), changed };
   }
   const file = regularFile(found);
   if (!flags.startsWith("w")) return { file };
@@ -180,7 +181,7 @@ async function entryAt(parts: HandleParts, path: string, call: FileCallOptions):
       if (!hasErrno(error, "EEXIST")) throw error;
       return resolve();
     });
-  return { parent: refOf(created), name };
+  return { parent: refOf(created, request.parent), name };
 }
 
 function find({ service, bucket }: HandleParts, path: string, call: FileCallOptions): Promise<Found | undefined> {
@@ -195,8 +196,6 @@ function regularFile(found: Found): InodeRef {
   if (type === "file") return refOf(found);
   throw errnoError(type === "directory" ? "EISDIR" : "EINVAL", `Cannot open ${found.path}: it is a ${type}`);
 }
-
-const refOf = ({ path, attributes }: Found): InodeRef => ({ path, inode: attributes.inode });
 
 const hasErrno = (error: unknown, errno: Errno): boolean =>
   error instanceof AlthingError && error.details["errno"] === errno;

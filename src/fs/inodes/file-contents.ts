@@ -126,7 +126,7 @@ export class FileContents {
         });
         if (!(outcome instanceof NeedsBlobs)) {
           contents.settle(contentsOf(prepared), "committed");
-          const file = { path: outcome.path, inode: request.file.inode };
+          const file = { ...request.file, path: outcome.path };
           if (removed !== undefined) this.#compactor.note(request.bucket, file, removed);
           return outcome;
         }

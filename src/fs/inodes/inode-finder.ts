@@ -12,7 +12,7 @@ import type { RowReader, TransactionRows } from "../namespace/transaction-rows.t
 import { listTree } from "../namespace/tree-list.ts";
 import { type BucketRow, bucketIn, firstSettings, keptOf } from "../objects/bucket-table.ts";
 import type { Link } from "../objects/hard-links.ts";
-import { InodeIndex, type Place, placeOf } from "../objects/inode-index.ts";
+import { InodeIndex, placeOf } from "../objects/inode-index.ts";
 import { rootDirectoryKey } from "../objects/object-keys.ts";
 import { decodeObject, type ObjectRow } from "../objects/object-row.ts";
 import { rowsOf } from "../objects/object-versions.ts";
@@ -28,7 +28,7 @@ import {
 } from "../objects/posix-fields.ts";
 import { foldersOfSnapshots, pathInBucket, type Source, snapshotAt } from "../objects/snapshots.ts";
 import type { StoreParts } from "../objects/store-parts.ts";
-import { errnoError, type InodeRef } from "./inode-service.ts";
+import { ANCESTORS_MAX, errnoError, type InodeRef } from "./inode-service.ts";
 
 interface AnyInode {
   readonly path: string;
@@ -53,9 +53,6 @@ export interface DirectoryInode extends AnyInode {
 
 export type Inode = FileInode | DirectoryInode;
 
-/** The folders that a search for an old path follows on each level. */
-const CANDIDATES_MAX = 8;
-
 export const keyOfDirectory = (path: string): string => (path === "" ? "" : `${path}/`);
 
 /** The root directory has no marker, because the empty key is not an object. */
@@ -72,6 +69,18 @@ export function numberOfFile(source: Source, entry: Entry, row: ObjectRow): stri
   if (source.snapshot === undefined) return inodeOfFile(entry, row);
   const generation = -1; // no stored number was derived with it
   return numberIn(source, inodeOfFile(entry, { ...row, posix: { ...row.posix, generation } }));
+}
+
+/** For `InodeRef.ancestors`. Empty in a snapshot. */
+export function ancestorsOf(inode: Inode): readonly string[] {
+  const location = inode.isDirectory ? inode.folder?.location : inode.found.location;
+  if (location === undefined || inode.target.snapshot !== undefined) return [];
+  const directories = placeOf(location).folders.filter(([, name]) => name.endsWith("/")); // not pieces of long names
+  if (inode.isDirectory) directories.pop();
+  return directories
+    .slice(-ANCESTORS_MAX)
+    .map(([id]) => inodeOf(id))
+    .toReversed();
 }
 
 /** The key to which permissions apply. */
@@ -107,10 +116,10 @@ export class InodeFinder {
   }
 
   /** inode/found-by-number */
-  async find({ path, inode }: InodeRef): Promise<Inode> {
-    const found = (await this.#numbered(path, inode)) ?? (await this.#moved({ path, inode }));
+  async find(ref: InodeRef): Promise<Inode> {
+    const found = (await this.#numbered(ref.path, ref.inode)) ?? (await this.#moved(ref));
     if (found !== undefined) return found;
-    throw errnoError("ESTALE", `Cannot find ${path}: it was deleted or replaced`);
+    throw errnoError("ESTALE", `Cannot find ${ref.path}: it was deleted or replaced`);
   }
 
   async fileAt(path: string): Promise<FileInode | undefined> {
@@ -165,8 +174,8 @@ export class InodeFinder {
     return directory?.inode === inode ? directory : undefined;
   }
 
-  /** Searches the index, and then the folders that once had the names of the path (`inode-index.ts`). */
-  async #moved({ path, inode }: InodeRef): Promise<Inode | undefined> {
+  /** Searches the index for the inode, and then for its nearest renamed ancestor. No name below that has changed. */
+  async #moved({ path, inode, ancestors = [] }: InodeRef): Promise<Inode | undefined> {
     const { id: root } = await this.bucket();
     const index = new InodeIndex(this.rows, root);
     const [place] = await index.places(inode);
@@ -174,34 +183,10 @@ export class InodeFinder {
       const now = (await index.pathOf(place)).replace(/\/$/, "");
       return await this.#numbered(place.root === root ? now : `/${now}`, inode);
     }
-    const names = path.split("/");
-    const last = names.pop() ?? "";
-    let parents: readonly Place["folders"][] = [[]];
-    for (const name of names) {
-      const next = await Promise.all(parents.map((folders) => this.#foldersNamed(index, root, folders, `${name}/`)));
-      parents = next.flat().slice(0, CANDIDATES_MAX);
-      if (parents.length === 0) break;
-    }
-    for (const folders of parents) {
-      const found = await this.#numbered(await index.pathOf({ root, folders, name: last }), inode);
-      if (found !== undefined) return found;
-    }
-    return undefined;
-  }
-
-  async #foldersNamed(
-    index: InodeIndex,
-    root: string,
-    above: Place["folders"],
-    name: string,
-  ): Promise<readonly Place["folders"][]> {
-    const directory = above.at(-1)?.[0] ?? root;
-    const [present, former] = await Promise.all([
-      this.#parts.names.find(this.rows, directory, name),
-      index.formerFolders({ directory, name }),
-    ]);
-    const renamed = former.toReversed().map((id): Place["folders"] => [[id, name]]); // their rows have their paths
-    return present === undefined ? renamed : [...renamed, [...above, ...placeOf(present).folders]];
+    const renamed = await index.firstRenamed(ancestors);
+    if (renamed === undefined) return undefined;
+    const below = path.split("/").slice(-1 - renamed.at);
+    return await this.#numbered(renamed.path + below.join("/"), inode);
   }
 }
 

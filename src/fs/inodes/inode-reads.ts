@@ -12,6 +12,7 @@ import { foldersOfSnapshots } from "../objects/snapshots.ts";
 import { byteCountOf } from "../objects/stored-content.ts";
 import { attributesOfFile, foundOf } from "./inode-attributes.ts";
 import {
+  ancestorsOf,
   type DirectoryInode,
   type FileInode,
   type Inode,
@@ -65,7 +66,8 @@ export async function stat(view: InodeView, inode: Inode): Promise<Found> {
 export async function resolve(view: InodeView, path: string): Promise<Found> {
   const inode = await view.at(path);
   await view.authorize(inode === undefined ? path : keyOf(inode), ["stat"]);
-  return await stat(view, existing(inode, path));
+  const found = existing(inode, path);
+  return { ...(await stat(view, found)), ancestors: ancestorsOf(found) };
 }
 
 export async function getattr(view: InodeView, request: InodeCalls["getattr"]["request"]): Promise<Found> {

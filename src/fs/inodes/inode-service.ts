@@ -80,7 +80,25 @@ export interface InodeAttributes {
 export interface InodeRef {
   readonly path: string;
   readonly inode: string;
+  /**
+   * The numbers of at most `ANCESTORS_MAX` directories above it, from its parent upward. Without them, it is not found
+   * after a rename of one of these. A list from any earlier time will do, so a client need not update it.
+   */
+  readonly ancestors?: readonly string[];
 }
+
+export const ANCESTORS_MAX = 256;
+
+/** The `ancestors` of the entries of a directory. */
+export const ancestorsIn = ({ inode, ancestors = [] }: InodeRef): readonly string[] =>
+  [inode, ...ancestors].slice(0, ANCESTORS_MAX);
+
+/** `parent`: the directory in which the request has found or created it. */
+export const refOf = ({ path, attributes, ancestors }: Found, parent?: InodeRef): InodeRef => ({
+  path,
+  inode: attributes.inode,
+  ancestors: ancestors ?? (parent === undefined ? [] : ancestorsIn(parent)),
+});
 
 /** A name in a directory. */
 export interface EntryRef {
@@ -129,6 +147,8 @@ export interface Found {
   /** The current path, which differs from the request's after a rename by another client. */
   readonly path: string;
   readonly attributes: InodeAttributes;
+  /** Only from `resolve`: see `InodeRef`. */
+  readonly ancestors?: readonly string[];
 }
 
 export interface FileLock {

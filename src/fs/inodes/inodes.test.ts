@@ -103,6 +103,20 @@ describe("inode numbers", () => {
       expect(await outcomeOf(paths.read(file))).toBe("ESTALE");
     }));
 
+  it("inode/found-by-number: a file is found after any number of renames, when its old path is gone", () =>
+    inWorld(async (world, paths) => {
+      const long = "x".repeat(230);
+      await world.put(`a/${long}/c/put`, "put");
+      const refs = [await paths.ref(`a/${long}/c/put`), await paths.create(`a/${long}/c/new`)];
+      refs.push(await paths.ref(`a/${long}/c`));
+      await paths.rename(`a/${long}`, "0");
+      await paths.mkdir("other");
+      await paths.rename("other", "a");
+      for (let i = 0; i < 10; i++) await paths.rename(`${i}`, `${i + 1}`);
+      const found = await Promise.all(refs.map((file) => paths.call("getattr", { file })));
+      expect(found.map(({ path }) => path)).toEqual(["10/c/put", "10/c/new", "10/c"]);
+    }));
+
   it.each(["never", "enabled"] as const)(
     "of a snapshot outlast changes of the live files, versioning %s",
     (versioning) =>

@@ -157,7 +157,7 @@ export async function moveFolder(
   emptied.push(old);
   followFolder(rows, bucket, row, id, left);
   await quotas.move(rows, row, from, to);
-  if (from !== to) await new InodeIndex(rows, row.id).moveFolder(id, old, location);
+  if (from !== to) await new InodeIndex(rows, row.id).placeFolder(id, location);
   await versions.events.reportFolder(work, names, row, { from, to });
 }
 

@@ -178,7 +178,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     const { masterKeys, clock, random, kernels, observer, tasks, node, requireSessions, tuning = {} } = options;
     const database = options.database.withValues(storedRows);
     const newId = idsOf(random);
-    const names = new NameTree(NAMES, newId, (rows, root, id) => new InodeIndex(rows, root).removeFolder(id));
+    const names = new NameTree(NAMES, newId, (rows, root, id) => new InodeIndex(rows, root).placeFolder(id, undefined));
     const { blobBytes = BLOB_BYTES_MAX } = tuning;
     const keyring = new Keyring({ database, clock, random, kernels, masterKeys });
     const contents = new EncryptedContents({ contents: options.contents, keyring, clock, kernels, random, blobBytes });

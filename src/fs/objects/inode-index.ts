@@ -7,8 +7,7 @@
  *     rename f to a/b/g       the row of f:  a/ b/ g
  *     rename a/ to z/         the row of a:  z/             f is now z/b/g: b/ has no row, and a/ has one
  *
- * A client may also know only the old path of a file whose ancestor was renamed. For that, a folder is listed under its
- * last `FORMER_MAX` names.
+ * A file without a row is still in the folder where a client saw it. That client names the folders (`InodeRef`).
  *
  * inode-index/exact. The places of a file are exactly its names whose newest version has `isIndexed`.
  * inode-index/no-leak. All rows of an inode are removed with its last name.
@@ -18,7 +17,7 @@ import type { Tuple } from "../../keyspace/tuple.ts";
 import type { TreeLocation } from "../namespace/name-tree.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { inodeKey, NAMES } from "./object-keys.ts";
-import { type Entry, entryAt, inodeOf } from "./posix-fields.ts";
+import { inodeOf } from "./posix-fields.ts";
 
 export interface Place {
   /** The id of the bucket, or of its kept inodes. */
@@ -29,14 +28,8 @@ export interface Place {
 
 interface IndexRow {
   readonly places: readonly Place[];
-  /** Only for a folder: the keys of its former names. */
-  readonly former?: readonly string[];
 }
 
-/** Former names of a folder, and folders with the same former name. */
-const FORMER_MAX = 4;
-
-const formerName = ({ directory, name }: Entry): string => `~${inodeOf(`${directory}/${name}`)}`;
 const nameIn = (key: Tuple): string => key[NAMES.length + 1] as string; // true of all keys of the tree
 const folderOf = ({ root, folders }: Place): string => folders.at(-1)?.[0] ?? root;
 
@@ -60,12 +53,15 @@ export class InodeIndex {
   }
 
   async places(inode: string): Promise<readonly Place[]> {
-    return (await this.#read<IndexRow>(inode))?.places ?? [];
+    const stored = await this.#rows.get(inodeKey(this.#bucket, inode));
+    return stored === undefined ? [] : (JSON.parse(fromUtf8(stored)) as IndexRow).places; // written below
   }
 
   /** Call after `places`. */
   setPlaces(inode: string, places: readonly Place[]): void {
-    this.#write(inode, places.length === 0 ? undefined : { places }); // inode-index/no-leak
+    const key = inodeKey(this.#bucket, inode);
+    if (places.length > 0) this.#rows.put(key, utf8(JSON.stringify({ places } satisfies IndexRow)));
+    else this.#rows.delete(key); // inode-index/no-leak
   }
 
   /** The current path of a place, below its root. */
@@ -85,42 +81,19 @@ export class InodeIndex {
     return path;
   }
 
-  /** The ids of the folders that had this name, which ends in `/`. */
-  async formerFolders(entry: Entry): Promise<readonly string[]> {
-    return (await this.#read<readonly string[]>(formerName(entry))) ?? [];
-  }
-
-  async moveFolder(id: string, from: TreeLocation, to: TreeLocation): Promise<void> {
-    const name = formerName(entryAt(from));
-    await this.#rows.load([inodeOf(id), name].map((one) => inodeKey(this.#bucket, one)));
-    const { former = [] } = (await this.#read<IndexRow>(inodeOf(id))) ?? {};
-    const names = [...former.filter((one) => one !== name), name];
-    await this.#forget(id, [...names.slice(0, -FORMER_MAX), name]);
-    this.#write(name, [...(await this.formerFolders(entryAt(from))), id].slice(-FORMER_MAX));
-    this.#write(inodeOf(id), { places: [placeOf(to)], former: names.slice(-FORMER_MAX) });
-  }
-
-  /** inode-index/no-leak */
-  async removeFolder(id: string): Promise<void> {
-    await this.#forget(id, (await this.#read<IndexRow>(inodeOf(id)))?.former ?? []);
-    this.#write(inodeOf(id), undefined);
-  }
-
-  async #forget(id: string, names: readonly string[]): Promise<void> {
-    for (const name of names) {
-      const others = (await this.#read<readonly string[]>(name))?.filter((other) => other !== id) ?? [];
-      this.#write(name, others.length === 0 ? undefined : others);
+  /** The first of the directories that has been renamed: its position in the list, and its current path. */
+  async firstRenamed(inodes: readonly string[]): Promise<{ readonly at: number; readonly path: string } | undefined> {
+    await this.#rows.load(inodes.map((inode) => inodeKey(this.#bucket, inode)));
+    for (const [at, inode] of inodes.entries()) {
+      const [place] = await this.places(inode);
+      if (place !== undefined) return { at, path: await this.pathOf(place) };
     }
+    return undefined;
   }
 
-  async #read<Row>(name: string): Promise<Row | undefined> {
-    const stored = await this.#rows.get(inodeKey(this.#bucket, name));
-    return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored)) as Row); // written below
-  }
-
-  #write(name: string, row: IndexRow | readonly string[] | undefined): void {
-    const key = inodeKey(this.#bucket, name);
-    if (row === undefined) this.#rows.delete(key);
-    else this.#rows.put(key, utf8(JSON.stringify(row)));
+  /** `to` undefined: the folder is removed. */
+  async placeFolder(id: string, to: TreeLocation | undefined): Promise<void> {
+    await this.places(inodeOf(id));
+    this.setPlaces(inodeOf(id), to === undefined ? [] : [placeOf(to)]);
   }
 }

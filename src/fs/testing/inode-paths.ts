@@ -1,12 +1,18 @@
 /** POSIX calls by path on an `InodeStore`, for tests. */
 import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { EntryRef, Found, InodeAttributes, InodeCalls, InodeRef, InodeWrite } from "../inodes/inode-service.ts";
+import {
+  type EntryRef,
+  type Found,
+  type InodeAttributes,
+  type InodeCalls,
+  type InodeRef,
+  type InodeWrite,
+  refOf,
+} from "../inodes/inode-service.ts";
 import type { InodeOptions, InodeStore, StoreCallName } from "../inodes/inode-store.ts";
 
 type Own<Name extends StoreCallName> = Omit<InodeCalls[Name]["request"], "bucket" | "session" | "slot" | "sequence">;
-
-export const refOf = ({ path, attributes }: Found): InodeRef => ({ path, inode: attributes.inode });
 
 /** The errno of a failure, or its code. `ok` after a success. */
 export const outcomeOf = (work: Promise<unknown>): Promise<unknown> =>
@@ -46,7 +52,8 @@ export class InodePaths {
   }
 
   async create(path: string, more: Partial<Own<"create">> = {}): Promise<InodeRef> {
-    return refOf(await this.call("create", { ...(await this.entry(path)), type: "file", ...more }));
+    const request = { ...(await this.entry(path)), type: "file", ...more } as const;
+    return refOf(await this.call("create", request), request.parent);
   }
 
   mkdir(path: string): Promise<InodeRef> {

@@ -1,6 +1,7 @@
 /** The schemas of the requests of `fs/inodes/inode-service.ts`. Limits with an errno of their own are checked there. */
 import * as v from "valibot";
 import {
+  ANCESTORS_MAX,
   type FileLock,
   type InodeCallName,
   type InodeCalls,
@@ -38,7 +39,9 @@ export const sessionId: Schema<string> = matching(/^[\da-f]{24}$/, "the id of a 
 const inBucket = { bucket: matching(/^[\w.-]{1,255}$/, "the name of a bucket") };
 const inSession = { ...inBucket, session: sessionId };
 const sequenced = { ...inSession, slot: integer(0, SESSION_SLOTS - 1), sequence: integer(0) };
-const file = fields({ path, inode });
+const inodes = (max: number): Schema<readonly string[]> =>
+  v.pipe(v.array(inode, "must be a list of inodes"), v.maxLength(max, `has over ${max} inodes`));
+const file = fields({ path, inode, ancestors: optional(inodes(ANCESTORS_MAX)) });
 const entry = { parent: file, name: path };
 const seconds = integer(-TIME_SECONDS_MAX, TIME_SECONDS_MAX);
 const time = v.strictTuple([seconds, integer(0, 999_999_999)], "must be [seconds, nanoseconds]");
@@ -49,7 +52,7 @@ const attributes = {
   accessed: optional(time),
   modified: optional(time),
 };
-const keep = optional(v.pipe(v.array(inode, "must be a list of inodes"), v.maxLength(1_000, "has over 1000 inodes")));
+const keep = optional(inodes(1_000));
 
 const range = { kind: oneOf(["flock", "posix"]), owner: upTo(64), from: offset, to: optional(offset) };
 const lockOf = <Lock extends Pick<FileLock, "from" | "to">>(schema: Schema<Lock>): Schema<Lock> =>

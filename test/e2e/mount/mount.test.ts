@@ -87,6 +87,14 @@ describeWithNeeds("althing mount", needs, () => {
     expect(await a.sh(script, { B: b.path })).toBe("old\nold\nnew\n");
   });
 
+  it("keeps open files usable when another mount moves their directory and removes its old path", async () => {
+    const script = `mkdir -p from/moved/sub; echo a > from/moved/sub/seen
+      exec 3>> "$B/from/moved/sub/seen" 4> "$B/from/moved/sub/created"
+      mv from/moved to0; rmdir from; for i in 0 1 2 3 4 5; do mv to$i to$((i + 1)); done
+      echo b >&3; echo c >&4; exec 3>&- 4>&-; cat to6/sub/seen to6/sub/created`;
+    expect(await a.sh(script, { B: b.path })).toBe("a\nb\nc\n");
+  });
+
   it("lets exactly one of two mounts create a file with O_EXCL, and both without it", async () => {
     await a.sh("mkdir race");
     const script = `
