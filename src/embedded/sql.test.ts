@@ -109,6 +109,10 @@ test("parameters that would be stored as something else are rejected", async () 
   await expect(node.kv.put("\ud800", "")).rejects.toThrow("lone surrogate");
 });
 
+test("a parameter whose toJSON returns undefined is NULL, as in pg", async () => {
+  expect(await node.sql`select ${{ toJSON: () => undefined }}::jsonb is null as absent`).toEqual([{ absent: true }]);
+});
+
 test.each(["+012345-01-02T03:04:05.678Z", "0000-02-29T00:00:00Z", "-000100-01-01T00:00:00Z"])(
   "the Date %s is the same time in SQL",
   async (text) => {

@@ -125,12 +125,13 @@ export function parameterText(value: SqlParameter): string | null {
   if (value instanceof ArrayBuffer) return parameterText(new Uint8Array(value));
   if (ArrayBuffer.isView(value)) return `\\x${hexOf(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))}`;
   if (Array.isArray(value)) return `{${Array.from(value, (item) => itemText(item as SqlParameter)).join(",")}}`;
-  return JSON.stringify(value, (_, inner: unknown) => {
+  const text = JSON.stringify(value, (_, inner: unknown) => {
     if (typeof inner === "bigint") throw unsupported("a bigint inside JSON", "Convert it with String() or Number().");
     if (inner instanceof ArrayBuffer) throw unsupported("an ArrayBuffer inside JSON", "Encode it as a string.");
     if (typeof inner === "object") checkNotLost(inner);
     return inner;
-  });
+  }) as string | undefined; // undefined if `toJSON` returns that
+  return text ?? null;
 }
 
 /** These would be sent as their source text, or as `{}`. */
