@@ -12,6 +12,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import { decodeRange, encodeRange } from "../../keyspace/key-range.ts";
 import { rankOf } from "../../txn/lock-strength.ts";
@@ -78,6 +79,8 @@ export const HANDLE_BYTES = 16;
 const VERSION = 1;
 /** The limit on the values in one response: the upper bound of `limits.transactionBytesMax`, so any value fits. */
 export const READ_BYTES_MAX: number = 30 * 1024 * 1024;
+/** A key can be one byte on the wire, and takes about a hundred in memory. */
+export const CALL_KEYS_MAX = 1_000_000;
 
 // A tag on the wire is an index into one of these lists, so new names must be appended.
 
@@ -156,7 +159,7 @@ export function encodeCall({ handle, number, isRetry, options, action }: Transac
   return out.finish();
 }
 
-/** Throws `BytesError`. */
+/** Throws `BytesError`, or AlthingError REQUEST_TOO_LARGE. */
 export function decodeCall(bytes: Uint8Array): TransactionCall {
   const input = open(bytes);
   const handle = input.raw(HANDLE_BYTES);
@@ -167,7 +170,7 @@ export function decodeCall(bytes: Uint8Array): TransactionCall {
   const type = readTag(input, actions);
   const action = readAction(type, input);
   const readBefore =
-    type === "commit-read-before" ? { readBefore: { at: readTimestamp(input), keys: readKeys(input) } } : {};
+    type === "commit-read-before" ? { readBefore: { at: readTimestamp(input), keys: readCallKeys(input) } } : {};
   const options = { level, ...(lockMs === undefined ? {} : { lockMs }), ...readBefore };
   input.end();
   const isNumbered = action.type !== "heartbeat" && action.type !== "abort";
@@ -194,6 +197,19 @@ function readAction(type: (typeof actions)[number], input: ByteReader): CallActi
   }
 }
 
+function readKeyCount(input: ByteReader, bytesMin: number): number {
+  const count = readCount(input, bytesMin);
+  if (count <= CALL_KEYS_MAX) return count;
+  const why = `it has ${count} keys, and at most ${CALL_KEYS_MAX} are allowed; split it`;
+  throw new AlthingError("REQUEST_TOO_LARGE", `Cannot execute the call: ${why}`);
+}
+
+function readCallKeys(input: ByteReader): readonly Uint8Array[] {
+  const keys: Uint8Array[] = [];
+  for (let left = readKeyCount(input, 1); left > 0; left--) keys.push(input.bytes());
+  return keys;
+}
+
 function putWrites(out: ByteWriter, writes: readonly PlainWrite[]): void {
   out.varint(writes.length);
   for (const { key, value } of writes) putOptional(out.bytes(key), value);
@@ -201,7 +217,7 @@ function putWrites(out: ByteWriter, writes: readonly PlainWrite[]): void {
 
 function readWrites(input: ByteReader): readonly PlainWrite[] {
   const writes: PlainWrite[] = [];
-  for (let left = readCount(input, 2); left > 0; left--) {
+  for (let left = readKeyCount(input, 2); left > 0; left--) {
     const key = input.bytes();
     writes.push({ key, value: readOptional(input) });
   }
@@ -262,7 +278,7 @@ function readStep(input: ByteReader): TransactionStep {
     case "read-at": {
       const snapshot = type === "read" ? {} : { at: readTimestamp(input) };
       const locking = readLocking(input);
-      return { type: "read", keys: readKeys(input), ...locking, ...snapshot };
+      return { type: "read", keys: readCallKeys(input), ...locking, ...snapshot };
     }
     case "scan": {
       const locking = readLocking(input);
@@ -275,11 +291,11 @@ function readStep(input: ByteReader): TransactionStep {
     case "lock": {
       const strength = readStrength(input);
       const waitMs = readWait(input);
-      return { type, keys: readKeys(input), strength, ...(waitMs === undefined ? {} : { waitMs }) };
+      return { type, keys: readCallKeys(input), strength, ...(waitMs === undefined ? {} : { waitMs }) };
     }
     case "write": {
       const writes: WriteStatement[] = [];
-      for (let left = readCount(input, 4); left > 0; left--) writes.push(readWrite(input));
+      for (let left = readKeyCount(input, 4); left > 0; left--) writes.push(readWrite(input));
       return { type, writes };
     }
     case "savepoint":
