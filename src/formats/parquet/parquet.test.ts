@@ -6,6 +6,7 @@ import { serializeTCompactProtocol } from "hyparquet-writer/src/thrift.js";
 import { expect, test } from "vitest";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { nodeCompression as compression } from "../../host/node-compression.ts";
+import { usedBytes } from "../../protocols/testing/used-bytes.ts";
 import type { ColumnType } from "../columns.ts";
 import { comparisonWith, holds } from "../conditions.ts";
 import { FormatError } from "../format-error.ts";
@@ -243,4 +244,16 @@ test("the lengths of delta-encoded strings are skipped in a bounded step", async
   const page = concatBytes([Uint8Array.of(8, 1, 0x80, 0x80, 0x80, 0x80, 1, 0), new Uint8Array(100)]);
   const header = { field_5: { field_1: 1, field_2: 6, field_3: 3, field_4: 3 } };
   await expect(rowsOf(handMade({ page, count: 1, header, element: { field_1: 6 } }))).rejects.toThrow("too many");
+});
+
+test.each<ColumnType>([
+  { type: "map", key: string, value: string },
+  { type: "struct", fields: [{ name: "1000", type: string }] },
+])("a $type with an integer as a name takes little memory", async (type) => {
+  const rows = Array.from({ length: 5_000 }, () => [{ 1000: "a" }]);
+  const bytes = fileOf([{ name: "nested", type }], rows);
+  const before = await usedBytes();
+  const read = await rowsOf(bytes);
+  expect((await usedBytes()) - before).toBeLessThan(2_000 * rows.length);
+  expect(read).toEqual(rows);
 });

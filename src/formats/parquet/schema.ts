@@ -5,6 +5,7 @@
 import { ConvertedTypes, ParquetTypes } from "hyparquet/src/constants.js";
 import { parseFloat16 } from "hyparquet/src/convert.js";
 import { fromUtf8, hexOf } from "../../base/bytes.ts";
+import { objectFromEntries } from "../../base/object-from-entries.ts";
 import type { ColumnType } from "../columns.ts";
 import { dateText, decimalText, timestampText, timeText } from "../value-text.ts";
 import { countOf, type Struct, structOf } from "./thrift.ts";
@@ -143,14 +144,14 @@ function presentField(node: Node): Field {
   const [key, value] = fields;
   if (isMap && key !== undefined && value !== undefined) {
     const pairs = listOf(child, { ...key, assemble: (all) => [keyText(key.assemble(all)), value.assemble(all)] });
-    const assemble: Field["assemble"] = (all) => Object.fromEntries(pairs.assemble(all) as [string, unknown][]);
+    const assemble: Field["assemble"] = (all) => objectFromEntries(pairs.assemble(all) as [string, unknown][]);
     return { name, leaves, type: { type: "map", key: key.type, value: value.type }, assemble };
   }
   return {
     name,
     leaves,
     type: { type: "struct", fields: fields.map((field) => ({ name: field.name, type: field.type })) },
-    assemble: (all) => Object.fromEntries(fields.map((field) => [field.name, field.assemble(all)])),
+    assemble: (all) => objectFromEntries(fields.map((field) => [field.name, field.assemble(all)])),
   };
 }
 
