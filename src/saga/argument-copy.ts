@@ -1,4 +1,5 @@
 /** Copies an argument that is validated or stored after its call has returned, when the caller may have changed it. */
+import { objectFromEntries } from "../base/object-from-entries.ts";
 import { DEPTH_MAX } from "../database/value-codec.ts";
 
 /** Copies plain objects, arrays and bytes. Other values are kept, so that a schema or the journal judges them. */
@@ -19,5 +20,5 @@ function copyOf(value: unknown, depth: number): unknown {
   // The rows of a query have further properties.
   if (Array.isArray(value)) return "command" in value ? value : value.map((item) => copyOf(item, depth + 1));
   if (Object.getPrototypeOf(value) !== Object.prototype) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, copyOf(item, depth + 1)]));
+  return objectFromEntries(Object.entries(value).map(([name, item]) => [name, copyOf(item, depth + 1)]));
 }

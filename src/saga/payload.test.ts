@@ -1,8 +1,10 @@
+import { once } from "node:events";
+import { Worker } from "node:worker_threads";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { crashEverywhere } from "../saga-testing.ts";
 import { SagaAbort } from "./failure.ts";
-import { decodePayload, encodePayload, isSamePayload } from "./payload.ts";
+import { decodePayload, encodePayload, isSamePayload, plainPayload } from "./payload.ts";
 import { saga } from "./saga.ts";
 
 const text = fc.oneof(
@@ -80,3 +82,30 @@ it("a Date is a Date in inputs, results, signals, checkpoints and compensations,
     const end = await rehearse(dated, [new Date(1)], { interact: (run) => run.signal("at", new Date(3)) });
     expect([end.output, [...undone]]).toEqual([[1, 2, 3].map((ms) => new Date(ms)), [9]]);
   }));
+
+it("needs memory in proportion to a payload whose property names are integers", async () => {
+  const pathOf = (file: string): string => JSON.stringify(`${import.meta.dirname}/${file}`);
+  const program = `
+    const { decodePayload, encodePayload, isSamePayload } = require(${pathOf("payload.ts")});
+    const { copyOfArgument } = require(${pathOf("argument-copy.ts")});
+    const { equal } = require("node:assert");
+    for (const item of ['{"1000":1}', '{"1000":1,"$type":1,"__proto__":1}']) {
+      const json = '[{"$type":1}' + ("," + item).repeat(10000) + "]";
+      const stored = encodePayload(copyOfArgument(JSON.parse(json)));
+      equal(JSON.stringify(decodePayload(stored)), json);
+      equal(isSamePayload(stored, stored + " "), true);
+    }`;
+  const worker = new Worker(program, { eval: true, execArgv: [], resourceLimits: { maxOldGenerationSizeMb: 50 } });
+  expect(await once(worker, "exit")).toEqual([0]);
+});
+
+it("does not let stored rows choose their length", () => {
+  const stored = '{"$type":"rows","value":{"items":[1],"count":1,"command":"SELECT","length":5}}';
+  expect(decodePayload(stored)).toHaveLength(1);
+  expect(plainPayload(stored)).toHaveLength(1);
+});
+
+it("rejects tags that would repeat the conversion of a value at every level", () => {
+  expect(() => decodePayload('{"$type":"bigint","value":{"$type":"bigint","value":"1"}}')).toThrow(TypeError);
+  expect(() => decodePayload('{"$type":"rows","value":{"items":"abc"}}')).toThrow(TypeError);
+});

@@ -10,6 +10,7 @@
  * their `count` and `command`. An array may contain undefined, as `Promise.all` of functions without a result does.
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
+import { objectFromEntries } from "../base/object-from-entries.ts";
 import { DEPTH_MAX, type JsonCompatible, jsonText } from "../database/value-codec.ts";
 
 /** A program's value as a JSON string, or undefined for undefined, which JSON cannot represent. */
@@ -51,7 +52,7 @@ export function isSamePayload(a: JsonValue, b: JsonValue): boolean {
   if (a === b || a === undefined || b === undefined) return a === b;
   const sorted = (_: string, value: unknown): unknown =>
     isObject(value) && !Array.isArray(value)
-      ? Object.fromEntries(Object.entries(value).sort(([x], [y]) => (x < y ? -1 : 1)))
+      ? objectFromEntries(Object.entries(value).sort(([x], [y]) => (x < y ? -1 : 1)))
       : value;
   try {
     return JSON.stringify(JSON.parse(a, sorted)) === JSON.stringify(JSON.parse(b, sorted));
@@ -97,7 +98,7 @@ function tagged(value: unknown, depth: number): unknown {
   if (data === undefined) return value;
   const defined = Object.entries(data).filter(([, inner]) => inner !== undefined);
   const properties = defined.map(([name, inner]) => [name, tagged(inner, depth - 1)] as const);
-  if (!properties.some(([name]) => name === TAG)) return Object.fromEntries(properties);
+  if (!properties.some(([name]) => name === TAG)) return objectFromEntries(properties);
   return tag(
     "Object",
     properties.sort(([a], [b]) => (a < b ? -1 : 1)),
@@ -131,7 +132,8 @@ function revived(stored: unknown): unknown {
     case "undefined":
       return undefined;
     case "bigint":
-      return BigInt(String(value));
+      if (typeof value !== "string") throw new TypeError("a stored bigint is not a string"); // nested, each is slow
+      return BigInt(value);
     case "number":
       return Number(value);
     case "bytes":
@@ -139,11 +141,13 @@ function revived(stored: unknown): unknown {
     case "Buffer":
       return BufferClass?.from(fromBase64(String(value))) ?? fromBase64(String(value));
     case "rows": {
-      const { items, ...properties } = value as { readonly items: Iterable<unknown> };
-      return Object.assign([...items], properties); // throws for anything else
+      // Only these properties: a client can send any payload, and a `length` would create an array of any size.
+      const { items, count, command } = value as Readonly<Record<string, unknown>>;
+      if (!Array.isArray(items)) throw new TypeError("stored rows have no items");
+      return Object.assign(items, { count, command });
     }
     case "Object":
-      return Object.fromEntries(value as readonly (readonly [string, unknown])[]); // throws for anything else
+      return objectFromEntries(value as readonly (readonly [string, unknown])[]); // throws for anything else
     default:
       throw new TypeError(`a stored value has the unknown type ${JSON.stringify(type)}`);
   }

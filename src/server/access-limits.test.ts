@@ -10,7 +10,7 @@ import { LeaseService } from "../coordination/lease-service.ts";
 import { TxnRequest } from "../coordination/messages.ts";
 import { encodeKey, encodeSpan } from "../database/database-key.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
-import { type CallAction, decodeCallResponse, encodeCall } from "../database/remote/call-wire.ts";
+import { CALL_KEYS_MAX, type CallAction, decodeCallResponse, encodeCall } from "../database/remote/call-wire.ts";
 import { SQL_ROWS } from "../database/reserved-rows.ts";
 import { frame, GrpcClient } from "../protocols/testing/grpc-client.ts";
 import { type Account, PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
@@ -452,6 +452,30 @@ describe("a request whose cost is out of proportion to its bytes", () => {
     };
     expect(await messageFor(60)).toBe("etcdserver: user name is empty");
     expect(await messageFor(120)).toBe("etcdserver: too many operations in txn request");
+  });
+
+  test("is rejected before the keys of a transaction call are decoded", async () => {
+    const anna = await addUser();
+    const key = new Uint8Array();
+    const keys = times(CALL_KEYS_MAX + 1, key);
+    const writes = times(CALL_KEYS_MAX + 1, { key, value: undefined });
+    const statusFor = async (action: CallAction, more?: object): Promise<number> => {
+      const options = { level: "serializable", ...more } as const;
+      const body = Buffer.from(encodeCall({ handle: new Uint8Array(16), number: 1, isRetry: false, options, action }));
+      return (await node.fetch(anna, "calls", { method: "POST", body })).status;
+    };
+    expect(await statusFor({ type: "read", step: { type: "read", keys } })).toBe(413);
+    expect(await statusFor({ type: "run", writes: [], step: { type: "lock", keys, strength: "update" } })).toBe(413);
+    expect(await statusFor({ type: "run", writes: [], step: { type: "write", writes } })).toBe(413);
+    expect(await statusFor({ type: "commit", writes })).toBe(413);
+    expect(await statusFor({ type: "commit", writes: [] }, { readBefore: { at: 1, keys } })).toBe(413);
+  });
+
+  test("is rejected before the input of a run is encoded", async () => {
+    const input = { $type: "a".repeat(2_000_000) };
+    const { status, json } = await node.post(await addUser(), "saga-runs", { saga: "order", input });
+    expect(status).toBe(413);
+    expect(JSON.stringify(json)).toContain(`input has ${JSON.stringify(input).length} characters`);
   });
 
   test("is rejected before the JSON API parses it, or stores it for every listing", async () => {

@@ -19,13 +19,19 @@ const STORED_LEVELS_MAX = 1_000;
 
 /** Fails with REQUEST_INVALID or REQUEST_TOO_LARGE. */
 export function payloadOf(operation: string, field: string, value: unknown): JsonValue {
+  checkLength(operation, field, JSON.stringify(value)); // encoding takes many times longer, and only adds characters
   let payload: JsonValue;
   try {
     payload = encodePayload(value);
   } catch (cause) {
     throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: ${field} cannot be stored: ${messageOf(cause)}`);
   }
-  if (payload === undefined || payload.length <= PAYLOAD_CHARS_MAX) return payload;
+  checkLength(operation, field, payload);
+  return payload;
+}
+
+function checkLength(operation: string, field: string, payload: JsonValue): void {
+  if (payload === undefined || payload.length <= PAYLOAD_CHARS_MAX) return;
   const reason = `${field} has ${payload.length} characters, and at most ${PAYLOAD_CHARS_MAX} are allowed`;
   throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${operation}: ${reason}`);
 }
