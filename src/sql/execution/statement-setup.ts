@@ -10,7 +10,6 @@ import { newSessionId } from "../../database/liveness.ts";
 import { transactionsAt } from "../../database/past-reads.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { SqlBuckets } from "../buckets/sql-buckets.ts";
-import { statementTimeout } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
@@ -316,16 +315,12 @@ export class StatementSetup {
     };
   }
 
-  /** Returns a check that throws 57014 after a cancel request or the statement timeout. */
+  /** Returns a check that throws 57014 after a cancel request or the statement timeout, which each fetch restarts. */
   watch(): () => void {
     const session = this.#session;
-    const limitMs = session.settings.timeouts.statementMs;
-    const untilMs = limitMs === 0 ? 0 : session.services.clock.monotonicMs() + limitMs;
     return () => {
       session.check();
-      if (limitMs > 0 && session.services.clock.monotonicMs() > untilMs) {
-        throw statementTimeout();
-      }
+      session.budget.checkTimeout();
     };
   }
 }

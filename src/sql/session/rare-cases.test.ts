@@ -458,3 +458,33 @@ test.each([
   const { a } = await setUp("create table t (n int)");
   expect((await a.run(text)).join()).toMatch(/^0A000 /);
 });
+
+describe("a query that is read for longer than statement_timeout", () => {
+  const query = "select i from generate_series(1, 30000) i where i % 10000 = 0 or i = 1";
+  const begin = ["begin", "set statement_timeout = '5s'"];
+
+  test("has the whole time for each FETCH", async () => {
+    const { server, a } = await setUp(...begin, `declare c no scroll cursor for ${query}`);
+    for (const row of ["1", "10000", "20000", "30000"]) {
+      expect(await a.run("fetch 1 from c")).toEqual([row]);
+      await server.cluster.pass(6_000);
+    }
+  });
+
+  test("fails if one FETCH takes too long", async () => {
+    const slow = "select pg_sleep(2) from generate_series(1, 4)";
+    const { a } = await setUp(...begin, `declare c no scroll cursor for ${slow}`);
+    expect((await a.run("fetch all from c")).at(-1)).toBe("57014 canceling statement due to statement timeout");
+  });
+
+  test("has the whole time for each Execute", async () => {
+    const { server, a } = await setUp(...begin);
+    await server.until(Promise.resolve(a.session.prepare("s", query, [])));
+    await a.session.bind("p", "s", []);
+    for (const row of ["1", "10000", "20000", "30000"]) {
+      const read = Promise.resolve(a.session.execute("p", 1)).then((result) => a.textOf(result));
+      expect(await server.until(read)).toBe(row);
+      await server.cluster.pass(6_000);
+    }
+  });
+});
