@@ -488,3 +488,14 @@ describe("a query that is read for longer than statement_timeout", () => {
     }
   });
 });
+
+test("the deferred triggers of an implicit commit have their own statement_timeout", async () => {
+  const { a } = await setUp(
+    "create table t (id int)",
+    "create function f() returns trigger language plpgsql as $$ begin perform pg_sleep(1); return null; end $$",
+    "create constraint trigger slow after insert on t initially deferred for each row execute function f()",
+    "set statement_timeout = '5s'",
+  );
+  await a.run("insert into t values (1), (2), (3); select pg_sleep(4)");
+  expect(await a.run("select count(*) from t")).toEqual(["3"]);
+});

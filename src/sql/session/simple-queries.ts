@@ -172,7 +172,9 @@ export class SimpleQueries {
     if (isLast) await this.#commitImplicit();
   }
 
+  /** Deferred checks have a timeout of their own, as in an explicit COMMIT. */
   #commitImplicit(): MaybePromise<void> {
+    this.#calls.nextStatement();
     return this.#session.guarded(() => this.#calls.commitImplicit());
   }
 
