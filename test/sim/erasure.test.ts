@@ -171,6 +171,29 @@ test("erasure/placeable, erasure/copies-if-unplaceable: a drain that a layout ca
   });
 });
 
+test("blob-upkeep/safe-removal: a dead node whose shards were rebuilt is removed without a drain", async () => {
+  const crash: Fault = { type: "crash", atMs: BEGIN_MS + 100, node: 4, mode: "process", downMs: 30_000 };
+  const run = { seed: 2, nodes: 4, durationMs: BEGIN_MS + 31_000, faults: [crash], layouts: [small] };
+  await ErasureCluster.run(run, async (cluster) => {
+    await prepare(cluster, small);
+    await cluster.client.sleep(200);
+    cluster.gone.add(4);
+    await cluster.until(
+      "the timeout is set",
+      async ({ node }) => void (await node.coordination.settings.set("replication.dead_node_timeout", "10s")),
+      1,
+    );
+    await cluster.until(
+      "the node is removed",
+      async ({ node }) => void (await node.coordination.cluster.remove({ id: 4n, quorums: "", force: false })),
+      1,
+    );
+    expect(cluster.restarts(), "the removal does not need the dead node").toBe(0);
+    expect(cluster.survives).toBe(1);
+    await cluster.readAll(1);
+  });
+});
+
 test.each([wide, null])(
   "held-repair/adds-only: deleted files in the form %j stay redundant for a backup, while nodes are lost and drained",
   async (layout) => {

@@ -70,8 +70,8 @@ export class ShardUpkeep {
   readonly #options: ShardUpkeepOptions;
   #policies: readonly BucketPolicy[] = [];
   #work: Work = noWork();
-  /** The members at the last audit. Undefined: it had nothing to do with shards. */
-  #auditedMembers: string | undefined;
+  /** The layouts at the last audit, and their nodes. Undefined: it had nothing to do with shards. */
+  #audited: { readonly layouts: readonly ErasureLayout[]; readonly owners: string } | undefined;
 
   constructor(options: ShardUpkeepOptions) {
     this.#options = options;
@@ -91,9 +91,16 @@ export class ShardUpkeep {
     return this.#work.unbuilt.size + this.#work.surplus.size;
   }
 
-  /** Draining or removing a dead node can change the owners of shards without changing the slot table. */
+  /**
+   * Draining or removing a dead node can change the owners of shards without changing the slot table. Other changes of
+   * the members must not count: a removal drains its node, and then requires current audits.
+   */
   get isAuditCurrent(): boolean {
-    return this.#auditedMembers === undefined || this.#auditedMembers === this.#members;
+    return this.#audited === undefined || this.#audited.owners === this.#ownersOf(this.#audited.layouts);
+  }
+
+  #ownersOf(layouts: readonly ErasureLayout[]): string {
+    return layouts.map((layout) => this.#options.placement.shardNodes(layout).join()).join(" ");
   }
 
   get #members(): string {
@@ -103,7 +110,7 @@ export class ShardUpkeep {
   /** Reads the policies. The result changes whenever an audit could find other work for this class. */
   async situation(): Promise<string> {
     this.#policies = await this.#options.policies();
-    if (this.#policies.length === 0 && this.#auditedMembers === undefined) return "";
+    if (this.#policies.length === 0 && this.#audited === undefined) return "";
     const layouts = this.#policies.map(({ bucket, layout }) => `${bucket}:${layoutText(layout)}`);
     return ` ${this.#members} ${this.#options.fetchedCopies()} ${layouts.join()}`;
   }
@@ -114,12 +121,13 @@ export class ShardUpkeep {
     await pieces.open();
     if (this.#policies.length === 0 && pieces.shardCount === 0) {
       this.#work = noWork();
-      this.#auditedMembers = undefined;
+      this.#audited = undefined;
       return undefined;
     }
-    const members = this.#members;
     const pace = pacer({ clock: ports.clock, signal });
     const stored = await storedLayouts(nodes, placement);
+    const layouts = [...new Set([...stored, ...this.#policies.map(({ layout }) => layout)])];
+    const owners = this.#ownersOf(layouts);
     const plan = await this.#options.withBuckets((buckets) => this.#plan(buckets, stored, pace));
     const work = noWork();
     let hasMore = false;
@@ -150,7 +158,7 @@ export class ShardUpkeep {
         }
         if (lacking.length > 0) await review();
         this.#work = work;
-        this.#auditedMembers = members;
+        this.#audited = { layouts, owners };
         return { hasMore };
       },
     };
