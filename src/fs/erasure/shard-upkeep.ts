@@ -126,7 +126,7 @@ export class ShardUpkeep {
     }
     const pace = pacer({ clock: ports.clock, signal });
     const stored = await storedLayouts(nodes, placement);
-    const layouts = [...new Set([...stored, ...this.#policies.map(({ layout }) => layout)])];
+    const layouts = distinct([...stored, ...this.#policies.map(({ layout }) => layout)]);
     const owners = this.#ownersOf(layouts);
     const plan = await this.#options.withBuckets((buckets) => this.#plan(buckets, stored, pace));
     const work = noWork();
@@ -211,8 +211,7 @@ export class ShardUpkeep {
       rows,
       layout: layout && placement.shardOwners(0, layout).length > 0 ? layout : undefined,
     }));
-    const known = [...stored, ...buckets.flatMap(({ layout }) => layout ?? [])];
-    const layouts = [...new Map(known.map((layout) => [tagOf(layout, 0), layout])).values()];
+    const layouts = distinct([...stored, ...buckets.flatMap(({ layout }) => layout ?? [])]);
     const isRelevant = (id: BlobId): boolean =>
       placement.owners(slotOfBlob(id)).includes(nodes.self) ||
       layouts.some((layout) => this.#ownTag(id, layout) !== undefined) ||
@@ -300,4 +299,8 @@ export class ShardUpkeep {
       for (const id of ids) pieces.leaving.delete(blobIdText(id));
     }
   }
+}
+
+function distinct(layouts: readonly ErasureLayout[]): readonly ErasureLayout[] {
+  return [...new Map(layouts.map((layout) => [tagOf(layout, 0), layout])).values()];
 }
