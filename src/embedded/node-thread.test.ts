@@ -17,6 +17,7 @@ import {
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { nodeId } from "../base/ids.ts";
 import * as m from "../coordination/messages.ts";
+import { CALL_KEYS_MAX } from "../database/remote/call-wire.ts";
 
 let directory = "";
 beforeAll(() => {
@@ -376,3 +377,10 @@ describe("a thread that dies", () => {
     await (await start({ dir: join(directory, "dies") })).close();
   });
 });
+
+test("a call that the node's thread rejects while decoding it does not end that thread", async () => {
+  await using node = await start({ dir: join(directory, "many-keys"), listen: "127.0.0.1:0" });
+  const keys = Array.from({ length: CALL_KEYS_MAX + 1 }, () => ["k"]);
+  await expect(node.db.getMany(keys)).rejects.toMatchObject({ code: "REQUEST_TOO_LARGE" });
+  expect(await node.db.getMany([["k"]])).toEqual([undefined]);
+}, 60_000);

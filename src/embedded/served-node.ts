@@ -108,7 +108,8 @@ function handlersOf(
     }),
     ...watchHandlers(node.coordination.watches),
     transaction: (body, call) => {
-      sessions.respond(decodeCall(body)).then(encodeCallResponse).then(call.respond, call.fail);
+      const respond = async (): Promise<Uint8Array> => encodeCallResponse(await sessions.respond(decodeCall(body)));
+      respond().then(call.respond, call.fail);
     },
     keyspace: (body, call) => {
       callAdmin(admin, decodeData<KeyspaceCall>(body)).then(encodeData).then(call.respond, call.fail);
