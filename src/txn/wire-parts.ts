@@ -91,9 +91,10 @@ export function putKeys(out: ByteWriter, keys: readonly Uint8Array[]): void {
   for (const key of keys) out.bytes(key);
 }
 
-export function readKeys(input: ByteReader): readonly Uint8Array[] {
+/** Pass `count` if it has already been read. */
+export function readKeys(input: ByteReader, count: number = readCount(input, 1)): readonly Uint8Array[] {
   const keys: Uint8Array[] = [];
-  for (let left = readCount(input, 1); left > 0; left--) keys.push(input.bytes());
+  for (let left = count; left > 0; left--) keys.push(input.bytes());
   return keys;
 }
 

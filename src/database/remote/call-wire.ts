@@ -204,11 +204,7 @@ function readKeyCount(input: ByteReader, bytesMin: number): number {
   throw new AlthingError("REQUEST_TOO_LARGE", `Cannot execute the call: ${why}`);
 }
 
-function readCallKeys(input: ByteReader): readonly Uint8Array[] {
-  const keys: Uint8Array[] = [];
-  for (let left = readKeyCount(input, 1); left > 0; left--) keys.push(input.bytes());
-  return keys;
-}
+const readCallKeys = (input: ByteReader): readonly Uint8Array[] => readKeys(input, readKeyCount(input, 1));
 
 function putWrites(out: ByteWriter, writes: readonly PlainWrite[]): void {
   out.varint(writes.length);
