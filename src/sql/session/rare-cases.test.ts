@@ -158,6 +158,29 @@ describe("a cursor", () => {
     },
   );
 
+  test.each([
+    ["statement_timeout", "select pg_sleep(60)"],
+    ["statement_timeout", "update t set id = 0 where id = 1"],
+    ["a cancel request", "select pg_sleep(60)"],
+  ])("continues after %s has ended `%s` during its prefetch (sql-txn/cursor-survives)", async (cause, text) => {
+    const { server, a, starts } = await setUp(
+      "create table t (id int primary key)",
+      "insert into t select generate_series(1, 1500)",
+    );
+    let [scans, scansMax] = [0, 1];
+    server.cluster.link.onSend = ({ type }) => (type === "scan" && ++scans > scansMax ? "lost" : undefined);
+    await a.run("begin; declare c cursor for select id from t; savepoint s");
+    expect(await a.run("fetch c")).toEqual(["1"]);
+    if (cause === "statement_timeout") await a.run("set local statement_timeout = 500");
+    const { result } = await starts(a, text);
+    a.session.cancel();
+    expect(await server.until(result)).toEqual([expect.stringMatching(/^57014 /)]);
+    expect(scans).toBeGreaterThan(scansMax);
+    scansMax = Number.POSITIVE_INFINITY;
+    expect(await a.run("rollback to s; move 1498 c; fetch all c")).toEqual(["ROLLBACK", "MOVE 1498", "1500"]);
+    expect(await a.run("commit")).toEqual(["COMMIT"]);
+  });
+
   test("keeps its last rows, and ends with the savepoint or the transaction that opened it (txn-block/savepoint-restores)", async () => {
     const { a } = await setUp();
     await a.run("begin");

@@ -41,6 +41,8 @@ interface StatementContext extends WriteContext {
   /** `written`: how many writes of its own transaction the statement sees, if its snapshot is known. */
   readNow(read: PlainRead, written: number | undefined): ReadResponse | undefined;
   prefetcher(range: KeyRange, program: Uint8Array, snapshot: Snapshot): ScanPrefetcher | undefined;
+  /** How often the transaction has rolled back to a savepoint. */
+  rollbackCount(): number;
   readonly locks: Required<Pick<PlainTransaction, "lockPosition" | "abandonLocks">>;
   readonly leases: {
     /** Returns undefined if the transaction cannot rely on the lease. */
@@ -126,6 +128,8 @@ export class SqlStatement implements StatementWrites {
       plainRemaining = plainRows;
       return await this.#page(rest, reverse, size);
     };
+    const request = (rest: KeyRange): MaybePromise<RowPage> =>
+      plainRemaining <= 0 && program !== undefined ? computed(rest, program) : this.#page(rest, reverse, size);
     const { keyBytesMax } = this.#context;
     let page = this.#page(readableRange(range, keyBytesMax), reverse, size);
     try {
@@ -144,11 +148,14 @@ export class SqlStatement implements StatementWrites {
         size = Math.min(size * 4, pageRows, remaining);
         if (plainRemaining <= 0 && buildProgram !== undefined)
           [program, buildProgram] = [yield* awaited(buildProgram()), undefined];
-        const next = readableRange(rest, keyBytesMax); // it begins one byte after the last key
-        page = plainRemaining <= 0 && program !== undefined ? computed(next, program) : this.#page(next, reverse, size);
+        const unread = readableRange(rest, keyBytesMax); // it begins one byte after the last key
+        const rollbackCount = this.#context.rollbackCount();
+        page = request(unread);
         // The next iteration sees the failure, unless the caller has stopped
         if (page instanceof Promise) page.catch(() => undefined);
         if (rows.length > 0 && !mayBeEnough) yield rows;
+        if (page instanceof Promise && this.#context.rollbackCount() > rollbackCount)
+          page = page.catch(() => request(unread)); // sql-txn/cursor-survives
       }
     } finally {
       isDone = true;

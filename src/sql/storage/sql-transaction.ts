@@ -9,6 +9,8 @@
  *     transaction: those of earlier statements. A cursor continues reading while later statements write.
  * sql-txn/atomic-statement. A successful statement has written everything, or the transaction does not commit. After a
  *     failed statement, the transaction ends or rolls back to a savepoint.
+ * sql-txn/cursor-survives. A cancellation or a lock timeout fails all pending calls of the transaction, including the
+ *     prefetch of an idle cursor. After a rollback to a savepoint, the cursor requests that page again.
  * sql-txn/local-read. At READ COMMITTED, a statement that sees no writes of its own transaction reads outside the
  *     transaction, if this node can serve the read synchronously. The statement's later reads use the same timestamp.
  * sql-txn/raw-rows-first. A scan reads its first rows raw, so a short scan needs neither a pushed-down program nor a
@@ -101,6 +103,7 @@ export class SqlTransaction {
   #lost: Error | undefined;
   /** The charged memory at each savepoint. A savepoint's number is its position, from 1. */
   readonly #savepoints: { readonly heldBytes: number }[] = [];
+  #rollbackCount = 0;
   readonly #budget: Budget | undefined;
   #heldBytes = 0;
   readonly #temporaryFiles: TemporaryDirectory | undefined;
@@ -189,6 +192,7 @@ export class SqlTransaction {
       run: (step) => this.#run(step),
       readNow: (read, written) => this.#readNow(read, written),
       prefetcher: (range, program, snapshot) => this.#prefetcher(range, program, snapshot),
+      rollbackCount: () => this.#rollbackCount,
       apply: (writes) => this.#apply(writes),
       holdWrites: (bytes) => this.hold(Math.max(0, Math.min(bytes, WRITES_HELD_MAX - this.#heldBytes))),
       large: () => this.large,
@@ -283,6 +287,7 @@ export class SqlTransaction {
     if (this.#ingests > 0) this.#begun?.cancel?.(); // they may be waiting for a lock
     await this.#carrier;
     this.#lost = undefined;
+    this.#rollbackCount++;
     const savepoint = this.#savepoints[number - 1];
     this.#setHeldBytes(Math.min(savepoint?.heldBytes ?? 0, this.#heldBytes));
     await this.#run({ type: "roll-back-to", number });
