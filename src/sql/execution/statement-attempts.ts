@@ -5,10 +5,14 @@
  *
  * feed/consumed-once. A statement that has consumed changes of a replication slot is not retried. The next attempt
  *     would find the slot empty, and succeed without them.
+ * routines/fetched-once. Neither is a statement whose functions have moved or closed a cursor that was open before it.
+ *     The next attempt would skip the fetched rows. Cursors that the failed attempt has opened are closed.
  */
 import type { Node } from "@pgsql/types";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import { SqlError } from "../sql-error.ts";
+import { concurrentUpdate, SqlError } from "../sql-error.ts";
+import { cursorFetches } from "../state/cursor.ts";
+import { portalsCreated } from "../state/portal.ts";
 import type { BlockState, TransactionBlock } from "../state/transaction-block.ts";
 import type { SessionContext } from "./session-context.ts";
 import { Attempts, afterWrites } from "./statement-setup.ts";
@@ -21,6 +25,9 @@ export class StatementAttempts {
   readonly #before: BlockState;
   readonly #noticeMark: number | undefined;
   readonly #slotConsumptions: number;
+  readonly #cursorCount: number;
+  readonly #fetches = cursorFetches();
+  readonly #portals = portalsCreated();
   #failed: Attempts | undefined;
 
   /** Create it before the first attempt, and call `end` after the last. */
@@ -29,12 +36,15 @@ export class StatementAttempts {
     this.#before = block.state;
     this.#noticeMark = session.runner.notices.hold(statement);
     this.#slotConsumptions = session.slotConsumptions;
+    this.#cursorCount = session.cursors.size;
     session.advisoryLocks.beginStatement();
   }
 
   /** Undoes the attempt that failed with `error`. Throws instead if `Attempts` does not allow another. */
   prepareRetry(error: unknown, block: TransactionBlock, catalog: CatalogVersion | undefined): void {
     if (this.#session.slotConsumptions !== this.#slotConsumptions) throw consumedChanges(); // feed/consumed-once
+    this.#session.closePortals(this.#portals);
+    if (this.#hasUsedCursor()) throw usedCursor(error); // routines/fetched-once
     if (!(this.#failed ??= new Attempts()).allowsAnother(error, catalog)) throw afterWrites(error);
     this.#session.runner.notices.discard(this.#noticeMark);
     this.#session.advisoryLocks.undoAttempt();
@@ -42,11 +52,24 @@ export class StatementAttempts {
       if (block.state[part] !== this.#before[part]) block.state = { ...block.state, [part]: this.#before[part] };
   }
 
+  #hasUsedCursor(): boolean {
+    const { cursors } = this.#session;
+    return cursors.size < this.#cursorCount || [...cursors.values()].some(({ lastFetch }) => lastFetch > this.#fetches);
+  }
+
   end(): void {
     this.#session.runner.notices.release(this.#noticeMark);
     this.#session.advisoryLocks.endStatement();
   }
 }
+
+const usedCursor = (cause: unknown): SqlError =>
+  concurrentUpdate({
+    detail:
+      "The statement has changed nothing. It cannot restart, because its functions have moved or closed a cursor.",
+    hint: "Retry the transaction, or lock the rows first with SELECT FOR UPDATE.",
+    cause,
+  });
 
 /** Not 40001, because clients retry that on their own. */
 const consumedChanges = (): SqlError =>

@@ -136,6 +136,31 @@ describe("routines/effects-once, routines/notices-once", () => {
   });
 });
 
+describe("routines/fetched-once", () => {
+  /** Runs an UPDATE that finds row 2 changed after `body` has run for row 1. */
+  async function updateWith(body: string) {
+    const { server, other, client } = await setUp();
+    await client.run(`create function f(id int) returns int language plpgsql as $$
+      declare c refcursor := 'c'; own refcursor := 'own' || id; n int := 0; begin ${body}; return n; end $$`);
+    await client.run("begin; declare c cursor for select generate_series(1, 9); fetch c");
+    const running = client.start("update t set n = f(id)");
+    await server.cluster.pass(50);
+    await other.run("commit");
+    return { client, result: await server.until(running) };
+  }
+
+  test.each(["fetch c into n", "if id = 1 then close c; end if"])("a statement fails after: %s", async (body) => {
+    const { result } = await updateWith(body);
+    expect(result).toEqual(["40001 could not serialize access due to concurrent update"]);
+  });
+
+  test("a statement restarts without the cursors that it has opened, and keeps the others", async () => {
+    const { client, result } = await updateWith("open own for select generate_series(5, 9); fetch own into n");
+    expect(result).toEqual(["UPDATE 2"]);
+    expect(await client.run("select n from t; fetch own1; fetch c")).toEqual(["5\n5", "6", "2"]);
+  });
+});
+
 describe("routines/effects-once: a change of the catalog in the middle of an expression", () => {
   const ROUTINES = `
     create table log (n int); create table result (n int); create sequence numbers;

@@ -32,9 +32,15 @@ export interface CursorOptions {
   readonly stored?: CursorRows | undefined;
 }
 
+let fetches = 0;
+/** The number of FETCH and MOVE calls in this process. */
+export const cursorFetches = (): number => fetches;
+
 export class Cursor {
   readonly portal: Portal;
   readonly columns: readonly ResultColumn[];
+  /** `cursorFetches()` after the start of its last FETCH or MOVE. */
+  lastFetch = 0;
   readonly #options: CursorOptions;
   readonly #rows: SqlRow[] = [];
   /** The number of discarded rows before the first of `#rows`. */
@@ -75,6 +81,7 @@ export class Cursor {
     const isBack = direction === "backward" ? count > 0 : direction === "forward" && count < 0;
     if (this.#hasFailed) throw new SqlError("55000", `portal "${this.portal.name}" cannot be run`);
     if (this.#options.isForwardOnly && (isBack || this.#returns(direction, count))) throw onlyForward();
+    this.lastFetch = ++fetches;
     const rows = await this.#fetch(direction, count, isBack);
     this.#discardOld();
     return rows;
