@@ -194,6 +194,27 @@ test("blob-upkeep/safe-removal: a dead node whose shards were rebuilt is removed
   });
 });
 
+test("blob-upkeep/end-old-sessions: shards leave a drained node whose full disk rejects its new session", async () => {
+  const faults: readonly Fault[] = [
+    { type: "full-disk", atMs: BEGIN_MS + 100, node: 4, freeBytes: 200_000, forMs: 20_000 },
+    { type: "crash", atMs: BEGIN_MS + 3_000, node: 4, mode: "process", downMs: 300 },
+  ];
+  const run = { seed: 2, nodes: 4, durationMs: BEGIN_MS + 21_000, faults, layouts: [small] };
+  await ErasureCluster.run(run, async (cluster) => {
+    await prepare(cluster, small);
+    await cluster.client.sleep(5_000);
+    await cluster.until("the node is drained", ({ admin }) => admin.drain(nodeId(4), true), 1);
+    await cluster.until("its shards have moved", async ({ files }) => {
+      const { state } = (await files.contents.health()).nodes.find(({ node }) => node === 4) ?? {};
+      return state?.shards === 0 ? undefined : JSON.stringify({ state });
+    });
+    await cluster.until("the disk is still full", async ({ objects }) => {
+      await expect(objects.createBucket("other", { owner: "" })).rejects.toMatchObject({ code: "DISK_FULL" });
+    });
+    await cluster.readAll(1);
+  });
+});
+
 test.each([wide, null])(
   "held-repair/adds-only: deleted files in the form %j stay redundant for a backup, while nodes are lost and drained",
   async (layout) => {

@@ -18,8 +18,8 @@
  * blob-upkeep/held-handover. While a backup holds the blobs, a node that owns no slot treats its unreferenced copies as
  *     surplus. They may be the contents of deleted files, which the next increment needs after the node has left.
  * blob-upkeep/end-old-sessions. A node ends its old sessions even if no client writes through it any more. Otherwise
- *     the blobs that its last process left would stay forever. An audit does not wait for that, because a full disk
- *     rejects the new session.
+ *     the blobs that its last process left would stay forever. It does so after all other work, because a full disk
+ *     rejects the new session, and shards must still move off that disk.
  * blob-upkeep/second-audit. The first audit under a new slot table is followed by another one, `checkMs` later. A file
  *     whose blobs went to the old owners may be committed just after the first scan. A node that is stalled or
  *     partitioned writes to the old owners for longer. So one more audit follows `checkMs` after all nodes have audited
@@ -155,11 +155,13 @@ export class Upkeep {
       name: "blob-repair",
       step: async (): Promise<StepResult> => {
         checkedVersion = placement.version;
-        await this.#check();
+        const hasFiles = await this.#check();
         const isOver = (): boolean => this.#repairTask.signal.aborted || placement.version !== checkedVersion;
         const untilMs = ports.clock.monotonicMs() + checkMs / 2;
         await heldRepair?.repair(isOver, () => ports.clock.monotonicMs() > untilMs);
-        return (await shards?.convert(checkMs / 2, isOver)) === true ? "busy" : "idle";
+        const isBusy = await shards?.convert(checkMs / 2, isOver);
+        if (hasFiles) await options.renewSession(); // blob-upkeep/end-old-sessions
+        return isBusy === true ? "busy" : "idle";
       },
       intervalMs: () =>
         jittered(shards?.isActive === true || this.#converting > 0 ? checkMs / ERASURE_CHECKS : checkMs),
@@ -258,13 +260,14 @@ export class Upkeep {
     this.#options.ports.observer.observe({ type: "files-checked", ...(await this.state()) });
   }
 
-  async #check(): Promise<void> {
+  /** Returns false if the cluster has no files with blobs. */
+  async #check(): Promise<boolean> {
     const { placement, sessionCount, losses, ports, store } = this.#options;
     const { version } = placement;
-    if (version === 0) return;
+    if (version === 0) return false;
     const policies = (await this.#options.shards?.situation()) ?? "";
     const sessions = await sessionCount();
-    if (sessions === 0) return;
+    if (sessions === 0) return false;
     this.#options.removeGarbage();
     const reported = await this.#progressOf(this.#undecided);
     // blob-upkeep/undecided-session
@@ -287,7 +290,7 @@ export class Upkeep {
     await this.#deleteSurplus();
     await this.#publish();
     await this.#noteSettled(version);
-    await this.#options.renewSession(); // blob-upkeep/end-old-sessions
+    return true;
   }
 
   /** blob-upkeep/second-audit. */
