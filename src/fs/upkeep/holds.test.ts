@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { Liveness } from "../../database/liveness.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
+import { LEADER_DISK_FULL } from "../../txn/txn-limits.ts";
 import { blobHoldRows, HOLD_TTL_MS, Holds } from "./holds.ts";
 
 let cluster: MemoryCluster;
@@ -44,6 +45,19 @@ describe("Holds", () => {
     await cluster.pass(HOLD_TTL_MS / 2);
     expect(await cluster.until(two.ids())).not.toEqual([]);
     await cluster.pass(HOLD_TTL_MS);
+    expect(await cluster.until(two.ids())).toEqual([]);
+  });
+
+  it("blob-hold/expires: an overdue hold stays while a full disk rejects its deletion", async () => {
+    const hold = await cluster.until(one.open({}));
+    hold.abandon();
+    await cluster.until(two.ids());
+    await cluster.pass(2 * HOLD_TTL_MS);
+    let isFull = true;
+    cluster.link.onSend = ({ type }) =>
+      isFull && type === "one-phase-commit" ? { type: "unavailable", why: LEADER_DISK_FULL } : undefined;
+    expect(await cluster.until(two.ids())).toEqual([hold.id]);
+    isFull = false;
     expect(await cluster.until(two.ids())).toEqual([]);
   });
 

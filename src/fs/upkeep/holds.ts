@@ -8,12 +8,14 @@
  *     removed before the snapshot, or the node finds the hold.
  * blob-hold/earlier-holds-only. A blob waits only for the holds that existed when it had no reference any more. The
  *     holds of a backup schedule overlap without end, and would otherwise retain every blob forever.
- * blob-hold/expires. The hold of a dead process expires after `HOLD_TTL_MS`.
+ * blob-hold/expires. The hold of a dead process expires after `HOLD_TTL_MS`. So does any hold while a disk is full,
+ *     which rejects its heartbeats. If that disk rejects deletions too, the hold stays until it can be ended.
  *
  * Example for blob-hold/retains-blobs: a backup begins a hold and takes a snapshot that references film.mp4. A client
  * deletes the film. Its node finds the hold and retains the blobs. An hour later the backup saves the film and ends the
  * hold. Only then are the blobs deleted.
  */
+import { hasCode } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import { Liveness, type LivenessPorts } from "../../database/liveness.ts";
 import { SessionRows } from "../../database/session-rows.ts";
@@ -34,14 +36,20 @@ export const blobHoldRows = (db: Pick<Database, "withValues">): SessionRows<obje
   new SessionRows(db, BLOB_HOLDS, () => ({}));
 
 export class Holds {
+  readonly #rows: SessionRows<object>;
   readonly #sessions: Liveness<object>;
 
   constructor(db: Database, ports: LivenessPorts) {
-    this.#sessions = new Liveness(blobHoldRows(db), ports, { ttlMs: HOLD_TTL_MS, heartbeatMs: HEARTBEAT_MS });
+    this.#rows = blobHoldRows(db);
+    this.#sessions = new Liveness(this.#rows, ports, { ttlMs: HOLD_TTL_MS, heartbeatMs: HEARTBEAT_MS });
   }
 
   /** blob-hold/retains-blobs. Call it after the last reference to a blob is removed. Fails as transactions do. */
   async ids(): Promise<readonly string[]> {
-    return (await this.#sessions.list()).map(({ id }) => id);
+    const holds = await this.#sessions.list().catch(async (error: unknown) => {
+      if (!hasCode(error, "DISK_FULL")) throw error;
+      return (await this.#rows.scan()).sessions; // blob-hold/expires. An error would stop audits, and so all repair.
+    });
+    return holds.map(({ id }) => id);
   }
 }
