@@ -252,6 +252,23 @@ describe("JsonApi", () => {
     expect(declared).toMatchObject({ status: 413 });
   });
 
+  it("rejects JSON that would block the event loop, and writes nothing", async () => {
+    const key = { text: "k" };
+    const put = (json: object): object => ({ type: "put", key, value: { json } });
+    const map = Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`k${i}`, 1]));
+    for (const [statements, message] of [
+      [Array(6).fill(put(map)), "over 100000 properties with varying names"],
+      [[put({ ["n".repeat(16_001)]: 1 })], "a property name of over 16000 characters"],
+    ] as const) {
+      expect(await post("transactions/run", { statements })).toMatchObject({
+        status: 413,
+        json: { error: { code: "REQUEST_TOO_LARGE", message: expect.stringContaining(message) } },
+      });
+    }
+    const { json } = await post("transactions/run", { statements: [{ type: "get", key }] });
+    expect(json).toEqual({ results: [{ value: null }] });
+  });
+
   it("rejects requests from web pages of other origins", async () => {
     const origin = { origin: "http://evil.example" };
     expect(await call("POST", "tablets/4/merge", "{}", origin)).toMatchObject({ status: 403 });

@@ -2,6 +2,7 @@
  * Parses JSON for json and jsonb. Numbers stay exact, and errors match PostgreSQL's.
  * Source  RFC 8259; PostgreSQL 15, src/common/jsonapi.c, for what is rejected and how.
  */
+import { exceededLayoutLimit } from "../../base/json-layouts.ts";
 import type { Budget } from "../budget/budget.ts";
 import type { Steps } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
@@ -320,7 +321,8 @@ export function* jsonSteps(text: string, type: "json" | "jsonb", budget: Budget,
 
 /** Validates a json value, which stores its text. `JSON.parse` is fastest, and our parser produces the error. */
 export function checkJson(text: string): void {
-  if (text.length > NATIVE_LENGTH_MAX) return void new JsonParser(text, true).parse();
+  if (text.length > NATIVE_LENGTH_MAX || exceededLayoutLimit(text) !== undefined)
+    return void new JsonParser(text, true).parse();
   try {
     JSON.parse(text);
   } catch {

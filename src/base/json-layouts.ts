@@ -1,0 +1,60 @@
+/**
+ * Finds JSON that `JSON.parse`, which cannot be interrupted, would need seconds for. V8 describes an object by the
+ * sequence of its property names, its layout. A property of a known layout is cheap, and one that creates a layout or
+ * enlarges a hash table costs several times as much.
+ */
+
+/** V8 hashes only the length of a string of more than 16,383 characters, so such names cost quadratic time. */
+export const NAME_CHARS_MAX = 16_000;
+/** The properties that may lie outside the remembered layouts. */
+export const IRREGULAR_PROPERTIES_MAX = 100_000;
+/** Each prefix of a sequence of names counts as a layout. V8 forgets those beyond 1,536 with a common prefix. */
+const LAYOUTS_MAX = 1_000;
+
+/** The layouts that have one more name. */
+type Layout = Map<string, Layout>;
+
+function closingQuote(json: string, from: number): number {
+  for (let at = json.indexOf('"', from); at !== -1; at = json.indexOf('"', at + 1)) {
+    let backslashes = 0;
+    while (json[at - backslashes - 1] === "\\") backslashes++;
+    if (backslashes % 2 === 0) return at;
+  }
+  return json.length;
+}
+
+/** Returns the limit that `json` exceeds, or undefined. It need not be valid JSON. Takes linear time. */
+export function exceededLayoutLimit(json: string): "name" | "properties" | undefined {
+  if (json.length <= NAME_CHARS_MAX) return undefined;
+  const empty: Layout = new Map();
+  const enclosing: (Layout | undefined)[] = [];
+  /** Of the innermost object so far. undefined: it is not remembered. */
+  let layout: Layout | undefined;
+  let [layouts, irregular, from, to] = [0, 0, 0, 0];
+  for (let at = 0; at < json.length; at++) {
+    switch (json[at]) {
+      case '"':
+        from = at + 1;
+        at = to = closingQuote(json, from);
+        break;
+      case "{":
+        enclosing.push(layout);
+        layout = empty;
+        break;
+      case "}":
+        layout = enclosing.pop();
+        break;
+      case ":": {
+        if (to - from > NAME_CHARS_MAX) return "name";
+        const name = json.slice(from, to);
+        from = to; // in invalid JSON, more colons may follow
+        if (layout?.has(name) === false && layouts++ < LAYOUTS_MAX) layout.set(name, new Map());
+        layout = layout?.get(name);
+        if (layout === undefined && ++irregular > IRREGULAR_PROPERTIES_MAX) return "properties";
+        break;
+      }
+      default:
+    }
+  }
+  return undefined;
+}
