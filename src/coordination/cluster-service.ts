@@ -253,7 +253,7 @@ export class ClusterService {
 
   /** The `host:port` of the only peer URL. etcd allows several. */
   #addressOf(urls: readonly string[]): string {
-    const match = /^https?:\/\/([^/?#\s@]+):(\d{1,5})$/.exec(urls[0] ?? "");
+    const match = /^https?:\/\/([^/?#\s@\p{Cc}]+):(\d{1,5})$/u.exec(urls[0] ?? "");
     const host = match?.[1];
     const port = Number(match?.[2]);
     if (urls.length !== 1 || host === undefined || !(port >= 1 && port <= 65_535)) {

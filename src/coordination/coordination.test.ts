@@ -468,7 +468,7 @@ describe("Cluster", () => {
       grpc: 9,
       message: "etcdserver: Peer URLs already exists",
     });
-    for (const url of ["", "10.0.0.1:1", "http://x", "http://x:99999", "ftp://x:1", "http://x:1/y"]) {
+    for (const url of ["", "10.0.0.1:1", "http://x", "http://x:99999", "ftp://x:1", "http://x:1/y", "http://\0:1"]) {
       await expect(add(url), url).rejects.toMatchObject({
         grpc: 3,
         message: "etcdserver: given member URLs are invalid",
