@@ -198,6 +198,7 @@ describe("a URL or form signed with version 2, as boto3 makes them", () => {
     expect(await codeOf({ method: "DELETE", path: url })).toBe("SignatureDoesNotMatch");
     expect(await codeOf({ path: url, headers: { "x-amz-acl": "private" } })).toBe("SignatureDoesNotMatch");
     expect(await codeOf({ path: urlOf("GET", "/photos/b", {}, -1) })).toBe("AccessDenied");
+    expect(await codeOf({ path: urlOf("GET", "/photos/b", {}, Infinity) })).toBe("AccessDenied");
   });
 
   test("may sign a bucket with a final slash, and need not sign `attributes`", async () => {

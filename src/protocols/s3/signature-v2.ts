@@ -80,7 +80,7 @@ export function readV2Claim(query: ReadonlyMap<string, string>, nowMs: number): 
   const [accessKeyId, signature] = [query.get("AWSAccessKeyId"), query.get("Signature")];
   if (accessKeyId === undefined || signature === undefined) return undefined;
   const expires = Number(query.get("Expires"));
-  if (!(expires > 0))
+  if (!Number.isInteger(expires) || expires <= 0)
     throw new S3Error(
       "AccessDenied",
       "Query-string authentication requires the Signature, Expires and AWSAccessKeyId parameters",
