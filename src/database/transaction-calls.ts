@@ -167,7 +167,9 @@ export class TransactionCalls {
       for (const callback of this.afterCommit) callback();
       return;
     }
-    this.#failure = errorOf(outcome); // the outcome overrides earlier failures
+    // The outcome overrides earlier failures. A read-only transaction has no effect, so it can always be retried.
+    const isRepeatable = this.#isReadOnly && outcome.type === "unknown";
+    this.#failure = errorOf(isRepeatable ? { type: "retry", why: "unavailable" } : outcome);
     throw this.#failure;
   }
 

@@ -126,7 +126,7 @@ export class TransactionRunner {
       };
       try {
         if (caller === undefined) return await commitAfter(calls, attempt());
-        return await commitWithin(caller, calls, attempt(), readOnly);
+        return await commitWithin(caller, calls, attempt());
       } catch (error) {
         const failure = calls.causeOf(error);
         calls.abort();
@@ -155,18 +155,13 @@ async function commitAfter<R>(calls: TransactionCalls, work: Promise<R>): Promis
 }
 
 /** Before the commit, the deadline rolls the transaction back. During the commit the caller learns what is known. */
-async function commitWithin<R>(
-  caller: CallerDeadline,
-  calls: TransactionCalls,
-  work: Promise<R>,
-  readOnly: boolean,
-): Promise<R> {
+async function commitWithin<R>(caller: CallerDeadline, calls: TransactionCalls, work: Promise<R>): Promise<R> {
   const result = await caller.race(work);
   caller.onExpiry(() => calls.abort());
   try {
     await calls.commit();
   } catch (error) {
-    throw caller.error === undefined || (!readOnly && hasCode(error, "OUTCOME_UNKNOWN")) ? error : caller.error;
+    throw caller.error === undefined || hasCode(error, "OUTCOME_UNKNOWN") ? error : caller.error;
   }
   return result;
 }

@@ -194,6 +194,19 @@ describe("RemoteTransactions", () => {
     expect(await writing).toMatchObject({ code: "OUTCOME_UNKNOWN" });
   });
 
+  it("retries a snapshot whose node hangs at its end, because it has no outcome to be unknown", async () => {
+    const { cluster, db, link } = siteOf({ nodes: 2 });
+    await cluster.until(db.put("a", 1));
+    let attempts = 0;
+    const reading = db.snapshot(async (snapshot) => {
+      attempts++;
+      const value = await snapshot.get("a");
+      link.frozen = 0;
+      return value;
+    });
+    expect([await cluster.until(reading), attempts]).toEqual([1, 2]);
+  });
+
   it("remote-txn/unknown-commit: repeats a commit again when the node was too busy to read the repeated call", async () => {
     const { cluster, db, link } = siteOf();
     const send = link.send.bind(link);
