@@ -36,6 +36,7 @@ describe("exceededLayoutLimit", () => {
   it("ignores JSON inside a string, and ends for invalid JSON", () => {
     expect(exceededLayoutLimit(JSON.stringify({ "\\": mapOf(MANY) }))).toBeUndefined();
     expect(exceededLayoutLimit(`}}{"${"\\".repeat(30_001)}`)).toBeUndefined();
+    expect(exceededLayoutLimit("{".repeat(MANY))).toBe("properties");
     expect(exceededLayoutLimit(`{"a"${":".repeat(MANY)}`)).toBe("properties");
   });
 });

@@ -38,7 +38,7 @@ export function exceededLayoutLimit(json: string): "name" | "properties" | undef
         at = to = closingQuote(json, from);
         break;
       case "{":
-        enclosing.push(layout);
+        if (enclosing.push(layout) > IRREGULAR_PROPERTIES_MAX) return "properties"; // each level needs a property
         layout = empty;
         break;
       case "}":
