@@ -28,6 +28,7 @@ import type { NodeActivity } from "../services/node-activity.ts";
 import type { Notifications } from "../services/notifications.ts";
 import type { Sequences, SequenceValues } from "../services/sequence-values.ts";
 import type { SqlError } from "../sql-error.ts";
+import type { CurrentValues } from "../state/current-values.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { CursorRows } from "../state/cursor-rows.ts";
 import type { Portal, Prepared, StatementRun } from "../state/portal.ts";
@@ -106,9 +107,7 @@ export interface SessionContext {
   readonly cursors: Map<string, Cursor>;
   readonly portals: Map<string, Portal>;
   readonly prepared: Map<string, Prepared>;
-  /** The currval of each sequence, and the sequence that lastval refers to. */
-  readonly sequenceValues: Map<number, bigint>;
-  lastSequence: number;
+  readonly sequenceValues: CurrentValues;
   /** feed/consumed-once: the number of calls that have consumed changes of a replication slot. */
   slotConsumptions: number;
 

@@ -69,8 +69,7 @@ function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promi
   if (!isTemporary(sequence)) checkWritable(execution.owner, execution.block, "nextval()");
   const { owner } = execution;
   const note = (value: bigint): bigint => {
-    owner.sequenceValues.set(sequence.oid, value);
-    owner.lastSequence = sequence.oid;
+    owner.sequenceValues.setNext(sequence.oid, value);
     return value;
   };
   // Another node may have given the sequence a new storage with RESTART. Values from the old storage would eventually
@@ -114,8 +113,9 @@ function currentValue(execution: SessionExecution, oid: SqlValue): SqlValue {
 
 function lastValue(execution: SessionExecution): SqlValue {
   const { owner, catalog } = execution;
-  const value = owner.sequenceValues.get(owner.lastSequence);
-  const sequence = catalog.relationOf(owner.lastSequence);
+  const { lastSequence } = owner.sequenceValues;
+  const value = owner.sequenceValues.get(lastSequence);
+  const sequence = catalog.relationOf(lastSequence);
   if (value !== undefined && sequence?.kind === "sequence") checkSequence(execution, sequence, "U", "r");
   if (value !== undefined) return value;
   throw new SqlError("55000", "lastval is not yet defined in this session");

@@ -1,6 +1,6 @@
 /**
  * Undoes the side effects of a statement's failed attempt in its session: advisory/counted-once, routines/notices-once,
- * and the changes that wait for the commit. Queries, DML, DDL, DO, CALL and EXPLAIN all retry through it.
+ * `currval`, and the changes that wait for the commit. Queries, DML, DDL, DO, CALL and EXPLAIN all retry through it.
  * Leaves  which errors are retried to the caller, and the statement's rows to `nested-effects.ts`.
  *
  * feed/consumed-once. A statement that has consumed changes of a replication slot is not retried. The next attempt
@@ -25,6 +25,7 @@ export class StatementAttempts {
   readonly #before: BlockState;
   readonly #noticeMark: number | undefined;
   readonly #slotConsumptions: number;
+  readonly #restoreSequenceValues: () => void;
   readonly #cursorCount: number;
   readonly #fetches = cursorFetches();
   readonly #portals = portalsCreated();
@@ -36,6 +37,7 @@ export class StatementAttempts {
     this.#before = block.state;
     this.#noticeMark = session.runner.notices.hold(statement);
     this.#slotConsumptions = session.slotConsumptions;
+    this.#restoreSequenceValues = session.sequenceValues.checkpoint();
     this.#cursorCount = session.cursors.size;
     session.advisoryLocks.beginStatement();
   }
@@ -48,6 +50,7 @@ export class StatementAttempts {
     if (!(this.#failed ??= new Attempts()).allowsAnother(error, catalog)) throw afterWrites(error);
     this.#session.runner.notices.discard(this.#noticeMark);
     this.#session.advisoryLocks.undoAttempt();
+    this.#restoreSequenceValues();
     for (const part of RESTORED)
       if (block.state[part] !== this.#before[part]) block.state = { ...block.state, [part]: this.#before[part] };
   }

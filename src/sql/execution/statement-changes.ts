@@ -40,7 +40,7 @@ export interface InnerStatements {
 }
 
 export interface StatementScope {
-  readonly session: Pick<SessionContext, "sequenceValues" | "lastSequence" | "roles">;
+  readonly session: Pick<SessionContext, "sequenceValues" | "roles">;
   readonly block: TransactionBlock;
   readonly catalog: CatalogVersion;
   readonly checked: CheckedStatement;
@@ -97,8 +97,7 @@ export class StatementChanges implements ChangeSession {
     assert(sequence?.kind === "sequence", "the sequence of a column exists", { oid });
     const { session } = this.#scope;
     return andThen(this.#services.sequences.next(sequence), (value) => {
-      session.sequenceValues.set(oid, value); // for currval and lastval
-      session.lastSequence = oid;
+      session.sequenceValues.setNext(oid, value);
       return value;
     });
   }

@@ -71,6 +71,18 @@ describe("routines/effects-once, routines/notices-once", () => {
     await expectOnce();
   });
 
+  test.each(["currval('calls')", "lastval()"])("the next attempt begins with the same %s", async (current) => {
+    const { server, other, client } = await setUp();
+    await client.run(`set session_replication_role = replica; create sequence other start 100; select nextval('calls');
+      create function f() returns int language plpgsql as $$ declare n int := ${current};
+      begin perform nextval('other'); perform nextval('calls'); return n; end $$`);
+    const running = client.start("update t set n = f()");
+    await server.cluster.pass(50);
+    await other.run("commit");
+    expect(await server.until(running)).toEqual(["UPDATE 2"]);
+    expect(await client.run("select n from t where id = 1; select currval('calls') > 3")).toEqual(["1", "t"]);
+  });
+
   test("a statement that calls pg_notify itself announces only the rows of its last attempt", async () => {
     const { server, other, client } = await setUp();
     const running = client.start(`set session_replication_role = replica;

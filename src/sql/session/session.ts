@@ -34,6 +34,7 @@ import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } fro
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
 import { notSupported, SqlError, transactionFailed } from "../sql-error.ts";
+import { CurrentValues } from "../state/current-values.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { Portal, Prepared, RowGuard, StatementRun } from "../state/portal.ts";
 import { reportedSettings } from "../state/setting-definitions.ts";
@@ -79,8 +80,7 @@ export class Session implements SqlSession, SessionContext {
   readonly budget: Budget;
   readonly channels: Set<string> = new Set();
   readonly cursors: Map<string, Cursor> = new Map();
-  readonly sequenceValues: Map<number, bigint> = new Map();
-  lastSequence = 0;
+  readonly sequenceValues: CurrentValues = new CurrentValues();
   slotConsumptions = 0;
   readonly prepared: Map<string, Prepared>;
   readonly portals: Map<string, Portal> = new Map();
