@@ -25,7 +25,10 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
    * the error is rethrown. Fails with TXN_RETRY or TXN_DEADLOCK when the attempts are exhausted.
    */
   transaction<R>(work: (tx: DatabaseTransaction<V>) => R | Promise<R>, options?: TransactionOptions): Promise<R>;
-  /** Runs `work` on a consistent, read-only snapshot. It takes no locks and does not block writers. */
+  /**
+   * Runs `work` on a consistent, read-only snapshot. It takes no locks and does not block writers. `work` is retried if
+   * a node fails, so it must have no side effects. Fails with TXN_RETRY when the attempts are exhausted.
+   */
   snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: SnapshotOptions): Promise<R>;
   /** Returns the value, or undefined if the key does not exist. */
   get<T extends V = V>(key: Key, options?: WaitOptions): Promise<T | undefined>;
