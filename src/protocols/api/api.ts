@@ -17,7 +17,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Principal } from "../../access/principal.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
-import { exceededLayoutLimit, IRREGULAR_PROPERTIES_MAX, NAME_CHARS_MAX } from "../../base/json-layouts.ts";
+import { exceededShapeLimit, IRREGULAR_PROPERTIES_MAX, NAME_CHARS_MAX } from "../../base/json-shapes.ts";
 import type { Limits } from "../../config/limits.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import type { OpenTransactions } from "../../database/remote/open-transactions.ts";
@@ -282,7 +282,7 @@ const LEVELS_MAX: number = DEPTH_MAX + 10;
 /** Admits the largest input of a saga. A body of only `{}` would otherwise block the node for seconds. */
 const VALUES_MAX = 1_500_000;
 
-const layoutAdvice = {
+const shapeAdvice = {
   name: `it has a property name of over ${NAME_CHARS_MAX} characters; use a shorter one`,
   properties: `it has over ${IRREGULAR_PROPERTIES_MAX} properties with varying names; split it, or use arrays`,
 } as const;
@@ -314,9 +314,9 @@ export function jsonOf(body: Uint8Array): unknown {
   if (body.length > VALUES_MAX && hasMoreValues(body, VALUES_MAX))
     throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the request: it has over ${VALUES_MAX} values; split it`);
   const text = readAsJson(() => strict.decode(body));
-  const limit = exceededLayoutLimit(text);
+  const limit = exceededShapeLimit(text);
   if (limit !== undefined)
-    throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the request: ${layoutAdvice[limit]}`);
+    throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the request: ${shapeAdvice[limit]}`);
   return readAsJson(() => JSON.parse(text) as unknown);
 }
 

@@ -2,7 +2,7 @@
  * Parses JSON for json and jsonb. Numbers stay exact, and errors match PostgreSQL's.
  * Source  RFC 8259; PostgreSQL 15, src/common/jsonapi.c, for what is rejected and how.
  */
-import { exceededLayoutLimit } from "../../base/json-layouts.ts";
+import { exceededShapeLimit } from "../../base/json-shapes.ts";
 import type { Budget } from "../budget/budget.ts";
 import type { Steps } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
@@ -321,7 +321,7 @@ export function* jsonSteps(text: string, type: "json" | "jsonb", budget: Budget,
 
 /** Validates a json value, which stores its text. `JSON.parse` is fastest, and our parser produces the error. */
 export function checkJson(text: string): void {
-  if (text.length > NATIVE_LENGTH_MAX || exceededLayoutLimit(text) !== undefined)
+  if (text.length > NATIVE_LENGTH_MAX || exceededShapeLimit(text) !== undefined)
     return void new JsonParser(text, true).parse();
   try {
     JSON.parse(text);

@@ -1,20 +1,20 @@
 import { describe, expect, it } from "vitest";
-import { exceededLayoutLimit, IRREGULAR_PROPERTIES_MAX, NAME_CHARS_MAX } from "./json-layouts.ts";
+import { exceededShapeLimit, IRREGULAR_PROPERTIES_MAX, NAME_CHARS_MAX } from "./json-shapes.ts";
 
 const listOf = (length: number, item: (i: number) => string): string =>
   Array.from({ length }, (_, i) => item(i)).join();
 const mapOf = (size: number): string => `{${listOf(size, (i) => `"k${i}":1`)}}`;
 const MANY = 2 * IRREGULAR_PROPERTIES_MAX;
 
-describe("exceededLayoutLimit", () => {
+describe("exceededShapeLimit", () => {
   it("admits any number of records with recurring names, also nested ones", () => {
     const record = (i: number): string => `{"id":${i},"né":{"a":"x${i}","b${i % 7}" : [{}]},"o${i % 50}":null}`;
-    expect(exceededLayoutLimit(`[${listOf(MANY, record)}]`)).toBeUndefined();
+    expect(exceededShapeLimit(`[${listOf(MANY, record)}]`)).toBeUndefined();
   });
 
   it("admits a map up to the limit", () => {
-    expect(exceededLayoutLimit(mapOf(IRREGULAR_PROPERTIES_MAX + 1_000))).toBeUndefined();
-    expect(exceededLayoutLimit(mapOf(IRREGULAR_PROPERTIES_MAX + 1_001))).toBe("properties");
+    expect(exceededShapeLimit(mapOf(IRREGULAR_PROPERTIES_MAX + 1_000))).toBeUndefined();
+    expect(exceededShapeLimit(mapOf(IRREGULAR_PROPERTIES_MAX + 1_001))).toBe("properties");
   });
 
   it.each<[string, () => string]>([
@@ -24,19 +24,19 @@ describe("exceededLayoutLimit", () => {
     ["few names in many orders", () => listOf(MANY / 8, (i) => `{${listOf(16, (j) => `"${j}.${(i >> j) & 1}":1`)}}`)],
     ["names that follow a nested object", () => `{${listOf(MANY, (i) => `"k${i}":{"a":1}`)}}`],
   ])("finds %s", (_, items) => {
-    expect(exceededLayoutLimit(`[${items()}]`)).toBe("properties");
+    expect(exceededShapeLimit(`[${items()}]`)).toBe("properties");
   });
 
   it("limits the length of names, but not of values", () => {
     const name = "n".repeat(NAME_CHARS_MAX);
-    expect(exceededLayoutLimit(`{"${name}":"${name}${name}"}`)).toBeUndefined();
-    expect(exceededLayoutLimit(`{"${name}n" :1}`)).toBe("name");
+    expect(exceededShapeLimit(`{"${name}":"${name}${name}"}`)).toBeUndefined();
+    expect(exceededShapeLimit(`{"${name}n" :1}`)).toBe("name");
   });
 
   it("ignores JSON inside a string, and ends for invalid JSON", () => {
-    expect(exceededLayoutLimit(JSON.stringify({ "\\": mapOf(MANY) }))).toBeUndefined();
-    expect(exceededLayoutLimit(`}}{"${"\\".repeat(30_001)}`)).toBeUndefined();
-    expect(exceededLayoutLimit("{".repeat(MANY))).toBe("properties");
-    expect(exceededLayoutLimit(`{"a"${":".repeat(MANY)}`)).toBe("properties");
+    expect(exceededShapeLimit(JSON.stringify({ "\\": mapOf(MANY) }))).toBeUndefined();
+    expect(exceededShapeLimit(`}}{"${"\\".repeat(30_001)}`)).toBeUndefined();
+    expect(exceededShapeLimit("{".repeat(MANY))).toBe("properties");
+    expect(exceededShapeLimit(`{"a"${":".repeat(MANY)}`)).toBe("properties");
   });
 });

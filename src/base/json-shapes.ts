@@ -1,18 +1,18 @@
 /**
  * Finds JSON that `JSON.parse`, which cannot be interrupted, would need seconds for. V8 describes an object by the
- * sequence of its property names, its layout. A property of a known layout is cheap, and one that creates a layout or
+ * sequence of its property names, its shape. A property of a known shape is cheap, and one that creates a shape or
  * enlarges a hash table costs several times as much.
  */
 
 /** V8 hashes only the length of a string of more than 16,383 characters, so such names cost quadratic time. */
 export const NAME_CHARS_MAX = 16_000;
-/** The properties that may lie outside the remembered layouts. */
+/** The properties that may lie outside the remembered shapes. */
 export const IRREGULAR_PROPERTIES_MAX = 100_000;
-/** Each prefix of a sequence of names counts as a layout. V8 forgets those beyond 1,536 with a common prefix. */
-const LAYOUTS_MAX = 1_000;
+/** Each prefix of a sequence of names counts as a shape. V8 forgets those beyond 1,536 with a common prefix. */
+const SHAPES_MAX = 1_000;
 
-/** The layouts that have one more name. */
-type Layout = Map<string, Layout>;
+/** The shapes that have one more name. */
+type Shape = Map<string, Shape>;
 
 function closingQuote(json: string, from: number): number {
   for (let at = json.indexOf('"', from); at !== -1; at = json.indexOf('"', at + 1)) {
@@ -24,13 +24,13 @@ function closingQuote(json: string, from: number): number {
 }
 
 /** Returns the limit that `json` exceeds, or undefined. It need not be valid JSON. Takes linear time. */
-export function exceededLayoutLimit(json: string): "name" | "properties" | undefined {
+export function exceededShapeLimit(json: string): "name" | "properties" | undefined {
   if (json.length <= NAME_CHARS_MAX) return undefined;
-  const empty: Layout = new Map();
-  const enclosing: (Layout | undefined)[] = [];
+  const empty: Shape = new Map();
+  const enclosing: (Shape | undefined)[] = [];
   /** Of the innermost object so far. undefined: it is not remembered. */
-  let layout: Layout | undefined;
-  let [layouts, irregular, from, to] = [0, 0, 0, 0];
+  let shape: Shape | undefined;
+  let [shapes, irregular, from, to] = [0, 0, 0, 0];
   for (let at = 0; at < json.length; at++) {
     switch (json[at]) {
       case '"':
@@ -38,19 +38,19 @@ export function exceededLayoutLimit(json: string): "name" | "properties" | undef
         at = to = closingQuote(json, from);
         break;
       case "{":
-        if (enclosing.push(layout) > IRREGULAR_PROPERTIES_MAX) return "properties"; // each level needs a property
-        layout = empty;
+        if (enclosing.push(shape) > IRREGULAR_PROPERTIES_MAX) return "properties"; // each level needs a property
+        shape = empty;
         break;
       case "}":
-        layout = enclosing.pop();
+        shape = enclosing.pop();
         break;
       case ":": {
         if (to - from > NAME_CHARS_MAX) return "name";
         const name = json.slice(from, to);
         from = to; // in invalid JSON, more colons may follow
-        if (layout?.has(name) === false && layouts++ < LAYOUTS_MAX) layout.set(name, new Map());
-        layout = layout?.get(name);
-        if (layout === undefined && ++irregular > IRREGULAR_PROPERTIES_MAX) return "properties";
+        if (shape?.has(name) === false && shapes++ < SHAPES_MAX) shape.set(name, new Map());
+        shape = shape?.get(name);
+        if (shape === undefined && ++irregular > IRREGULAR_PROPERTIES_MAX) return "properties";
         break;
       }
       default:
