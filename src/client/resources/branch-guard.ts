@@ -9,7 +9,7 @@
  *     could not run, so a missing `await` would commit a withdrawal without its deposit.
  */
 import { AlthingError } from "../../base/errors.ts";
-import { transactionControlIn } from "../../tm/transaction-control.ts";
+import { transactionControlIn } from "../../database/transaction-control.ts";
 import { unawaitedWork } from "../../tm/transaction-errors.ts";
 
 export class BranchGuard {

@@ -3,7 +3,7 @@
  * Source  the documentation of node-postgres: "pg.Pool" and "pg.Client".
  */
 import type { Resource } from "../../tm/resource.ts";
-import { hasEndedTransaction } from "../../tm/transaction-control.ts";
+import { hasEndedTransaction } from "../../database/transaction-control.ts";
 import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
 import {

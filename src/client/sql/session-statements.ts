@@ -3,7 +3,7 @@
  * (sql-pool/no-shared-state), and the caller would continue without the setting, the table or the lock.
  */
 import { SqlError } from "../../sql/sql-error.ts";
-import { tokensOf } from "../../tm/transaction-control.ts";
+import { tokensOf } from "../../database/transaction-control.ts";
 
 const CANDIDATE = /^\s*(?:--|\/\*|set|prepare|declare|create)|set_config|advisory_lock/i;
 /** Each matches the words of a statement, and captures the name for the message. */

@@ -86,6 +86,14 @@ whenInstalled(postgresBinDirectory !== undefined, "pgBarrier() (PostgreSQL, Debi
       await expect(service.pass("d", "action", "swallows")).rejects.toThrow(/aborted/);
       expect(await service.effects()).not.toContain("action d");
     });
+    it("saga-tx/stays-inside: does not mark an action as done that runs COMMIT and then fails", async () => {
+      const committing = pgBarrier(pool).pass({ run: "r".repeat(200), branch: "f", op: "action" }, async (db) => {
+        await db.query("commit");
+        throw new Error("a transient failure");
+      });
+      await expect(committing).rejects.toThrow("Cannot run COMMIT");
+      expect(await service.pass("f", "action")).toMatchObject({ type: "done" });
+    });
   });
 });
 

@@ -4,6 +4,7 @@ import { Deferred } from "../../base/deferred.ts";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import type { SqlClient } from "../context.ts";
+import { UsageError } from "../failure.ts";
 import { doOnce, type SqlStep, undoOnce } from "./sql-step.ts";
 
 whenInstalled(postgresBinDirectory !== undefined, "a step in PostgreSQL (PostgreSQL, Debian: postgresql)", () => {
@@ -64,6 +65,33 @@ whenInstalled(postgresBinDirectory !== undefined, "a step in PostgreSQL (Postgre
       late.resolve();
       await expect(first).rejects.toThrow();
       expect((await sold()).filter((what) => String(what).startsWith("bed"))).toEqual(["bed 3"]);
+    });
+
+    it.each(["begin", "commit", "rollback"])(
+      "saga-tx/stays-inside: a step that runs %s changes nothing, even if it catches the error",
+      async (command) => {
+        const before = await sold();
+        const ending = doOnce(step(command), signal, async (client) => {
+          await add(client, "debit");
+          await (async () => await client.query(command))().catch(() => undefined);
+          await add(client, "credit").catch(() => undefined);
+          throw new Error("a transient failure");
+        });
+        await expect(ending).rejects.toBeInstanceOf(UsageError);
+        expect(await sold()).toEqual(before);
+        expect(await doOnce(step(command), signal, (client) => add(client, command))).toBe(`"${command}"`);
+      },
+    );
+
+    it("saga-tx/stays-inside: a step cannot release its connection, or use it afterwards", async () => {
+      const lent = new Deferred<SqlClient>();
+      await doOnce(step("desk"), signal, async (client) => {
+        lent.resolve(client);
+        client.release(); // as Kysely does after each statement
+        return await add(client, "desk");
+      });
+      await expect(add(await lent.promise, "late")).rejects.toThrow("its step has ended");
+      expect(await sold()).not.toContain("late");
     });
 
     it("saga-tx/undo-once: is undone once, with its result, and not at all if it never happened", async () => {

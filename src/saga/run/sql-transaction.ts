@@ -1,8 +1,17 @@
 /**
  * A transaction on a connection of the user's pool.
  * Source  PostgreSQL's documentation of COMMIT: after a failed statement it returns ROLLBACK, not an error.
+ *
+ * saga-tx/stays-inside. A statement of the work runs in this transaction, or not at all. A COMMIT of an ORM would keep
+ *     the row that marks the work as done, so a retry would skip the rest of it. After a ROLLBACK, later statements
+ *     would commit without that row, and a retry would repeat them.
  */
+import { type Guard, withGuardedClient } from "../../database/guarded-pg-client.ts";
 import type { SqlClient, SqlPool } from "../context.ts";
+import { UsageError } from "../failure.ts";
+
+/** saga-tx/stays-inside */
+const guard: Guard = { borrower: "step", errorOf: (message) => new UsageError(message) };
 
 interface TransactionSettings {
   /** Runs before the transaction begins. */
@@ -33,7 +42,9 @@ export async function inTransaction<T>(
     await client.query("begin");
     signal?.throwIfAborted();
     signal?.addEventListener("abort", discard, { once: true });
-    const result = await work(client).finally(() => signal?.removeEventListener("abort", discard));
+    const result = await withGuardedClient(client, guard, work).finally(() =>
+      signal?.removeEventListener("abort", discard),
+    );
     signal?.throwIfAborted();
     const { command } = await client.query("commit");
     isBroken = false;

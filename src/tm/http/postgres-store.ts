@@ -7,7 +7,7 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
-import { hasEndedTransaction, transactionControlIn } from "../transaction-control.ts";
+import { type Guard, withGuardedClient } from "../../database/guarded-pg-client.ts";
 import type { BranchStore, StoredBranch } from "./branch-store.ts";
 
 interface Result {
@@ -36,6 +36,9 @@ type ConnectionOf<P extends Pool> = P["connect"] extends { (): Promise<infer C>;
   : Awaited<ReturnType<P["connect"]>>;
 
 const ignore = (): void => undefined;
+
+/** tm-store/stays-inside */
+const guard: Guard = { borrower: "handler", errorOf: (message) => new AlthingError("REQUEST_INVALID", message) };
 
 const DEFAULT_TABLE = "tx_branch";
 const ENDED = "state in ('read-only', 'committed', 'rolled-back')";
@@ -70,7 +73,7 @@ export function postgresStore<P extends Pool>(
       inTransaction(pool, async (connection) => {
         const [row] = (await connection.query(upsert, [xid, "absent", ""])).rows as readonly StoredBranch[];
         const before = row?.calls === "" ? undefined : row;
-        const after = await guarded(connection, (db) => change(before, db as ConnectionOf<P>));
+        const after = await withGuardedClient(connection, guard, (db) => change(before, db as ConnectionOf<P>));
         if (after === undefined) return "rollback";
         // This also fails if a handler has caught the error of a statement, after which COMMIT would roll back.
         const { rows } = await connection.query(save, [xid, after.state, after.atMs, after.calls]);
@@ -91,42 +94,6 @@ export function postgresStore<P extends Pool>(
       return row?.calls ?? proposed;
     },
   };
-}
-
-/** The first argument of `query`: a SQL string, a configuration, or a stream of `pg-query-stream`. */
-type Statement = string | { readonly text?: unknown; readonly cursor?: { readonly text?: unknown } } | undefined;
-
-/** tm-store/stays-inside. Fails after a rejected statement, even if `work` has caught that error. */
-async function guarded<T>(connection: Connection, work: (db: Connection) => Promise<T>): Promise<T> {
-  let rejection: AlthingError | undefined;
-  const rejected = (what: string, why: string): AlthingError =>
-    new AlthingError("REQUEST_INVALID", `Cannot run ${what}: ${why}`);
-  const rejectControl = (command: string): void => {
-    rejection ??= rejected(command, "the participant begins and ends the transaction of a handler; use a SAVEPOINT");
-  };
-  const query = (...args: Parameters<Connection["query"]>): unknown => {
-    const statement = args[0] as Statement;
-    const text = typeof statement === "string" ? statement : (statement?.text ?? statement?.cursor?.text);
-    const command = typeof text === "string" ? transactionControlIn(text) : undefined;
-    if (command !== undefined) rejectControl(command);
-    if (rejection !== undefined) throw rejection;
-    const result: unknown = connection.query(...args);
-    if (!(result instanceof Promise)) return result; // the statement has a callback, or is a cursor
-    return result.then((results: Result) => {
-      if (hasEndedTransaction(connection, text, results)) rejectControl("COMMIT or ROLLBACK");
-      return results;
-    });
-  };
-  // Kysely calls `release` after each statement
-  const get = (_: unknown, name: PropertyKey): unknown =>
-    name === "query" ? query : name === "release" ? ignore : Reflect.get(connection, name);
-  try {
-    const result = await work(new Proxy<Connection>(connection, { get }));
-    if (rejection !== undefined) throw rejection;
-    return result;
-  } finally {
-    rejection = rejected("the statement", "its handler has ended. It was not sent; await every statement");
-  }
 }
 
 async function inTransaction(

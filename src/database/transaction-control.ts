@@ -36,7 +36,7 @@ export function transactionControlIn(script: string): string | undefined {
 
 /** The part of a result of the npm package `pg` that has its command tag. A script has one for each statement. */
 interface Tagged {
-  readonly command?: string;
+  readonly command?: string | undefined;
 }
 
 /**
