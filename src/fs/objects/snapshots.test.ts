@@ -180,6 +180,7 @@ describe("fs-snapshot/immutable: a snapshot", () => {
       () => world.store.rename("photos", "in/.snapshot/one/", "b/"),
       () => world.store.append(copied, world.contents.store(new Uint8Array(1))),
       () => world.store.setAttributes(copied, { tags: {} }),
+      () => world.store.startUpload(copied, { headers: {}, metadata: {}, tags: {}, owner: "" }),
     ];
     for (const change of changes) {
       await expect(world.until(change())).rejects.toMatchObject({ details: { reason: "read-only" } });

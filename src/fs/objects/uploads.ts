@@ -121,7 +121,7 @@ export class Uploads {
       objects: [],
       keys: [bucketKey(name.bucket)],
       run: async ({ rows }) => {
-        const { id: bucket, settings } = await bucketIn(rows, name.bucket, name.bucketId);
+        const { id: bucket, settings } = (await targetIn(rows, name)).bucket;
         if (lock !== undefined) requireObjectLock(settings, name.key);
         rows.noteAbsent(uploadKey(uploadId));
         rows.put(uploadKey(uploadId), encode({ ...about, bucket, key: name.key, startedMs, attributes, lock }));
