@@ -12,13 +12,18 @@ const winner = { task: "map-00000", attempt: "map-00000.0", node: "n1", output: 
 const ignore = (): void => undefined;
 
 /** Publishes the output of one map. `entries`: the log of a previous master. */
-async function publish(storage: Partial<JobStorage>, entries: readonly JobEntry[] = [], isLast = true) {
+async function publish(
+  storage: Partial<JobStorage>,
+  entries: readonly JobEntry[] = [],
+  isLast = true,
+  before: readonly string[] = [],
+) {
   const { link } = new MemoryCluster();
   const plan: StagePlan = {
     ...{ stage: 0, splits: [[]], nodes: [[]], partitioning: undefined, staging: "b/staging" },
     description: { suffix: ".txt" } as StageDescription,
     output: { type: "cluster", path: "b/result" },
-    named: { folder: "b/named", before: isLast ? [] : undefined },
+    named: { folder: "b/named", before: isLast ? before : undefined, firstOutput: "b/stage-0" },
   };
   const run = new StageRun(
     plan,
@@ -62,5 +67,24 @@ describe("job-stage/unknown-publish", () => {
     expect(await publish({ renameFolder: unreachable, exists: unreachable })).toEqual(failed);
     const entries: JobEntry[] = [{ type: "winner", winner }, { type: "publishing" }];
     expect(await publish({ renameFolder: unreachable, exists: () => Promise.resolve(true) }, entries)).toEqual(failed);
+  });
+});
+
+describe("a named output of an earlier stage that has no files", () => {
+  const publishWith = (paths: readonly string[]) =>
+    publish(
+      { renameFolder: () => Promise.resolve(), exists: (path) => Promise.resolve(paths.includes(path)) },
+      [],
+      true,
+      ["errors"],
+    );
+
+  it("is omitted if the stage wrote nothing to it", async () => {
+    expect(await publishWith(["b/stage-0"])).toMatchObject({ type: "done" });
+  });
+
+  it("fails the job if the staging folder was moved", async () => {
+    const reason = expect.stringMatching(/^Cannot write b\/result: the files of earlier stages were moved/);
+    expect(await publishWith([])).toEqual({ type: "failed", reason, isUnknown: false });
   });
 });

@@ -57,6 +57,8 @@ export interface NamedLocation {
   readonly folder: string;
   /** Only for the last stage: the named outputs and bad records of earlier stages, to publish with its output. */
   readonly before: readonly string[] | undefined;
+  /** The main output of the first stage. It stays until the job ends, so its absence shows that `folder` is lost. */
+  readonly firstOutput: string;
 }
 
 const BAD_FOLDER = "_bad";
@@ -67,7 +69,7 @@ export function namedLocationOf(stages: readonly StageDescription[], stage: numb
   const earlier = stages.slice(0, -1);
   const before = earlier.flatMap(({ outputs }) => Object.keys(outputs));
   if (earlier.some(({ badRecordsMax }) => badRecordsMax > 0)) before.push(BAD_FOLDER);
-  return { folder: `${staging}/named`, before: isLast ? before : undefined };
+  return { folder: `${staging}/named`, before: isLast ? before : undefined, firstOutput: `${staging}/stage-0` };
 }
 
 export interface StageLog {
@@ -398,8 +400,12 @@ export class StageRun implements ExecutorListener {
         const from = `${named.folder}/${name}`;
         // Nothing was written, or it has moved
         const isMissing = async (): Promise<boolean> => !(await this.#storage.exists(from));
-        if (!(await isMissing()))
+        if (!(await isMissing())) {
           await this.#move(() => this.#storage.renameFolder(from, `${published}/${name}`), isMissing);
+        } else if (!(await this.#storage.exists(named.firstOutput))) {
+          const why = "the files of earlier stages were moved or removed while the job ran";
+          throw new AlthingError("JOB_FAILED", `Cannot write ${output.path}: ${why}`);
+        }
       }
       const counts = new Map<string, number>();
       for (const winner of winners) {
