@@ -495,6 +495,24 @@ describe("a request whose cost is out of proportion to its bytes", () => {
   });
 });
 
+test.each([
+  ["in descending order", [5, 1]],
+  ["twice", [1, 5, 1]],
+])("a client that uses savepoint numbers %s does not end the node", async (_, numbers) => {
+  const anna = await addUser();
+  const call = { handle: new Uint8Array(16), isRetry: false, options: { level: "serializable" } } as const;
+  let calls = 0;
+  const run = async (type: "savepoint" | "release", number: number): Promise<unknown> => {
+    const action = { type: "run", writes: [], step: { type, number } } as const;
+    const body = Buffer.from(encodeCall({ ...call, number: ++calls, action }));
+    const response = await node.fetch(anna, "calls", { method: "POST", body });
+    return decodeCallResponse(new Uint8Array(await response.arrayBuffer()));
+  };
+  for (const number of numbers) await run("savepoint", number);
+  expect(await run("release", 5)).toMatchObject({ result: { type: "done" } });
+  expect(await run("release", 1)).toMatchObject({ result: { type: "rejected" } });
+});
+
 test("an administrator can open a SQL session while another user has all of them", async () => {
   const small = await SecuredNode.open({}, { ...defaultLimits, connectionsMax: 20 });
   onTestFinished(() => small.close());

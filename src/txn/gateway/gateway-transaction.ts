@@ -105,6 +105,7 @@ export class GatewayTransaction implements PlainTransaction {
   #oracleAtMs = Number.POSITIVE_INFINITY;
   #outcome: TransactionOutcome | undefined;
   #failure: Failure | undefined;
+  /** In the order of their creation. A remote client chooses the numbers, so they may be in any order, or repeat. */
   #savepoints: Map<number, Savepoint> | undefined;
   /** Functions that cancel pending lock requests, by request id. */
   #lockRequests: Map<number, () => void> | undefined;
@@ -317,6 +318,7 @@ export class GatewayTransaction implements PlainTransaction {
         return this.#stepDone({ type: machine.useLease(step) ? "locked" : "declined" });
       case "savepoint":
         this.#savepoints ??= new Map();
+        this.#savepoints.delete(step.number);
         this.#savepoints.set(step.number, machine.savepoint());
         return this.#stepDone(DONE);
       case "release":
@@ -329,7 +331,11 @@ export class GatewayTransaction implements PlainTransaction {
     const savepoints = this.#savepoints ?? new Map<number, Savepoint>();
     const savepoint = savepoints.get(number);
     if (savepoint === undefined) return this.#stepDone({ type: "rejected", why: "this savepoint does not exist" });
-    for (const each of savepoints.keys()) if (each > number) savepoints.delete(each);
+    let isLater = false;
+    for (const each of savepoints.keys()) {
+      if (isLater) savepoints.delete(each);
+      isLater ||= each === number;
+    }
     if (type === "release") {
       savepoints.delete(number);
       machine.release(savepoint);
