@@ -4,6 +4,8 @@
  *
  * http/request-limits. Request headers are limited to 16 KiB and 10 s. A whole request may take 60 s; uploads may take
  *     longer, as long as bytes arrive (`s3/http-body.ts`). An idle connection is closed after 75 s.
+ * http/one-at-a-time. A pipelined request starts when the responses before it have been sent. Otherwise one connection
+ *     that reads nothing could fill the memory with responses. One with more than `PIPELINED_MAX` requests is closed.
  * http/same-origin. Cross-origin requests from web pages are rejected (`origin-guard.ts`), except that pages of the
  *     cluster's other nodes may read this node's status (console/cross-origin-status). S3 checks its own requests
  *     (`s3/s3-service.ts`).
@@ -58,6 +60,7 @@ export interface HttpServerOptions {
 }
 
 const REQUEST_MS = 60_000;
+export const PIPELINED_MAX = 32;
 /** A page sends its token in a header, which causes a CORS preflight request. */
 const PREFLIGHT_HEADERS = { "access-control-allow-headers": "authorization", "access-control-max-age": "600" };
 
@@ -95,11 +98,11 @@ export class HttpServer {
         connectionsCheckingInterval: Math.min(5_000, options.headersMs ?? 5_000),
         requireHostHeader: true,
       },
-      (request, response) => this.#serve(request, response),
+      (request, response) => this.#admit(request, response),
     );
     this.#server.maxRequestsPerSocket = 0;
     this.#server.on("checkContinue", (request: IncomingMessage, response: ServerResponse) =>
-      this.#serve(request, response),
+      this.#admit(request, response),
     );
     this.#server.on("clientError", (error: NodeJS.ErrnoException, socket) => {
       if (!socket.writable || error.code === "ECONNRESET") {
@@ -150,11 +153,25 @@ export class HttpServer {
     this.#server.closeIdleConnections();
   }
 
-  #serve(request: IncomingMessage, response: ServerResponse): void {
+  /** http/one-at-a-time */
+  #admit(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
-    this.#requests.set(socket, (this.#requests.get(socket) ?? 0) + 1);
+    const count = (this.#requests.get(socket) ?? 0) + 1;
+    this.#requests.set(socket, count);
     response.once("close", () => this.#requests.set(socket, (this.#requests.get(socket) ?? 1) - 1));
     response.on("error", () => undefined);
+    if (response.socket !== null) return this.#serve(request, response);
+    if (count > PIPELINED_MAX) return void socket.destroy();
+    // node:http is still assigning the socket during this event.
+    response.once("socket", () => {
+      setImmediate(() => {
+        if (!socket.destroyed) this.#serve(request, response);
+      });
+    });
+  }
+
+  #serve(request: IncomingMessage, response: ServerResponse): void {
+    const { socket } = request;
     this.#newestResponses.set(socket, response);
     if (!this.#keepsAlive) response.setHeader("connection", "close");
     const url = request.url ?? "/";
