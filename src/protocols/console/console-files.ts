@@ -17,6 +17,8 @@ export const CONSOLE_PATH = "/_althing/";
 
 interface ConsoleFile {
   readonly gzipped: Buffer;
+  /** Shared by all responses, because requests need no credentials. Absent until a client needs it. */
+  plain?: Buffer;
   readonly type: string;
   readonly etag: string;
 }
@@ -89,7 +91,7 @@ export class ConsoleFiles {
       response.writeHead(304).end();
       return;
     }
-    const body = acceptsGzip ? file.gzipped : gunzipSync(file.gzipped);
+    const body = acceptsGzip ? file.gzipped : (file.plain ??= gunzipSync(file.gzipped));
     if (acceptsGzip) response.setHeader("content-encoding", "gzip");
     response.writeHead(200, { "content-type": file.type, "content-length": body.length });
     response.end(request.method === "HEAD" ? undefined : body);
