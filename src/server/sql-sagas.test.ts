@@ -1,8 +1,11 @@
 /** The functions and views of the schema `althing`, on a complete node with a real PostgreSQL client. */
+import { randomBytes } from "node:crypto";
 import type pg from "pg";
 import * as v from "valibot";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { connect } from "../client.ts";
+import { encodeKey } from "../database/database-key.ts";
+import { encodeCall } from "../database/remote/call-wire.ts";
 import { type EngineOptions, openEngine, SagaAbort, type SagaEngine, saga } from "../saga.ts";
 import { SecuredNode } from "./testing/secured-node.ts";
 
@@ -319,6 +322,26 @@ describe("the views", () => {
     const plain = { at: "1970-01-01T00:00:00.000Z", big: "2", odd: "\ufffd\ufffd\\u0000" };
     expect(await valueOf("select input from althing.runs where id = 'm'")).toEqual(plain);
   });
+
+  test.each([[{}], ["never"], [null], [-1]])(
+    "show null for %j where a worker should have written a time",
+    async (odd) => {
+      const put = (key: readonly (string | number)[], text: string) => ({
+        key: encodeKey("put", ["althing saga odd", ...key], 100),
+        value: Buffer.from(text),
+      });
+      const question = typeof odd === "string" ? 7 : odd;
+      const writes = [
+        put(["run", "odd"], JSON.stringify({ saga: "odd", version: 1, seed: "1", createdMs: 0 })),
+        put(["history", "odd", "entry", 0], `${JSON.stringify({ type: "signal", path: "go", question, atMs: odd })}\n`),
+      ];
+      const call = { handle: randomBytes(16), number: 1, isRetry: false, options: { level: "serializable" } } as const;
+      const body = Buffer.from(encodeCall({ ...call, action: { type: "commit", writes } }));
+      expect((await node.fetch(node.root, "calls", { method: "POST", body })).status).toBe(200);
+      const steps = await rowsOf("select path, reason, started_at from althing.steps where namespace = 'odd'");
+      expect(steps).toEqual([["go", null, null]]);
+    },
+  );
 
   test("saga-views/one-snapshot: a transaction does not see a later run", async () => {
     await db.query("begin isolation level repeatable read");

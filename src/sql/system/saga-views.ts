@@ -75,11 +75,12 @@ class SagaView implements StreamedTable {
 
 /** The journal is input. A value that its column cannot hold is null, so that one run does not fail the query. */
 function valueOf(value: ViewRow[string], type: SqlType, environment: SqlEnvironment): SqlValue {
-  if (value === undefined) return null;
   if (typeof value === "number") {
+    if (type.name === "text") return null;
     if (type.name !== "timestamptz") return value === (value | 0) ? value : null;
     return value >= 0 && value < TIME_MS_MAX ? microsOfTimestamp(Math.round(value * 1_000)) : null;
   }
+  if (typeof value !== "string" || type.name === "timestamptz") return null;
   if (type.name === "text") return value.replaceAll("\0", "\ufffd").toWellFormed();
   // JSON.stringify escapes only NUL and lone surrogates in this way, and `jsonb` holds neither.
   const json = value.replace(/\\(?:u(?:0000|d[89a-f]..)|\\)/g, (found) => (found === "\\\\" ? found : "\ufffd"));
