@@ -124,7 +124,10 @@ export class RowLocks {
 
   /** Returns the wait-for edges of transactions that have waited since `sinceMs` or longer. */
   edges(sinceMs: number): readonly WaitEdge[] {
+    const arbiters = new Set<TransactionId>(); // searching the queue for every edge would take quadratic time
+    for (const { transaction, isArbiter } of this.#waiting.values()) if (isArbiter === true) arbiters.add(transaction);
     return this.#table.edges(sinceMs).map((edge) => {
+      if (!arbiters.has(edge.transaction)) return edge;
       return this.#softRequest(edge.transaction, edge.name) === undefined ? edge : { ...edge, isQueued: true };
     });
   }
