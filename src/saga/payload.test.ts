@@ -65,6 +65,8 @@ it("isSamePayload() ignores the order of properties, and nothing else", () => {
   expect(isSamePayload("{corrupt", "{}")).toBe(false);
   expect(isSame({ ä: 1, b: [{ c: 1n, d: 2 }] }, { b: [{ d: 2, c: 1n }], ä: 1 })).toBe(true);
   expect([isSame([1, 2], [2, 1]), isSame(new Date(1), new Date(2)), isSame(null, undefined)]).not.toContain(true);
+  const texts = ["[]", "{}", "null", "[1]", "[1,1]", '{"0":1}', '{"a":{}}', '{"__proto__":{}}', '{"a":{},"b":1}'];
+  for (const a of texts) expect(texts.filter((b) => isSamePayload(a, `${b} `))).toEqual([a]);
 });
 
 it("a Date is a Date in inputs, results, signals, checkpoints and compensations, wherever the process dies", () =>

@@ -35,7 +35,7 @@ export function encodePayload(value: unknown): JsonValue {
 /** The type is the caller's claim. Throws SyntaxError or TypeError for a string that `encodePayload` did not return. */
 export function decodePayload<T = unknown>(text: JsonValue): T {
   if (text === undefined) return undefined as T;
-  return (text.includes(QUOTED_TAG) ? JSON.parse(text, (_, value) => revived(value)) : JSON.parse(text)) as T;
+  return (text.includes(QUOTED_TAG) ? converted(JSON.parse(text), revived) : JSON.parse(text)) as T;
 }
 
 /**
@@ -44,21 +44,42 @@ export function decodePayload<T = unknown>(text: JsonValue): T {
  */
 export function plainPayload(text: JsonValue): unknown {
   if (text === undefined) return null;
-  return text.includes(QUOTED_TAG) ? JSON.parse(text, (_, value) => untagged(value)) : JSON.parse(text);
+  return text.includes(QUOTED_TAG) ? converted(JSON.parse(text), untagged) : JSON.parse(text);
 }
 
 /** Whether two payloads are equal, apart from the order of properties. A corrupt one equals no other. */
 export function isSamePayload(a: JsonValue, b: JsonValue): boolean {
   if (a === b || a === undefined || b === undefined) return a === b;
-  const sorted = (_: string, value: unknown): unknown =>
-    isObject(value) && !Array.isArray(value)
-      ? objectFromEntries(Object.entries(value).sort(([x], [y]) => (x < y ? -1 : 1)))
-      : value;
   try {
-    return JSON.stringify(JSON.parse(a, sorted)) === JSON.stringify(JSON.parse(b, sorted));
+    return isSameData(JSON.parse(a), JSON.parse(b));
   } catch {
     return false;
   }
+}
+
+type Properties = Record<string, unknown>;
+
+function isSameData(a: unknown, b: unknown): boolean {
+  if (!isObject(a) || !isObject(b)) return a === b;
+  if (Array.isArray(a) || Array.isArray(b))
+    return Array.isArray(a) && Array.isArray(b) && a.length === b.length && a.every((it, i) => isSameData(it, b[i]));
+  const names = Object.keys(a);
+  return (
+    names.length === Object.keys(b).length &&
+    names.every((name) => Object.hasOwn(b, name) && isSameData((a as Properties)[name], (b as Properties)[name]))
+  );
+}
+
+/** Replaces the tagged objects of parsed JSON, innermost first. A reviver of `JSON.parse` is several times slower. */
+function converted(stored: unknown, convert: (tagged: Properties) => unknown): unknown {
+  if (!isObject(stored)) return stored;
+  if (Array.isArray(stored)) {
+    for (let i = 0; i < stored.length; i++) stored[i] = converted(stored[i], convert);
+    return stored;
+  }
+  const properties = stored as Properties;
+  for (const name of Object.keys(properties)) properties[name] = converted(properties[name], convert);
+  return Object.hasOwn(properties, TAG) ? convert(properties) : properties;
 }
 
 /** The fast path. Undefined: the value needs tags, or cannot be stored. */
@@ -115,17 +136,13 @@ function dataOf(value: object): object | undefined {
   return { command, rowCount, oid, rows, fields: fields.map((field: object) => ({ ...field })) };
 }
 
-function untagged(stored: unknown): unknown {
-  if (!isObject(stored) || !Object.hasOwn(stored, TAG)) return stored;
-  const { [TAG]: type, value } = stored as Readonly<Record<string, unknown>>;
+function untagged(stored: Properties): unknown {
+  const { [TAG]: type, value } = stored;
   if (type === "Date") return new DateClass(Number(value)).toJSON();
   return type === "rows" || type === "Object" ? revived(stored) : value;
 }
 
-function revived(stored: unknown): unknown {
-  if (Array.isArray(stored) && stored.includes(undefined)) return Array.from(stored); // JSON.parse has left holes
-  if (!isObject(stored) || !Object.hasOwn(stored, TAG)) return stored;
-  const { [TAG]: type, value } = stored as Readonly<Record<string, unknown>>;
+function revived({ [TAG]: type, value }: Properties): unknown {
   switch (type) {
     case "Date":
       return new DateClass(Number(value));
