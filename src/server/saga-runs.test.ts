@@ -152,6 +152,7 @@ test.each([
   ["saga-runs", { saga: "order", id: "parent/child" }, 400],
   ["saga-runs", { saga: "order", delayMs: -1 }, 400],
   ["saga-runs", { saga: "order", input: "a".repeat(2_000_000) }, 413],
+  ["sagas/start", { id: "a", saga: "order", version: 1, input: `{"${"n".repeat(16_001)}":1}` }, 413],
   ["saga-runs", { saga: "refund" }, 403],
   ["saga-runs", { saga: "order", queue: "shared" }, 403],
   ["saga-runs/%ff/signal", { name: "paid" }, 404],

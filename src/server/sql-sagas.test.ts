@@ -218,6 +218,7 @@ describe("althing.start", () => {
     ["select althing.start('echo', namespace => 'a b')", "22023"],
     ["select althing.start('echo', version => 0)", "22023"],
     ["select althing.start('echo', to_jsonb(repeat('x', 2000000)))", "54000"],
+    ["select althing.start('echo', jsonb_build_object(repeat('x', 16001), 1))", "54000"],
     ["select althing.start('echo', qeue => 'q')", "42883"],
     ["select althing.start('echo', 1)", "42883"],
     ["select althing.start('echo', saga => 'echo')", "42883"],

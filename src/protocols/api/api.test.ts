@@ -259,6 +259,8 @@ describe("JsonApi", () => {
     for (const [statements, message] of [
       [Array(6).fill(put(map)), "over 100000 properties with varying names"],
       [[put({ ["n".repeat(16_001)]: 1 })], "a property name of over 16000 characters"],
+      [[put(Array(400_001).fill(0))], "over 400000 values"],
+      [Array(10_001).fill({ type: "not validated" }), "more than 10000 statements"],
     ] as const) {
       expect(await post("transactions/run", { statements })).toMatchObject({
         status: 413,

@@ -17,7 +17,6 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Principal } from "../../access/principal.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
-import { exceededShapeLimit, IRREGULAR_PROPERTIES_MAX, NAME_CHARS_MAX } from "../../base/json-shapes.ts";
 import type { Limits } from "../../config/limits.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import type { OpenTransactions } from "../../database/remote/open-transactions.ts";
@@ -44,7 +43,7 @@ import { parseRequest } from "./fields.ts";
 import { type FileGuard, signedDigest } from "./file-guard.ts";
 import { fileRoutes } from "./file-routes.ts";
 import { type JoinService, joinRoutes } from "./join-routes.ts";
-import { hasMoreValues, isDeeper } from "./json-depth.ts";
+import { checkShapes, hasMoreValues, isDeeper } from "./json-depth.ts";
 import { loginRoutes } from "./login-routes.ts";
 import { roleRoutes } from "./role-routes.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
@@ -279,13 +278,8 @@ function queryOf(url: string): unknown {
 /** A value may be nested as deeply as in the embedded API, and the enclosing request adds a few levels. */
 const LEVELS_MAX: number = DEPTH_MAX + 10;
 
-/** Admits the largest input of a saga. A body of only `{}` would otherwise block the node for seconds. */
-const VALUES_MAX = 1_500_000;
-
-const shapeAdvice = {
-  name: `it has a property name of over ${NAME_CHARS_MAX} characters; use a shorter one`,
-  properties: `it has over ${IRREGULAR_PROPERTIES_MAX} properties with varying names; split it, or use arrays`,
-} as const;
+/** Parsing and converting a request cannot be interrupted. This admits the most statements, with 40 values each. */
+const VALUES_MAX = 400_000;
 
 const strict = new TextDecoder("utf-8", { fatal: true });
 
@@ -314,9 +308,7 @@ export function jsonOf(body: Uint8Array): unknown {
   if (body.length > VALUES_MAX && hasMoreValues(body, VALUES_MAX))
     throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the request: it has over ${VALUES_MAX} values; split it`);
   const text = readAsJson(() => strict.decode(body));
-  const limit = exceededShapeLimit(text);
-  if (limit !== undefined)
-    throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the request: ${shapeAdvice[limit]}`);
+  checkShapes("read the request", text);
   return readAsJson(() => JSON.parse(text) as unknown);
 }
 

@@ -11,6 +11,7 @@ import { checkName } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
 import { fields, flag, integer, oneOf, parseRequest, type Schema, text } from "./fields.ts";
+import { checkShapes } from "./json-depth.ts";
 import type { ApiRoute } from "./route.ts";
 import type { PermittedRuns, SagaAccess } from "./saga-access.ts";
 
@@ -97,7 +98,9 @@ export function sagaRoutes(sagas: SagaAccess): readonly ApiRoute[] {
   ];
 }
 
+/** Fails with REQUEST_TOO_LARGE. */
 function isJson(json: string): boolean {
+  checkShapes("store the payload", json);
   try {
     JSON.parse(json);
     return true;

@@ -43,6 +43,7 @@ import { ID_BYTES_MAX, isId, optional } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
 import type * as sql from "../../sql/contract/sql-sagas.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { checkShapes } from "./json-depth.ts";
 import { type PermittedRuns, SagaAccess } from "./saga-access.ts";
 import { committingJournal, rowReader } from "./sql-journal-rows.ts";
 import { SqlRunViews } from "./sql-run-views.ts";
@@ -244,6 +245,7 @@ async function deliver(journal: JournalTransaction, { id, seed }: RunHeader, mes
 function payloadOf(doing: string, json: string | undefined, isEncoded: boolean): JsonValue {
   if (json === undefined) return undefined;
   if (json.length > 2 * PAYLOAD_CHARS_MAX) throw tooLarge(doing, json); // `jsonb` is printed with spaces
+  checkShapes(doing, json);
   let text: JsonValue;
   try {
     text = encodePayload(isEncoded ? decodePayload(json) : JSON.parse(json));

@@ -24,7 +24,6 @@ import type { JsonObject } from "./route.ts";
 import type { ApiStatement, Locking, ScanStatement } from "./transaction-requests.ts";
 
 export const RESPONSE_BYTES_MAX: number = 16 * 1024 * 1024;
-export const STATEMENTS_MAX = 10_000;
 /** Keys that are read in one call. */
 const KEYS_PER_CALL = 32;
 /** Rows of a scan without a limit. */
@@ -59,7 +58,6 @@ export class StatementRunner {
    * (until it rolls back to a savepoint) or `over`.
    */
   async run(list: readonly ApiStatement[]): Promise<readonly JsonObject[]> {
-    if (list.length > STATEMENTS_MAX) throw tooLarge(`run more than ${STATEMENTS_MAX} statements in one request`);
     this.#responseBytes = 0;
     const results: JsonObject[] = [];
     while (results.length < list.length) {

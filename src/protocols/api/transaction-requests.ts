@@ -1,5 +1,6 @@
 /** Transaction requests of the JSON API. `statement-runner.ts` executes them; `keys-json.ts` has keys and values. */
 import * as v from "valibot";
+import { AlthingError } from "../../base/errors.ts";
 import type { Key } from "../../database/database-key.ts";
 import { type RowLockStrength, rowLockStrengths } from "../../txn/tablet-protocol.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
@@ -76,7 +77,19 @@ const statement = v.variant(
   ],
   'must be "get", "scan", "put", "insert", "delete", "check", "savepoint", "release" or "roll-back-to"',
 );
-const statements: Schema<readonly ApiStatement[]> = v.array(statement, "must be a list of statements");
+const STATEMENTS_MAX = 10_000;
+
+/** Precedes the validation of the statements, which takes far longer than parsing them. */
+function withinLimit(list: unknown): unknown {
+  if (!Array.isArray(list) || list.length <= STATEMENTS_MAX) return list;
+  throw new AlthingError("REQUEST_TOO_LARGE", `Cannot run more than ${STATEMENTS_MAX} statements in one request`);
+}
+
+const statements: Schema<readonly ApiStatement[]> = v.pipe(
+  v.unknown(),
+  v.transform(withinLimit),
+  v.array(statement, "must be a list of statements"),
+);
 
 const levels = ["serializable", "repeatable-read", "read-committed"] as const satisfies readonly IsolationLevel[];
 const isolation = v.exactOptional(oneOf(levels));
