@@ -1,9 +1,11 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
+import { defaultLimits } from "../../config/limits.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
 import { BLOCK_BYTES } from "./blob-format.ts";
+import { SEGMENT_BYTES } from "./blob-store.ts";
 import { BlobWorld, blob, codeOf, contentOf, DIRECTORY } from "./testing/blob-world.ts";
 
 let world: BlobWorld;
@@ -303,6 +305,21 @@ test("blob-store/full-disk: deletions also free space on a disk that is full bef
   await restart();
   expect(world.store.stats.blobs).toBe(3);
   expect(await world.store.read(blob(1))).toEqual(contentOf(blob(1), 2_000));
+});
+
+test("blob-store/full-disk: the default reserve suffices to compact segments of which half is deleted", async () => {
+  const scale = 256;
+  world.copyBytes = 16_000;
+  world.segmentBytes = SEGMENT_BYTES / scale;
+  await restart();
+  world.reserveBytes = defaultLimits.diskReserveBytes / scale;
+  world.disk.capacityBytes = 2 * world.segmentBytes + world.reserveBytes;
+  const stored: number[] = [];
+  for (let i = 1; (await codeOf(world.put(blob(i), 15_000))) === undefined; i++) stored.push(i);
+  await world.store.delete(stored.filter((counter) => counter % 2 === 1).map((counter) => blob(counter)));
+  await world.store.compacted();
+  expect(await codeOf(world.put(blob(1_000), 50_000))).toBeUndefined();
+  expect(await world.store.read(blob(2))).toEqual(contentOf(blob(2), 15_000));
 });
 
 test("garbage is at most a third of what the files take", async () => {

@@ -40,7 +40,8 @@ import { Compactor } from "./compactor.ts";
 import { MarkQueue } from "./mark-queue.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
-const SEGMENT_BYTES = 256 * 1024 * 1024;
+/** blob-store/full-disk: at most the default reserve, which must hold a segment's live blobs while it is compacted. */
+export const SEGMENT_BYTES: number = 64 * 1024 * 1024;
 const COPY_BYTES = 4 * 1024 * 1024;
 export const TIDY_MS = 30_000;
 export const OPEN_FILES_MAX = 256;
@@ -55,7 +56,7 @@ export type BlobPorts = Pick<Ports, "disk" | "kernels" | "clock" | "observer" | 
 export interface BlobStoreOptions {
   /** The directory, relative to the data directory. Created if it is missing. */
   readonly directory: string;
-  /** Default 256 MiB. */
+  /** Default 64 MiB. */
   readonly segmentBytes?: number;
   /** How much a compaction copies per batch, default 4 MiB. Puts run between batches. */
   readonly copyBytes?: number;
