@@ -400,9 +400,10 @@ export class StageRun implements ExecutorListener {
         const from = `${named.folder}/${name}`;
         // Nothing was written, or it has moved
         const isMissing = async (): Promise<boolean> => !(await this.#storage.exists(from));
-        if (!(await isMissing())) {
+        if (!(await isMissing()))
           await this.#move(() => this.#storage.renameFolder(from, `${published}/${name}`), isMissing);
-        } else if (!(await this.#storage.exists(named.firstOutput))) {
+        // A later stage may have created `from` again, so its presence proves nothing.
+        if (!(await this.#storage.exists(named.firstOutput))) {
           const why = "the files of earlier stages were moved or removed while the job ran";
           throw new AlthingError("JOB_FAILED", `Cannot write ${output.path}: ${why}`);
         }
