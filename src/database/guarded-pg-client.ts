@@ -21,6 +21,12 @@ type Statement = string | { readonly text?: unknown; readonly cursor?: { readonl
 
 const ignore = (): void => undefined;
 
+/** False if the call has a callback, or submits a cursor. */
+function returnsPromise(args: readonly unknown[]): boolean {
+  const { submit, callback } = Object(args[0]) as { readonly submit?: unknown; readonly callback?: unknown };
+  return ![...args, submit, callback].some((it) => typeof it === "function");
+}
+
 /** Fails with the error of a rejected statement, even if `work` has caught or wrapped it. */
 export async function withGuardedClient<C extends Client, T>(
   client: C,
@@ -33,8 +39,12 @@ export async function withGuardedClient<C extends Client, T>(
     rejection ??= errorOf(`Cannot run ${command}: a ${borrower} already runs in a transaction; use a SAVEPOINT`);
   };
   const query = (...args: Parameters<Client["query"]>): unknown => {
-    if (hasEnded)
-      throw errorOf(`Cannot run the statement: its ${borrower} has ended. It was not sent; await every statement`);
+    if (hasEnded) {
+      const advice = "It was not sent; await every statement";
+      const error = errorOf(`Cannot run the statement: its ${borrower} has ended. ${advice}`);
+      if (!returnsPromise(args)) throw error;
+      return Promise.reject(error); // as `pg` does, or `query(…).catch(…)` in a timer would end the process
+    }
     const statement = args[0] as Statement;
     const text = typeof statement === "string" ? statement : (statement?.text ?? statement?.cursor?.text);
     const command = typeof text === "string" ? transactionControlIn(text) : undefined;

@@ -203,7 +203,7 @@ whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, 
         await db.query("savepoint a; rollback to a");
         return undefined;
       });
-      expect(() => kept?.query("select 1")).toThrow("its handler has ended");
+      await expect(kept?.query("select 1")).rejects.toThrow("its handler has ended");
     });
 
     it("survives the loss of an idle connection", async () => {
