@@ -12,7 +12,7 @@
  *     timestamp, need no snapshot, so the id may have an older timestamp.
  * gateway-txn/sent-once. Each request of the state machine is sent once. Only the state machine retries requests.
  * gateway-txn/effects-first. Synchronous responses are delivered after all effects of the same step, like asynchronous
- *     ones.
+ *     ones. They are delivered in a loop, because the thousands of requests of one statement would overflow the stack.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -390,10 +390,15 @@ export class GatewayTransaction implements PlainTransaction {
   }
 
   onResponse(id: number, response: TabletResponse): void {
+    const effects = this.#effectsOf(id, response);
+    if (effects !== undefined) this.#runEffects(effects);
+  }
+
+  #effectsOf(id: number, response: TabletResponse): readonly TransactionEffect[] | undefined {
     this.#lockRequests?.delete(id);
     const machine = this.#machine;
-    if (machine === undefined || machine.isEnded) return;
-    this.#runEffects(machine.step({ type: "response", id, response, nowMs: this.#gateway.nowMs() }));
+    if (machine === undefined || machine.isEnded) return undefined;
+    return machine.step({ type: "response", id, response, nowMs: this.#gateway.nowMs() });
   }
 
   tick(tick: { readonly type: "tick"; readonly nowMs: number }): void {
@@ -408,7 +413,21 @@ export class GatewayTransaction implements PlainTransaction {
     if (this.#machine !== undefined) this.#runEffects(this.#machine.step(event));
   }
 
+  /** gateway-txn/effects-first */
   #runEffects(effects: readonly TransactionEffect[]): void {
+    const stack = this.#applyEffects(effects)?.reverse();
+    if (stack === undefined) return;
+    for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
+      const further = this.#effectsOf(next[0], next[1]);
+      const responses = further && this.#applyEffects(further);
+      if (responses !== undefined) for (const response of responses.reverse()) stack.push(response);
+    }
+  }
+
+  /** Returns the synchronous responses to the requests among `effects`. */
+  #applyEffects(
+    effects: readonly TransactionEffect[],
+  ): (readonly [id: number, response: TabletResponse])[] | undefined {
     const machine = this.#machine;
     assert(machine !== undefined, "effects come from a state machine");
     let result: StatementResult | undefined;
@@ -448,8 +467,7 @@ export class GatewayTransaction implements PlainTransaction {
     }
     if (needsTimestamp) this.#supplyTimestamp(machine);
     else if (result !== undefined) this.#statementDone(result, machine);
-    // gateway-txn/effects-first
-    if (responses !== undefined) for (const [id, response] of responses) this.onResponse(id, response);
+    return responses;
   }
 
   /** gateway-txn/own-timestamp */
