@@ -2,8 +2,9 @@
  * `postgresResource`: a branch on a client of the application's `pg` pool.
  * Source  the documentation of node-postgres: "pg.Pool" and "pg.Client".
  */
-import type { Resource } from "../../tm/resource.ts";
+
 import { hasEndedTransaction } from "../../database/transaction-control.ts";
+import type { Resource } from "../../tm/resource.ts";
 import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
 import {

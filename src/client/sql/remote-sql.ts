@@ -2,8 +2,8 @@
 
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
-import { SqlError } from "../../sql/sql-error.ts";
 import { tokensOf } from "../../database/transaction-control.ts";
+import { SqlError } from "../../sql/sql-error.ts";
 import type { Credentials } from "../credentials.ts";
 import { PgSession } from "./pg-session.ts";
 import { EMPTY_RESPONSE, type SqlRequest, type SqlResponse } from "./sql-service.ts";

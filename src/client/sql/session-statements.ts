@@ -2,8 +2,9 @@
  * Rejects a call of a pool that does nothing but change its session. The pool would undo it at once
  * (sql-pool/no-shared-state), and the caller would continue without the setting, the table or the lock.
  */
-import { SqlError } from "../../sql/sql-error.ts";
+
 import { tokensOf } from "../../database/transaction-control.ts";
+import { SqlError } from "../../sql/sql-error.ts";
 
 const CANDIDATE = /^\s*(?:--|\/\*|set|prepare|declare|create)|set_config|advisory_lock/i;
 /** Each matches the words of a statement, and captures the name for the message. */

@@ -21,12 +21,12 @@ import type {
   SqlRows,
   SqlTransactionOptions,
 } from "../../database/sql-api.ts";
+import { transactionControlIn } from "../../database/transaction-control.ts";
 import { transactionRetryPolicy } from "../../database/transaction-runner.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { checkWaitOptions, type WaitOptions, withDeadline } from "../../ports/deadline.ts";
 import { Retries, type RetryPorts } from "../../ports/retry.ts";
 import { SqlError } from "../../sql/sql-error.ts";
-import { transactionControlIn } from "../../database/transaction-control.ts";
 import { openChangeFeed } from "./changes.ts";
 import { TransactionAsPgPool } from "./pg-adapter.ts";
 import { checkNotSessionOnly } from "./session-statements.ts";
