@@ -19,10 +19,11 @@ export class SegmentTable {
   readonly #segments = new Map<number, Segment>();
   /**
    * The segments with enough garbage, judging by their blobs. Each deletion searches for the worst segment, and a 10 TB
-   * disk has 40,000: checking all of them would block the event loop for 50 ms each time.
+   * disk has 160,000: checking all of them each time would block the event loop.
    */
   readonly #sparse = new Set<number>();
   #liveBytes = 0;
+  #bytes = 0;
 
   get count(): number {
     return this.#segments.size;
@@ -34,9 +35,7 @@ export class SegmentTable {
   }
 
   get bytes(): number {
-    let sum = 0;
-    for (const { endBytes } of this.#segments.values()) sum += endBytes;
-    return sum;
+    return this.#bytes;
   }
 
   has(segment: number): boolean {
@@ -46,6 +45,7 @@ export class SegmentTable {
   /** Records a new segment, or its new end. */
   grow(segment: number, endBytes: number): void {
     const one = this.#at(segment);
+    this.#bytes += endBytes - one.endBytes;
     one.endBytes = endBytes;
     this.#sort(segment, one);
   }
@@ -64,6 +64,7 @@ export class SegmentTable {
   }
 
   delete(segment: number): void {
+    this.#bytes -= this.#segments.get(segment)?.endBytes ?? 0;
     this.#segments.delete(segment);
     this.#sparse.delete(segment);
   }
