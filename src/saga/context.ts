@@ -241,8 +241,8 @@ export interface SagaContext<I = unknown> extends CommonContext {
   ): Promise<T>;
   /**
    * A step that is a SQL transaction, and takes effect exactly once. `database` is `node.sql`, `connect().sql` or a
-   * `pg.Pool`. The transaction also writes a row to the table `althing_saga.step`, which is created if necessary. BEGIN,
-   * COMMIT and ROLLBACK in `work` fail.
+   * `pg.Pool`. The transaction also writes a row to the table `althing_saga.step`, which is created if necessary.
+   * BEGIN, COMMIT and ROLLBACK in `work` fail.
    */
   tx<T, D extends SqlDatabase>(
     name: string,

@@ -118,5 +118,27 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
       server.stop();
     });
     behaves(() => service);
+    it("rejects transaction control, so that a retry does the whole action once", async () => {
+      const controls: readonly ((db: PoolConnection) => Promise<unknown>)[] = [
+        (db) => db.query({ sql: "begin" }),
+        (db) => db.query(" START TRANSACTION"),
+        (db) => db.execute("commit"),
+        (db) => db.query("rollback"),
+        (db) => db.beginTransaction(),
+        (db) => db.commit(),
+      ];
+      const before = await service.effects();
+      for (const control of controls) {
+        const passing = mysqlBarrier(pool).pass({ run: "r".repeat(200), branch: "f", op: "action" }, async (db) => {
+          await db.execute("insert into effect (what) values (?)", ["commit"]);
+          await db.query("savepoint a");
+          await db.query("rollback to savepoint a");
+          await control(db);
+        });
+        await expect(passing).rejects.toThrow("already runs in a transaction");
+      }
+      expect(await service.pass("f", "action")).toMatchObject({ type: "done" });
+      expect(await service.effects()).toEqual([...before, "action f"]);
+    });
   });
 });

@@ -46,7 +46,7 @@ export function mysqlBarrier<C extends MysqlConnection>(
       try {
         await connection.query("start transaction");
         const ids = [run, branch].map((id) => barrierId(id, false)); // even utf8mb4_bin ignores trailing spaces
-        const passed = await passBarrier(rowsIn(connection, table, ids), op, () => work(connection));
+        const passed = await passBarrier(rowsIn(connection, table, ids), op, () => work(guarded(connection)));
         await connection.query("commit");
         connection.release();
         return passed;
@@ -59,6 +59,28 @@ export function mysqlBarrier<C extends MysqlConnection>(
       }
     },
   };
+}
+
+const CONTROL = /^\s*(?:begin(?!\s+not\b)|start\s+transaction|commit|rollback(?!(?:\s+work)?\s+to\b))\b/i;
+
+/**
+ * Rejects transaction control, which would commit the barrier's row before the work is complete, or let the work commit
+ * without it. It does not see implicit commits, such as those of DDL.
+ */
+function guarded<C extends MysqlConnection>(connection: C): C {
+  const reject = (command: string): Promise<never> =>
+    Promise.reject(new Error(`Cannot run ${command}: a handler already runs in a transaction; use a SAVEPOINT`));
+  const get = (_: unknown, name: PropertyKey): unknown => {
+    if (name === "beginTransaction" || name === "commit" || name === "rollback") return () => reject(`${name}()`);
+    const member: unknown = Reflect.get(connection, name);
+    if (typeof member !== "function" || (name !== "query" && name !== "execute")) return member;
+    return (statement: string | { readonly sql?: string }, ...rest: readonly unknown[]): unknown => {
+      const command = CONTROL.exec(typeof statement === "string" ? statement : (statement.sql ?? ""))?.[0];
+      if (command !== undefined) return reject(command.trim().toUpperCase());
+      return Reflect.apply(member, connection, [statement, ...rest]);
+    };
+  };
+  return new Proxy<C>(connection, { get });
 }
 
 function rowsIn(connection: MysqlConnection, table: string, ids: readonly string[]): BarrierRows {
