@@ -125,18 +125,21 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
         (db) => db.execute("commit"),
         (db) => db.query("rollback"),
         (db) => db.beginTransaction(),
-        (db) => db.commit(),
+        (db) => db.commit().catch(() => db.release()),
       ];
       const before = await service.effects();
+      let lent: PoolConnection | undefined;
       for (const control of controls) {
         const passing = mysqlBarrier(pool).pass({ run: "r".repeat(200), branch: "f", op: "action" }, async (db) => {
           await db.execute("insert into effect (what) values (?)", ["commit"]);
           await db.query("savepoint a");
           await db.query("rollback to savepoint a");
+          lent = db;
           await control(db);
         });
         await expect(passing).rejects.toThrow("already runs in a transaction");
       }
+      await expect(lent?.query("select 1")).rejects.toThrow("its handler has ended");
       expect(await service.pass("f", "action")).toMatchObject({ type: "done" });
       expect(await service.effects()).toEqual([...before, "action f"]);
     });

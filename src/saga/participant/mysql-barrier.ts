@@ -46,7 +46,7 @@ export function mysqlBarrier<C extends MysqlConnection>(
       try {
         await connection.query("start transaction");
         const ids = [run, branch].map((id) => barrierId(id, false)); // even utf8mb4_bin ignores trailing spaces
-        const passed = await passBarrier(rowsIn(connection, table, ids), op, () => work(guarded(connection)));
+        const passed = await passBarrier(rowsIn(connection, table, ids), op, () => guarded(connection, work));
         await connection.query("commit");
         connection.release();
         return passed;
@@ -67,20 +67,32 @@ const CONTROL = /^\s*(?:begin(?!\s+not\b)|start\s+transaction|commit|rollback(?!
  * Rejects transaction control, which would commit the barrier's row before the work is complete, or let the work commit
  * without it. It does not see implicit commits, such as those of DDL.
  */
-function guarded<C extends MysqlConnection>(connection: C): C {
-  const reject = (command: string): Promise<never> =>
-    Promise.reject(new Error(`Cannot run ${command}: a handler already runs in a transaction; use a SAVEPOINT`));
+async function guarded<C extends MysqlConnection>(connection: C, work: (connection: C) => unknown): Promise<unknown> {
+  let rejection: Error | undefined;
+  const reject = (command: string): Promise<never> => {
+    rejection ??= new Error(`Cannot run ${command}: a handler already runs in a transaction; use a SAVEPOINT`);
+    return Promise.reject(rejection);
+  };
+  let hasEnded = false;
   const get = (_: unknown, name: PropertyKey): unknown => {
+    if (name === "release") return () => undefined; // the pool would lend the open transaction
     if (name === "beginTransaction" || name === "commit" || name === "rollback") return () => reject(`${name}()`);
     const member: unknown = Reflect.get(connection, name);
     if (typeof member !== "function" || (name !== "query" && name !== "execute")) return member;
     return (statement: string | { readonly sql?: string }, ...rest: readonly unknown[]): unknown => {
+      if (hasEnded) return Promise.reject(new Error("Cannot run the statement: its handler has ended; await it"));
       const command = CONTROL.exec(typeof statement === "string" ? statement : (statement.sql ?? ""))?.[0];
       if (command !== undefined) return reject(command.trim().toUpperCase());
       return Reflect.apply(member, connection, [statement, ...rest]);
     };
   };
-  return new Proxy<C>(connection, { get });
+  try {
+    const value = await work(new Proxy<C>(connection, { get }));
+    if (rejection !== undefined) throw rejection; // the work has caught it, and may be incomplete
+    return value;
+  } finally {
+    hasEnded = true;
+  }
 }
 
 function rowsIn(connection: MysqlConnection, table: string, ids: readonly string[]): BarrierRows {
