@@ -76,7 +76,7 @@ export class SharedEngine implements EngineReader {
   readonly #tombstones = new Map<number, readonly EngineSpan[]>();
   #isCollecting = false;
   /** Whether there is enough free space to write this many bytes for deleted rows. */
-  readonly #hasSpaceForDeleted: (bytes: number) => boolean;
+  readonly #hasSpaceForDeleted: (bytes: number, freesMore?: boolean) => boolean;
   /** Bytes for deleted rows in the batches that are being written. */
   #retainedBytes = 0;
 
@@ -84,7 +84,7 @@ export class SharedEngine implements EngineReader {
   constructor(
     engine: Engine,
     damaged: (error: AlthingError) => void = () => undefined,
-    hasSpaceForDeleted: (bytes: number) => boolean = () => true,
+    hasSpaceForDeleted: (bytes: number, freesMore?: boolean) => boolean = () => true,
     isSpaceLow: () => boolean = () => false,
   ) {
     this.isSpaceLow = isSpaceLow;
@@ -273,8 +273,8 @@ export class SharedEngine implements EngineReader {
   }
 
   /** Whether a compaction may write this many bytes, before it frees those that they replace. */
-  hasSpaceFor(bytes: number): boolean {
-    return this.#hasSpaceForDeleted(this.#retainedBytes + bytes);
+  hasSpaceFor(bytes: number, freesMore: boolean): boolean {
+    return this.#hasSpaceForDeleted(this.#retainedBytes + bytes, freesMore);
   }
 
   // Ranges that no tablet needs any more

@@ -40,7 +40,7 @@ class Node {
     this.shared = new SharedEngine(
       this.engine,
       (error) => this.damage.push(error),
-      () => this.hasSpace,
+      (_, freesMore) => this.hasSpace || freesMore === true,
       () => this.isSpaceLow,
     );
     this.store = this.open(1);
@@ -227,6 +227,22 @@ describe("compaction", () => {
     node.isSpaceLow = false;
     await node.clean(11);
     expect([node.entries, node.rows().length]).toEqual([0, 400]);
+  });
+
+  test("frees the rows of segments that small transactions have deleted while disk space is low", async () => {
+    const node = new Node();
+    node.commit(names(1_000), 5, "a value of some length");
+    await node.clean(5);
+    const before = node.manifest.committed.bytes;
+    node.isSpaceLow = true;
+    for (const name of names(800)) node.put(name, 20, undefined);
+    await node.clean(10);
+    expect(node.manifest.committed.bytes).toBe(before); // snapshots can still read the rows
+    await node.save(20);
+    node.hasSpace = false;
+    await node.clean(20);
+    expect(node.manifest.committed.bytes).toBeLessThan(before / 3);
+    expect(node.rows().length).toBe(200);
   });
 
   test("keeps what commands read again after a crash (compaction/durable-input)", async () => {

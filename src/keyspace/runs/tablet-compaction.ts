@@ -9,7 +9,8 @@
  * compaction/same-generation. A step is abandoned if the tablet was split, cleared or replaced since the checkpoint
  *     that it read. After a split, the child's manifest would lack the folded entries.
  * compaction/spares-low-disk. While disk space is low, a step writes a segment only if it removes garbage. The engine's
- *     tree does not shrink, so folding its entries would use the space that deletions need.
+ *     tree does not shrink, so folding its entries would use the space that deletions need. Entries that delete
+ *     rows of segments are still folded, because nothing else frees those rows.
  */
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -17,7 +18,7 @@ import { EMPTY_READER, type EngineWrite } from "../../storage/engine/engine.ts";
 import { compareEnds, intersectRanges, type KeyRange, rangesOverlap, successor } from "../key-range.ts";
 import type { SharedEngine } from "../shared-engine.ts";
 import { headKey } from "../stored-keys.ts";
-import { timestampOf } from "../stored-version.ts";
+import { isDeletion, timestampOf } from "../stored-version.ts";
 import { encodeHead, headSegments, type TabletHead } from "../tablet-head.ts";
 import { TabletPieces } from "../tablet-pieces.ts";
 import type { CompactionLimits } from "./compaction-limits.ts";
@@ -66,8 +67,10 @@ export interface CompactionPort {
 /** A pass over the tablet, interval by interval. */
 interface Pass extends FoldContext {
   rest: KeyRange | undefined;
-  /** Undefined: the pass inspects only segments. */
+  /** Undefined: the pass inspects only segments and, with `findsDeletions`, the entries that delete their rows. */
   readonly coldUpTo: number | undefined;
+  /** compaction/spares-low-disk */
+  readonly findsDeletions: boolean;
 }
 
 /** compaction/spares-low-disk */
@@ -131,8 +134,8 @@ export class TabletCompaction {
       }
       const interval = firstInterval(saved.manifest.committed, rest, this.#port.limits);
       let found = { range: interval.range, isWorthFolding: needsFold(interval, pass) };
-      if (!found.isWorthFolding && pass.coldUpTo !== undefined)
-        found = await this.#inspectEntries(saved, interval, pass.coldUpTo);
+      if (!found.isWorthFolding && (pass.coldUpTo !== undefined || (pass.findsDeletions && interval.parts.length > 0)))
+        found = await this.#inspectEntries(saved, interval, pass);
       if (found.isWorthFolding) this.#job = { type: "fold", range: found.range };
       pass.rest = found.range.to && { from: found.range.to, to: undefined };
     }
@@ -146,20 +149,23 @@ export class TabletCompaction {
     const coldUpTo = Math.max(horizon, newest - COLD_AFTER);
     const hasColder = coldUpTo >= passed.coldUpTo + COLD_AFTER || horizon > passed.horizon;
     const hasEntries = sizeBytes >= limits.foldBytesMin || committed.parts.length > 0;
-    const inspectsEntries = hasColder && hasEntries && !this.#port.engine.isSpaceLow() && newest > passed.coldUpTo;
+    const isSpaceLow = this.#port.engine.isSpaceLow();
+    const inspectsEntries = hasColder && hasEntries && !isSpaceLow && newest > passed.coldUpTo;
     const inspectsSegments = committed.parts.length > 0 && (committed !== passed.committed || horizon > passed.horizon);
     if (!inspectsEntries && !inspectsSegments) return undefined;
     this.#passed = { committed, horizon, coldUpTo: inspectsEntries ? coldUpTo : passed.coldUpTo };
     const usedBytes = new Map<Segment, number>();
     for (const { segment, bytes } of committed.parts) usedBytes.set(segment, (usedBytes.get(segment) ?? 0) + bytes);
-    return { rest: head.range, coldUpTo: inspectsEntries ? coldUpTo : undefined, horizon, limits, usedBytes };
+    const findsDeletions = isSpaceLow && horizon > passed.horizon;
+    const context = { horizon, limits, usedBytes };
+    return { ...context, rest: head.range, coldUpTo: inspectsEntries ? coldUpTo : undefined, findsDeletions };
   }
 
   /** Reads up to one segment's worth of entries. The returned range ends there. */
   async #inspectEntries(
     { head }: SavedState,
     { range, parts }: Interval,
-    coldUpTo: number,
+    { coldUpTo, horizon }: Pass,
   ): Promise<{ range: KeyRange; isWorthFolding: boolean }> {
     const { engine, limits, pause } = this.#port;
     const { keys, range: pieceRange } = TabletPieces.fromHead(head).at(range.from);
@@ -170,7 +176,7 @@ export class TabletCompaction {
       let last: Uint8Array | undefined;
       let count = 0;
       for (const [key, value] of engine.range({ ...keys.newestSpan({ from, to }), limit: INSPECTED_ENTRIES })) {
-        const isCold = timestampOf(value) <= coldUpTo;
+        const isCold = timestampOf(value) <= (coldUpTo ?? horizon) && (coldUpTo !== undefined || isDeletion(value));
         cold.rows += isCold ? 1 : 0;
         cold.bytes += isCold ? key.length + value.length : 0;
         bytes += key.length + value.length;
@@ -186,7 +192,8 @@ export class TabletCompaction {
     if (bytes > 0) await pause();
     const isEnough =
       parts.length === 0 ? cold.bytes >= limits.foldBytesMin : CHANGED_ONE_IN * cold.rows >= rowsOf(parts);
-    return { range: { from: range.from, to }, isWorthFolding: isEnough && 2 * cold.bytes >= bytes };
+    const isWorthFolding = isEnough && (coldUpTo === undefined || 2 * cold.bytes >= bytes); // deletions are small
+    return { range: { from: range.from, to }, isWorthFolding };
   }
 
   /** Returns the range that the step has covered; undefined: the job is obsolete or postponed. */
@@ -204,8 +211,9 @@ export class TabletCompaction {
       const result = await this.#encode(job, saved, hasEntries);
       if (result === undefined) return undefined;
       if (result.bytes !== undefined) {
-        if (engine.isSpaceLow() && !freesSpace(job, saved.manifest, result)) return undefined;
-        if (!engine.hasSpaceFor(result.bytes.length)) return "no-space";
+        const isSpaceLow = engine.isSpaceLow();
+        if (isSpaceLow && !freesSpace(job, saved.manifest, result)) return undefined;
+        if (!engine.hasSpaceFor(result.bytes.length, isSpaceLow)) return "no-space";
         output = engine.segments.create(result.bytes, kernels);
         await engine.segments.savePinned(output);
       }

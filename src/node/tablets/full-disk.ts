@@ -68,10 +68,14 @@ export class RowDiskSpace {
     return (this.#options.wal.isSpaceNeeded || this.isFull) && this.#some(({ store }) => store.newest > store.horizon);
   }
 
-  /** Whether checkpoints may write this many bytes for deleted rows. */
-  hasSpaceForDeleted(bytes: number): boolean {
+  /**
+   * Whether checkpoints may write this many bytes for deleted rows. `freesMore`: they replace a larger segment. Such a
+   * write must still fit when deletions have stopped (`isExhausted`), or nothing would free space any more.
+   */
+  hasSpaceForDeleted(bytes: number, freesMore = false): boolean {
     const { wal, reserveBytes, reusableBytes } = this.#options;
-    return bytes <= reusableBytes() || wal.hasSpaceFor(bytes - reserveBytes / 2, reusableBytes());
+    const allowedBytes = (freesMore ? 7 / 8 : 1 / 2) * reserveBytes;
+    return bytes <= reusableBytes() || wal.hasSpaceFor(bytes - allowedBytes, reusableBytes());
   }
 
   #some(predicate: (replica: TabletReplica) => boolean): boolean {

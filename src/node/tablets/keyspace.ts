@@ -173,7 +173,7 @@ export class Keyspace {
     const engine = new TabletEngine(ports, {
       engines,
       isAlone: () => this.#holdsOnlyCopy(),
-      hasSpaceForDeleted: (bytes) => this.#space.hasSpaceForDeleted(bytes),
+      hasSpaceForDeleted: (bytes, freesMore) => this.#space.hasSpaceForDeleted(bytes, freesMore),
       isSpaceLow: () => this.#space.isLow,
       onTabletDamage: (tablets, { message }) => tablets.every((id) => this.#replicas.rebuild(id, "checksum", message)),
       onSegmentWork: () => this.#gcWorker.wake(),

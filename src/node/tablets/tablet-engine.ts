@@ -29,7 +29,7 @@ export interface TabletEngineOptions {
   readonly engines: EngineOpener;
   /** This node has the only replica of some tablet. */
   readonly isAlone: () => boolean;
-  readonly hasSpaceForDeleted: (bytes: number) => boolean;
+  readonly hasSpaceForDeleted: (bytes: number, freesMore?: boolean) => boolean;
   readonly isSpaceLow: () => boolean;
   /** Called when there may be segments to compact or to delete. */
   readonly onSegmentWork: () => void;
