@@ -402,11 +402,11 @@ export class StageRun implements ExecutorListener {
         const isMissing = async (): Promise<boolean> => !(await this.#storage.exists(from));
         if (!(await isMissing()))
           await this.#move(() => this.#storage.renameFolder(from, `${published}/${name}`), isMissing);
-        // A later stage may have created `from` again, so its presence proves nothing.
-        if (!(await this.#storage.exists(named.firstOutput))) {
-          const why = "the files of earlier stages were moved or removed while the job ran";
-          throw new AlthingError("JOB_FAILED", `Cannot write ${output.path}: ${why}`);
-        }
+      }
+      // The directories above prove nothing: they may never have been written, or a later stage has recreated them.
+      if ((named.before ?? []).length > 0 && !(await this.#storage.exists(named.firstOutput))) {
+        const why = "the files of earlier stages were moved or removed while the job ran";
+        throw new AlthingError("JOB_FAILED", `Cannot write ${output.path}: ${why}`);
       }
       const counts = new Map<string, number>();
       for (const winner of winners) {
