@@ -176,7 +176,8 @@ export class TabletCompaction {
       let last: Uint8Array | undefined;
       let count = 0;
       for (const [key, value] of engine.range({ ...keys.newestSpan({ from, to }), limit: INSPECTED_ENTRIES })) {
-        const isCold = timestampOf(value) <= (coldUpTo ?? horizon) && (coldUpTo !== undefined || isDeletion(value));
+        const at = timestampOf(value);
+        const isCold = coldUpTo === undefined ? isDeletion(value) && at <= horizon : at <= coldUpTo;
         cold.rows += isCold ? 1 : 0;
         cold.bytes += isCold ? key.length + value.length : 0;
         bytes += key.length + value.length;

@@ -278,7 +278,7 @@ function queryOf(url: string): unknown {
 /** A value may be nested as deeply as in the embedded API, and the enclosing request adds a few levels. */
 const LEVELS_MAX: number = DEPTH_MAX + 10;
 
-/** Parsing and converting a request cannot be interrupted. This admits the most statements, with 40 values each. */
+/** Parsing and converting a request cannot be interrupted. The limit allows 10,000 statements of 40 values. */
 const VALUES_MAX = 400_000;
 
 const strict = new TextDecoder("utf-8", { fatal: true });
