@@ -208,6 +208,19 @@ test.each(["commit", "select 1; /* */ END", "rollback"])("%s in a transaction ch
   expect(outcome).toContain("the transaction ends with its function");
 });
 
+test.each(["rollback to", "ROLLBACK WORK TO", "rollback transaction to savepoint"])(
+  "sql.pg() runs %s",
+  async (verb) => {
+    const outcome = await outcomeOf(async (sql, add) => {
+      await add(sql, 1);
+      await sql.pg().query("savepoint a");
+      await add(sql, 2);
+      await sql.pg().query(`${verb} a`);
+    });
+    expect(outcome).toEqual([1]);
+  },
+);
+
 test("pg-adapter/one-at-a-time: transactions of a library cannot overlap, or stay open", async () => {
   const outcome = await outcomeOf(async (sql, add) => {
     await sql.pg().query("begin");

@@ -17,7 +17,7 @@ import { dateText, parameterText } from "./sql-values.ts";
 
 type Run = (text: string, parameters: readonly (string | null)[] | undefined) => Promise<SqlResponse>;
 
-const CONTROL = /^\s*(begin|start\s+transaction|commit|rollback(?!\s+to\b))\b(.*?)[\s;]*$/is;
+const CONTROL = /^\s*(begin|start\s+transaction|commit|rollback(?!(?:\s+\w+)?\s+to\b))\b(.*?)[\s;]*$/is;
 const PREPARE = /^\s*prepare\s+transaction\b/i;
 const SAVEPOINT = "SAVEPOINT pg_adapter";
 const scripts: Readonly<Record<string, string>> = {
