@@ -25,7 +25,7 @@ import type { ErrorClass } from "../error-record.ts";
 import { errorOf, type Failure, failureOfAttempt, RetryLater, SagaAbort, UsageError } from "../failure.ts";
 import { UNDO_SUFFIX } from "../journal.ts";
 import { decodePayload } from "../payload.ts";
-import { FINAL_STATES } from "./cluster-sql-step.ts";
+import { CAUSES_MAX, FINAL_STATES } from "./cluster-sql-step.ts";
 import type { TxHost, TxStep } from "./tx-step.ts";
 
 export interface AtomicHost extends Pick<TxHost, "stored"> {
@@ -51,7 +51,6 @@ interface Recorded {
 /** An attempt may take this much longer than its transaction, so that the manager reports how that has ended. */
 export const ATOMIC_GRACE_MS = 30_000;
 const IN_DOUBT_RETRY_MS = 1_000;
-const CAUSES_MAX = 8;
 /** The program or its configuration must be changed. */
 const mistakes: readonly ErrorCode[] = ["REQUEST_INVALID", "REQUEST_TOO_LARGE", "CONFIG_INVALID", "ACCESS_DENIED"];
 

@@ -40,7 +40,8 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 /** Invalid data, a violated constraint, and RAISE EXCEPTION. The same statement would fail again. */
 export const FINAL_STATES: RegExp = /^(?:2[23][0-9A-Z]{3}|P0001)$/;
 const TRANSACTION_ENDED = "2D000";
-const CAUSES_MAX = 8;
+/** How many causes of an error are searched for a final state. */
+export const CAUSES_MAX = 8;
 
 /** Throws AlthingError REQUEST_INVALID for an invalid isolation level. */
 export function clusterSqlStep<T, I>(
