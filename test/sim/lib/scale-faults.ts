@@ -208,6 +208,9 @@ async function restore(options: FaultRunOptions, sites: ReadonlyMap<string, Port
   await createCluster({
     ...{ cluster, consensus, open, digest: EMPTY_BYTES, keyspace: { keys: rows.length, cuts } },
     members: initialMembers.map((member) => ({ ...member, directory: String(member.id) })),
+    onProgress: ({ id }, keys) => {
+      if (keys === 0) options.onProgress?.(`restoring the data directory of node ${id}`);
+    },
     content: {
       snapshot: () => snapshotFile(store.snapshot().chunks(), kernels),
       rows: async function* (visitor) {
