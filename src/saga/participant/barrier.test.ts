@@ -1,4 +1,7 @@
 /** The barrier in real databases, with the npm packages that services use. */
+import { once } from "node:events";
+import { Kysely, MysqlDialect, type MysqlPoolConnection, sql } from "kysely";
+import type { Connection as CallbackConnection } from "mysql2";
 import { createPool, type Pool as MysqlPool, type PoolConnection, type RowDataPacket } from "mysql2/promise";
 import { Pool, type PoolClient } from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -97,6 +100,12 @@ whenInstalled(postgresBinDirectory !== undefined, "pgBarrier() (PostgreSQL, Debi
   });
 });
 
+function kyselyOf({ connection }: PoolConnection): Kysely<unknown> {
+  const getConnection = (done: (error: unknown, it: MysqlPoolConnection) => void): void =>
+    done(null, connection as unknown as MysqlPoolConnection);
+  return new Kysely({ dialect: new MysqlDialect({ pool: { getConnection, end: () => undefined } }) });
+}
+
 whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)", () => {
   describe("mysqlBarrier()", () => {
     let server: MariadbServer;
@@ -124,6 +133,14 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
         (db) => db.query(" START TRANSACTION"),
         (db) => db.execute("commit"),
         (db) => db.query("rollback"),
+        (db) => db.query("/* a */ -- b\n commit"),
+        (db) => db.query("set autocommit = 1"),
+        (db) => db.query("create table if not exists other (id int)"),
+        (db) => db.query("truncate effect"),
+        (db) =>
+          kyselyOf(db)
+            .transaction()
+            .execute(async () => undefined),
         (db) => db.beginTransaction(),
         (db) => db.commit().catch(() => db.release()),
       ];
@@ -132,6 +149,8 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
       for (const control of controls) {
         const passing = mysqlBarrier(pool).pass({ run: "r".repeat(200), branch: "f", op: "action" }, async (db) => {
           await db.execute("insert into effect (what) values (?)", ["commit"]);
+          await db.query("create or replace temporary table scratch (id int)");
+          await db.query("drop temporary table scratch");
           await db.query("savepoint a");
           await db.query("rollback to savepoint a");
           lent = db;
@@ -142,6 +161,60 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
       await expect(lent?.query("select 1")).rejects.toThrow("its handler has ended");
       expect(await service.pass("f", "action")).toMatchObject({ type: "done" });
       expect(await service.effects()).toEqual([...before, "action f"]);
+    });
+    it("keeps the connection that Kysely releases, so that no other request commits it", async () => {
+      const before = await service.effects();
+      const passing = mysqlBarrier(pool).pass({ run: "r".repeat(200), branch: "g", op: "action" }, async (db) => {
+        await sql`insert into effect (what) values ('first half')`.execute(kyselyOf(db));
+        await service.pass("h", "action");
+        throw new Error("a transient failure");
+      });
+      await expect(passing).rejects.toThrow("a transient failure");
+      expect(await service.pass("g", "action")).toMatchObject({ type: "done" });
+      expect(await service.effects()).toEqual([...before, "action h", "action g"]);
+    });
+    it.each(["queued", "caught"])("mysql-barrier/no-autocommit: commits nothing after a deadlock (%s)", async (how) => {
+      await pool.query("create or replace table locked (id int primary key) select seq as id from seq_1_to_100");
+      const before = await service.effects();
+      const other = await pool.getConnection();
+      await other.query("begin");
+      await other.query("insert into locked select seq from seq_101_to_200"); // the victim is the smaller transaction
+      const passing = mysqlBarrier(pool).pass({ run: "r".repeat(200), branch: how, op: "action" }, async (db) => {
+        await db.query("delete from locked where id = 1");
+        const deleting = [
+          other.query("delete from locked where id = 1"),
+          db.query("delete from locked where id = 101"),
+        ];
+        const insert = (): Promise<unknown> => db.query("insert into effect (what) values ('after the deadlock')");
+        if (how === "queued") return await Promise.all([...deleting, insert()]);
+        await Promise.allSettled(deleting);
+        await service.pass(how, "action"); // a duplicate request inserts the barrier's row again
+        await insert();
+        return "done twice";
+      });
+      await expect(passing).rejects.toThrow(/deadlock/i);
+      await other.query("rollback");
+      other.release();
+      await service.pass(how, "action");
+      expect(await service.effects()).toEqual([...before, `action ${how}`]);
+    });
+    it("releases the barrier's row if the work throws while a stream is paused", async () => {
+      const passing = mysqlBarrier(pool).pass({ run: "r".repeat(200), branch: "j", op: "action" }, async (db) => {
+        const core = db.connection as unknown as CallbackConnection;
+        await once(core.query("select seq from seq_1_to_1000").stream(), "readable");
+        throw new Error("a transient failure");
+      });
+      await expect(passing).rejects.toThrow("a transient failure");
+      expect(await service.pass("j", "action")).toMatchObject({ type: "done" });
+    });
+    it.each([0, 1])("mysql-barrier/no-autocommit: restores autocommit = %i", async (value) => {
+      const single = createPool({ uri: server.url, connectionLimit: 1 });
+      await single.query(`set autocommit = ${value}`);
+      for (const work of [() => Promise.reject(new Error("no")), () => undefined]) {
+        await Promise.allSettled([mysqlBarrier(single).pass({ run: "i", branch: `${value}`, op: "action" }, work)]);
+        expect((await single.query("select @@autocommit as value"))[0]).toEqual([{ value }]);
+      }
+      await single.end();
     });
   });
 });

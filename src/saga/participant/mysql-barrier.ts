@@ -1,6 +1,11 @@
 /**
  * The barrier in MySQL and MariaDB, over the npm package `mysql2` (`mysql2/promise`).
- * Source  MySQL's manual, sections 15.2.7 (INSERT IGNORE) and 17.7.5 (deadlocks roll the whole transaction back).
+ * Source  MySQL's manual, sections 15.2.7 (INSERT IGNORE), 15.3.3 (statements that cause an implicit commit) and 17.7.5
+ *         (deadlocks roll the whole transaction back).
+ *
+ * mysql-barrier/no-autocommit. After a deadlock the session is outside its transaction. With autocommit, a statement
+ *     that was already queued would commit without the barrier's row, and the retry would repeat it. So autocommit is
+ *     off, and the barrier commits only if the row that it has inserted still exists.
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { type Barrier, type BarrierRows, barrierId, checkedTable, passBarrier } from "./barrier.ts";
@@ -43,51 +48,86 @@ export function mysqlBarrier<C extends MysqlConnection>(
   return {
     pass: async ({ run, branch, op }, work) => {
       const connection = await pool.getConnection();
-      try {
-        await connection.query("start transaction");
-        const ids = [run, branch].map((id) => barrierId(id, false)); // even utf8mb4_bin ignores trailing spaces
-        const passed = await passBarrier(rowsIn(connection, table, ids), op, () => guarded(connection, work));
-        await connection.query("commit");
-        connection.release();
-        return passed;
-      } catch (error) {
-        await connection.query("rollback").then(
+      const use = { hasStream: false };
+      const release = (): Promise<void> =>
+        connection.query("set autocommit = @althing_autocommit").then(
           () => connection.release(),
           () => connection.destroy(),
         );
+      try {
+        await connection.query("set @althing_autocommit = @@session.autocommit, autocommit = 0");
+        await connection.query("start transaction");
+        const ids = [run, branch].map((id) => barrierId(id, false)); // even utf8mb4_bin ignores trailing spaces
+        const passed = await passBarrier(rowsIn(connection, table, ids), op, () => guarded(connection, use, work));
+        await connection.query("commit");
+        await release();
+        return passed;
+      } catch (error) {
+        // ROLLBACK would wait behind a stream that is not read to its end. Closing the connection rolls back too.
+        if (use.hasStream) connection.destroy();
+        else await connection.query("rollback").then(release, () => connection.destroy());
         throw error;
       }
     },
   };
 }
 
-const CONTROL = /^\s*(?:begin(?!\s+not\b)|start\s+transaction|commit|rollback(?!(?:\s+work)?\s+to\b))\b/i;
+const COMMENTS = /^(?:\s|\/\*(?:[^*]|\*(?!\/))*\*\/|(?:#|--[ \t]).*\r?\n)*/;
+const CONTROL = /^(?:begin(?!\s+not\b)|start\s+transaction|commit|rollback(?!(?:\s+work)?\s+to\b)|set\s+autocommit)\b/i;
+const IMPLICIT_COMMIT = /^(?:(?:create|drop)(?!\s+(?:or\s+replace\s+)?temporary\b)|alter|rename|truncate|lock)\b/i;
+const CONTROL_METHODS: readonly PropertyKey[] = ["beginTransaction", "commit", "rollback", "reset", "changeUser"];
+
+/** Reports an error in the way that the caller of a method with these arguments expects. */
+type Fail = (error: Error, args: readonly unknown[]) => unknown;
+
+const isCallback = (arg: unknown): arg is (error: Error) => void => typeof arg === "function";
+
+const failPromise: Fail = (error) => Promise.reject(error);
+
+const failCallback: Fail = (error, args) => {
+  const callback = args.find(isCallback);
+  if (callback === undefined) throw error;
+  queueMicrotask(() => callback(error));
+};
 
 /**
- * Rejects transaction control, which would commit the barrier's row before the work is complete, or let the work commit
- * without it. It does not see implicit commits, such as those of DDL.
+ * Rejects transaction control and DDL, which would commit the barrier's row before the work is complete. It does not
+ * see the statements of a stored procedure, or those after the first one of a script.
  */
-async function guarded<C extends MysqlConnection>(connection: C, work: (connection: C) => unknown): Promise<unknown> {
+async function guarded<C extends MysqlConnection>(
+  connection: C,
+  use: { hasStream: boolean },
+  work: (connection: C) => unknown,
+): Promise<unknown> {
   let rejection: Error | undefined;
-  const reject = (command: string): Promise<never> => {
-    rejection ??= new Error(`Cannot run ${command}: a handler already runs in a transaction; use a SAVEPOINT`);
-    return Promise.reject(rejection);
-  };
+  const reject = (command: string, next = "use a SAVEPOINT"): Error =>
+    (rejection ??= new Error(`Cannot run ${command}: a handler already runs in a transaction; ${next}`));
   let hasEnded = false;
-  const get = (_: unknown, name: PropertyKey): unknown => {
-    if (name === "release") return () => undefined; // the pool would lend the open transaction
-    if (name === "beginTransaction" || name === "commit" || name === "rollback") return () => reject(`${name}()`);
-    const member: unknown = Reflect.get(connection, name);
-    if (typeof member !== "function" || (name !== "query" && name !== "execute")) return member;
-    return (statement: string | { readonly sql?: string }, ...rest: readonly unknown[]): unknown => {
-      if (hasEnded) return Promise.reject(new Error("Cannot run the statement: its handler has ended; await it"));
-      const command = CONTROL.exec(typeof statement === "string" ? statement : (statement.sql ?? ""))?.[0];
-      if (command !== undefined) return reject(command.trim().toUpperCase());
-      return Reflect.apply(member, connection, [statement, ...rest]);
+  const errorOf = (statement: string | { readonly sql?: string }): Error | undefined => {
+    if (hasEnded) return new Error("Cannot run the statement: its handler has ended; await it");
+    const text = (typeof statement === "string" ? statement : (statement.sql ?? "")).replace(COMMENTS, "");
+    const [control, committing] = [CONTROL, IMPLICIT_COMMIT].map((pattern) => pattern.exec(text)?.[0].toUpperCase());
+    if (committing !== undefined) return reject(committing, "this statement would commit it");
+    return control === undefined ? undefined : reject(control);
+  };
+  const lend = <T extends object>(target: T, fail: Fail): T => {
+    const get = (_: unknown, name: PropertyKey): unknown => {
+      if (name === "release") return () => undefined; // the pool would lend the open transaction
+      if (CONTROL_METHODS.includes(name)) return (...args: unknown[]) => fail(reject(`${String(name)}()`), args);
+      const member: unknown = Reflect.get(target, name);
+      // Kysely and Knex use the wrapped connection, which has callbacks. Kysely releases it after each statement.
+      if (name === "connection" && typeof member === "object" && member !== null) return lend(member, failCallback);
+      if (typeof member !== "function" || (name !== "query" && name !== "execute")) return member;
+      return (...args: Parameters<typeof errorOf>): unknown => {
+        const error = errorOf(...args);
+        use.hasStream ||= fail === failCallback && !args.some(isCallback);
+        return error === undefined ? Reflect.apply(member, target, args) : fail(error, args);
+      };
     };
+    return new Proxy<T>(target, { get });
   };
   try {
-    const value = await work(new Proxy<C>(connection, { get }));
+    const value = await work(lend(connection, failPromise));
     if (rejection !== undefined) throw rejection; // the work has caught it, and may be incomplete
     return value;
   } finally {
@@ -95,17 +135,25 @@ async function guarded<C extends MysqlConnection>(connection: C, work: (connecti
   }
 }
 
+/** The part of mysql2's result of a write that the barrier uses. */
+interface WriteResult {
+  readonly affectedRows: number;
+  readonly insertId: unknown;
+}
+
 function rowsIn(connection: MysqlConnection, table: string, ids: readonly string[]): BarrierRows {
   const one = "gid = ? and branch_id = ? and op = ? and barrier_id = '01'";
-  const changed = async (text: string, values: readonly unknown[]): Promise<number> => {
-    const [result] = await connection.query(text, values);
-    return (result as { readonly affectedRows: number }).affectedRows; // mysql2's result type for a write
-  };
+  const write = async (text: string, values: readonly unknown[]): Promise<WriteResult> =>
+    (await connection.query(text, values))[0] as WriteResult;
+  /** mysql-barrier/no-autocommit. After a deadlock, a duplicate request may have inserted a row with the same key. */
+  let ownId: unknown;
   return {
     insert: async (op, by) => {
       const columns = "(trans_type, gid, branch_id, op, barrier_id, reason)";
       const text = `insert ignore into ${table} ${columns} values ('saga', ?, ?, ?, '01', ?)`;
-      return (await changed(text, [...ids, op, by])) === 1;
+      const { affectedRows, insertId } = await write(text, [...ids, op, by]);
+      ownId = insertId;
+      return affectedRows === 1;
     },
     find: async (op) => {
       const [rows] = await connection.query(`select reason as \`by\`, result from ${table} where ${one}`, [...ids, op]);
@@ -113,9 +161,9 @@ function rowsIn(connection: MysqlConnection, table: string, ids: readonly string
       return (rows as readonly { readonly by: string; readonly result: string | null }[])[0];
     },
     save: async (op, result) => {
-      const text = `update ${table} set result = ?, update_time = now() where ${one}`;
-      const count = await changed(text, [result, ...ids, op]);
-      if (count !== 1) throw new Error("its transaction was rolled back by a deadlock, or ended by the work");
+      const text = `update ${table} set result = ?, update_time = now() where ${one} and id = ?`;
+      const { affectedRows } = await write(text, [result, ...ids, op, ownId]);
+      if (affectedRows !== 1) throw new Error("its transaction was rolled back by a deadlock, or ended by the work");
     },
   };
 }
