@@ -195,9 +195,13 @@ function failCall(error: Error, args: readonly unknown[]): undefined {
   return undefined;
 }
 
+/** The server accepts XA END and XA COMMIT for the branch's own xid. */
+const isXa = (statement: unknown): boolean =>
+  /^\s*xa\s/i.test(String(Reflect.get(Object(statement), "sql") ?? statement));
+
 function guardedMethod(guard: BranchGuard, method: Method): Method {
   return (...args) => {
-    const rejection = guard.rejection();
+    const rejection = guard.rejection() ?? (isXa(args[0]) ? guard.rejectControl("XA") : undefined);
     if (rejection !== undefined) return failCall(rejection, args);
     const observed =
       (callback: Callback): Callback =>

@@ -357,6 +357,19 @@ function mariadbOnly(): void {
     await expectBalance("mariadb", account, 1);
   });
 
+  test("resource/manager-decides: an XA statement is not sent, and fails the branch", async () => {
+    await using resource = await direct(banks.mariadb.url);
+    let name = "";
+    resource.onStatement = (text) => {
+      name = /^XA START (.*)/.exec(text)?.[1] ?? name;
+    };
+    const { xid, account, client } = await depositIn(resource);
+    for (const statement of [`xa end ${name}`, `xa commit ${name} one phase`])
+      await expect(client.query(statement)).rejects.toThrow("Cannot run XA in a branch");
+    expect(await resource.rollback(xid, call)).toBe("rolled-back");
+    await expectBalance("mariadb", account, 0);
+  });
+
   test("row 14: a read-only server is rejected", async () => {
     await using replica = link(banks.mariadb.url);
     await banks.mariadb.query("set global read_only = on");
