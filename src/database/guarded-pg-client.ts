@@ -27,11 +27,15 @@ function returnsPromise(args: readonly unknown[]): boolean {
   return ![...args, submit, callback].some((it) => typeof it === "function");
 }
 
-/** Fails with the error of a rejected statement, even if `work` has caught or wrapped it. */
+/**
+ * Fails with the error of a rejected statement, even if `work` has caught or wrapped it. Calls `onCursor` when `work`
+ * submits a cursor or a stream. While that is open, `pg` sends no other statement, not even ROLLBACK.
+ */
 export async function withGuardedClient<C extends Client, T>(
   client: C,
   { borrower, errorOf }: Guard,
   work: (client: C) => Promise<T>,
+  onCursor: () => void,
 ): Promise<T> {
   let rejection: Error | undefined;
   let hasEnded = false;
@@ -50,6 +54,7 @@ export async function withGuardedClient<C extends Client, T>(
     const command = typeof text === "string" ? transactionControlIn(text) : undefined;
     if (command !== undefined) rejectControl(command);
     if (rejection !== undefined) throw rejection;
+    if ("submit" in Object(statement)) onCursor();
     const result: unknown = client.query(...args);
     if (!(result instanceof Promise)) return result; // the statement has a callback, or is a cursor
     return result.then((results: Result) => {

@@ -1,4 +1,5 @@
-import { Pool } from "pg";
+import { Pool, type PoolClient } from "pg";
+import Cursor from "pg-cursor";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
@@ -65,6 +66,18 @@ whenInstalled(postgresBinDirectory !== undefined, "a step in PostgreSQL (Postgre
       late.resolve();
       await expect(first).rejects.toThrow();
       expect((await sold()).filter((what) => String(what).startsWith("bed"))).toEqual(["bed 3"]);
+    });
+
+    it.each(["throws", "is aborted"])("saga-tx/open-cursor: an attempt that %s releases its locks", async (end) => {
+      const controller = new AbortController();
+      const first = doOnce<PoolClient>(step(end), controller.signal, async (client) => {
+        await client.query(new Cursor("select generate_series(1, 10)")).read(1);
+        if (end === "throws") throw new Error("a transient failure");
+        controller.abort();
+        return await add(client, "behind the cursor");
+      });
+      await expect(first).rejects.toThrow(/transient|terminated|closed/);
+      expect(await doOnce(step(end), signal, (client) => add(client, end))).toBe(`"${end}"`);
     });
 
     it.each(["begin", "commit", "rollback"])(

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Pool, type PoolClient } from "pg";
+import Cursor from "pg-cursor";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
@@ -204,6 +205,16 @@ whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, 
         return undefined;
       });
       await expect(kept?.query("select 1")).rejects.toThrow("its handler has ended");
+    });
+
+    it("releases the branch of a handler that throws while its cursor is open", async () => {
+      const [store, xid] = [postgresStore(pool, { table }), newXid()];
+      const failing = store.update(xid, async (_, db) => {
+        await db.query(new Cursor("select generate_series(1, 10)")).read(1);
+        throw new Error("a transient failure");
+      });
+      await expect(failing).rejects.toThrow("a transient failure");
+      await store.update(xid, () => Promise.resolve(undefined));
     });
 
     it("survives the loss of an idle connection", async () => {

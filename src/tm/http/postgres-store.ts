@@ -70,10 +70,11 @@ export function postgresStore<P extends Pool>(
   const save = `update ${table} set state = $2, at_ms = $3, calls = $4 where xid = $1 returning 1`;
   return {
     update: (xid, change) =>
-      inTransaction(pool, async (connection) => {
+      inTransaction(pool, async (connection, onCursor) => {
         const [row] = (await connection.query(upsert, [xid, "absent", ""])).rows as readonly StoredBranch[];
         const before = row?.calls === "" ? undefined : row;
-        const after = await withGuardedClient(connection, guard, (db) => change(before, db as ConnectionOf<P>));
+        const handle = (db: Connection): ReturnType<typeof change> => change(before, db as ConnectionOf<P>);
+        const after = await withGuardedClient(connection, guard, handle, onCursor);
         if (after === undefined) return "rollback";
         // This also fails if a handler has caught the error of a statement, after which COMMIT would roll back.
         const { rows } = await connection.query(save, [xid, after.state, after.atMs, after.calls]);
@@ -98,19 +99,20 @@ export function postgresStore<P extends Pool>(
 
 async function inTransaction(
   pool: Pool,
-  work: (connection: Connection) => Promise<"commit" | "rollback">,
+  work: (connection: Connection, onCursor: () => void) => Promise<"commit" | "rollback">,
 ): Promise<void> {
   const connection = await pool.connect();
   // A connection that breaks between two statements must not end the process: the next statement fails too.
   connection.on?.("error", ignore);
   let isBroken = false;
+  let hasCursor = false;
   try {
     await connection.query("begin");
-    await connection.query(await work(connection));
+    await connection.query(await work(connection, () => (hasCursor = true)));
   } catch (error) {
-    // After a timeout, ROLLBACK could wait behind the handler's statement. Closing the connection rolls back too.
+    // ROLLBACK could wait behind a statement that has timed out, or an open cursor. Closing rolls back too.
     const hasTimedOut = error instanceof AlthingError && error.code === "TIMEOUT";
-    isBroken = hasTimedOut || (await connection.query("rollback").catch(ignore)) === undefined;
+    isBroken = hasTimedOut || hasCursor || (await connection.query("rollback").catch(ignore)) === undefined;
     throw error;
   } finally {
     connection.off?.("error", ignore);
