@@ -91,7 +91,9 @@ export class BlobFiles {
 
   async remove(segment: number): Promise<void> {
     await this.#disk.remove(this.#path(segment, SEGMENT));
-    if ((await this.#disk.list(this.#directory)).includes(name(segment, LIST))) {
+    const list = await this.#disk.open(this.#path(segment, LIST), { create: false });
+    if (list !== undefined) {
+      await list.close();
       await this.#disk.remove(this.#path(segment, LIST));
     }
     await this.#disk.syncDirectory(this.#directory);

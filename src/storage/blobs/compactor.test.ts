@@ -183,6 +183,22 @@ test("a read that opens a segment while a compaction removes it finds the blob d
   expect(await read).toBe("NOT_FOUND");
 });
 
+test("removes a segment and its list without listing the directory, which may have many files", async () => {
+  const world = await prepared();
+  await settle();
+  const source = world.disk.names().find((name) => name.endsWith(".blobs")) ?? "";
+  const list = source.replace(".blobs", ".list");
+  expect(world.disk.names()).toContain(list);
+  const read: string[] = [];
+  world.disk.before = (operation, path) => {
+    if (operation === "read") read.push(path);
+  };
+  await world.store.delete(first);
+  await world.store.compacted();
+  expect(world.disk.names().filter((name) => name === source || name === list)).toEqual([]);
+  expect(read).not.toContain(source.slice(0, source.lastIndexOf("/")));
+});
+
 test("a segment that could not be opened is opened again by the next read", async () => {
   const world = await prepared();
   for (let counter = 17; counter <= 21; counter++) await world.put(blob(counter), BYTES);
