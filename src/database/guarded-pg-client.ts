@@ -19,6 +19,8 @@ export interface Guard {
 /** The first argument of `query`: a SQL string, a configuration, or a stream of `pg-query-stream`. */
 type Statement = string | { readonly text?: unknown; readonly cursor?: { readonly text?: unknown } } | undefined;
 
+const OPEN_STATES: readonly unknown[] = ["initialized", "submitted", "idle", "busy"];
+
 const ignore = (): void => undefined;
 
 /** False if the call has a callback, or submits a cursor. */
@@ -27,18 +29,37 @@ function returnsPromise(args: readonly unknown[]): boolean {
   return ![...args, submit, callback].some((it) => typeof it === "function");
 }
 
+/** The cursors and streams of a client. While one is open, `pg` sends no other statement, not even ROLLBACK. */
+export class Cursors {
+  /** Those of `pg-cursor` have a state. Other kinds, such as the streams of COPY, do not. */
+  readonly #all: { readonly state?: unknown }[] = [];
+
+  add(submitted: { readonly cursor?: object }): void {
+    this.#all.push(submitted.cursor ?? submitted);
+  }
+
+  get hasOpen(): boolean {
+    return this.#all.some(({ state }) => OPEN_STATES.includes(state));
+  }
+
+  get mayBlock(): boolean {
+    return this.#all.some(({ state }) => state !== "done" && state !== "error");
+  }
+}
+
 /**
- * Fails with the error of a rejected statement, even if `work` has caught or wrapped it. Calls `onCursor` when `work`
- * submits a cursor or a stream. While that is open, `pg` sends no other statement, not even ROLLBACK.
+ * Fails with the error of a rejected statement, even if `work` has caught or wrapped it. Also fails if `work` returns
+ * while a statement runs or a cursor is open: the commit would include only a part of the work, or wait forever.
  */
 export async function withGuardedClient<C extends Client, T>(
   client: C,
   { borrower, errorOf }: Guard,
-  work: (client: C) => Promise<T>,
-  onCursor: () => void,
+  work: (client: C) => T | Promise<T>,
+  cursors: Cursors,
 ): Promise<T> {
   let rejection: Error | undefined;
   let hasEnded = false;
+  let running = 0;
   const rejectControl = (command: string): void => {
     rejection ??= errorOf(`Cannot run ${command}: a ${borrower} already runs in a transaction; use a SAVEPOINT`);
   };
@@ -54,13 +75,15 @@ export async function withGuardedClient<C extends Client, T>(
     const command = typeof text === "string" ? transactionControlIn(text) : undefined;
     if (command !== undefined) rejectControl(command);
     if (rejection !== undefined) throw rejection;
-    if ("submit" in Object(statement)) onCursor();
+    if (typeof statement === "object" && "submit" in Object(statement)) cursors.add(statement);
     const result: unknown = client.query(...args);
     if (!(result instanceof Promise)) return result; // the statement has a callback, or is a cursor
-    return result.then((results: Result) => {
+    running++;
+    const checked = result.then((results: Result) => {
       if (hasEndedTransaction(client, text, results)) rejectControl("COMMIT or ROLLBACK");
       return results;
     });
+    return checked.finally(() => running--);
   };
   // Kysely calls `release` after each statement
   const get = (_: unknown, name: PropertyKey): unknown =>
@@ -68,7 +91,9 @@ export async function withGuardedClient<C extends Client, T>(
   try {
     const result = await work(new Proxy<C>(client, { get }));
     if (rejection !== undefined) throw rejection;
-    return result;
+    if (running === 0 && !cursors.hasOpen) return result;
+    const why = cursors.hasOpen ? "a cursor was open; close it" : "a statement was running; add the missing await";
+    throw errorOf(`Cannot commit the ${borrower}: it has returned while ${why}. Nothing was changed`);
   } catch (error) {
     throw rejection ?? error;
   } finally {

@@ -2,13 +2,14 @@
  * `mysqlResource`: a branch on a connection of the application's `mysql2` pool.
  * Source  the documentation of mysql2: "Using Connection Pools" and "Promise Wrappers".
  */
+import { withoutLeadingComments } from "../../database/mysql-statement.ts";
 import type { Resource } from "../../tm/resource.ts";
 import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
 import {
   type Connection,
-  fieldOf,
   closedPool,
+  fieldOf,
   invalidArgument,
   type Result,
   type SqlResourceOptions,
@@ -197,7 +198,7 @@ function failCall(error: Error, args: readonly unknown[]): undefined {
 
 /** The server accepts XA END and XA COMMIT for the branch's own xid. */
 const isXa = (statement: unknown): boolean =>
-  /^\s*xa\s/i.test(String(Reflect.get(Object(statement), "sql") ?? statement));
+  /^xa\b/i.test(withoutLeadingComments(String(Reflect.get(Object(statement), "sql") ?? statement)));
 
 function guardedMethod(guard: BranchGuard, method: Method): Method {
   return (...args) => {

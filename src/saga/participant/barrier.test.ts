@@ -4,6 +4,7 @@ import { Kysely, MysqlDialect, type MysqlPoolConnection, sql } from "kysely";
 import type { Connection as CallbackConnection } from "mysql2";
 import { createPool, type Pool as MysqlPool, type PoolConnection, type RowDataPacket } from "mysql2/promise";
 import { Pool, type PoolClient } from "pg";
+import Cursor from "pg-cursor";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
@@ -17,7 +18,7 @@ import { hasMariadb, type MariadbServer, startMariadb } from "./testing/mariadb-
 const START_MS = 180_000;
 
 interface Service {
-  pass(branch: string, op: BranchOp, failure?: "throws" | "swallows"): Promise<Passed>;
+  pass(branch: string, op: BranchOp, failure?: "throws" | "swallows" | "does not await"): Promise<Passed>;
   effects(): Promise<readonly string[]>;
 }
 
@@ -34,6 +35,7 @@ function serviceOf<C>(
         await run(db, `insert into effect (what) values ('${op} ${branch}')`);
         if (failure === "throws") throw new Error("no");
         if (failure === "swallows") await run(db, "insert into nowhere values (1)").catch(() => undefined);
+        if (failure === "does not await") void run(db, "insert into effect (what) values ('not awaited')");
         return { receipt: branch };
       }),
   };
@@ -56,6 +58,11 @@ function behaves(service: () => Service): void {
   it("barrier/action-once: forgets an action that failed, so that the next attempt does it", async () => {
     await expect(service().pass("c", "action", "throws")).rejects.toThrow("no");
     expect(await service().pass("c", "action")).toMatchObject({ type: "done" });
+    expect(await service().effects()).toEqual(["action a", "compensate a", "action c"]);
+  });
+  it("commits nothing if the action returns while a statement runs", async () => {
+    await expect(service().pass("k", "action", "does not await")).rejects.toThrow("add the missing await");
+    expect(await service().pass("k", "compensate")).toEqual({ type: "empty" });
     expect(await service().effects()).toEqual(["action a", "compensate a", "action c"]);
   });
   it("tells branches apart that differ in upper case, an accent or a space at the end", async () => {
@@ -88,6 +95,16 @@ whenInstalled(postgresBinDirectory !== undefined, "pgBarrier() (PostgreSQL, Debi
     it("says so when a failed statement was swallowed, because then nothing was committed", async () => {
       await expect(service.pass("d", "action", "swallows")).rejects.toThrow(/aborted/);
       expect(await service.effects()).not.toContain("action d");
+    });
+    it("saga-tx/open-cursor: commits an action only if it has closed its cursor", async () => {
+      const pass = (closes: boolean): Promise<Passed> =>
+        pgBarrier(pool).pass({ run: "r", branch: "cursor", op: "action" }, async (db) => {
+          const cursor = db.query(new Cursor("select generate_series(1, 10)"));
+          await cursor.read(1);
+          if (closes) await cursor.close();
+        });
+      await expect(pass(false)).rejects.toThrow("a cursor was open");
+      expect(await pass(true)).toMatchObject({ type: "done" });
     });
     it("saga-tx/stays-inside: does not mark an action as done that runs COMMIT and then fails", async () => {
       const committing = pgBarrier(pool).pass({ run: "r".repeat(200), branch: "f", op: "action" }, async (db) => {
@@ -135,6 +152,7 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
         (db) => db.query("rollback"),
         (db) => db.query("/* a */ -- b\n commit"),
         (db) => db.query("set autocommit = 1"),
+        (db) => db.query("set names utf8mb4, @@session.autocommit := 1"),
         (db) => db.query("create table if not exists other (id int)"),
         (db) => db.query("truncate effect"),
         (db) =>
@@ -201,7 +219,7 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
     it("releases the barrier's row if the work throws while a stream is paused", async () => {
       const passing = mysqlBarrier(pool).pass({ run: "r".repeat(200), branch: "j", op: "action" }, async (db) => {
         const core = db.connection as unknown as CallbackConnection;
-        await once(core.query("select seq from seq_1_to_1000").stream(), "readable");
+        await once(core.query("select repeat('x', 1000) from seq_1_to_100000").stream(), "readable");
         throw new Error("a transient failure");
       });
       await expect(passing).rejects.toThrow("a transient failure");

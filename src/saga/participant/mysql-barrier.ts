@@ -8,6 +8,7 @@
  *     off, and the barrier commits only if the row that it has inserted still exists.
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { withoutLeadingComments } from "../../database/mysql-statement.ts";
 import { type Barrier, type BarrierRows, barrierId, checkedTable, passBarrier } from "./barrier.ts";
 
 /** The part of a `mysql2/promise` connection that the barrier uses. */
@@ -64,7 +65,7 @@ export function mysqlBarrier<C extends MysqlConnection>(
         return passed;
       } catch (error) {
         // ROLLBACK would wait behind a stream that is not read to its end. Closing the connection rolls back too.
-        if (use.hasStream) connection.destroy();
+        if (use.hasStream) closeSocket(connection);
         else await connection.query("rollback").then(release, () => connection.destroy());
         throw error;
       }
@@ -72,8 +73,15 @@ export function mysqlBarrier<C extends MysqlConnection>(
   };
 }
 
-const COMMENTS = /^(?:\s|\/\*(?:[^*]|\*(?!\/))*\*\/|(?:#|--[ \t]).*\r?\n)*/;
-const CONTROL = /^(?:begin(?!\s+not\b)|start\s+transaction|commit|rollback(?!(?:\s+work)?\s+to\b)|set\s+autocommit)\b/i;
+/** `destroy` alone only half-closes the socket. A server that is sending rows would keep its locks. */
+function closeSocket(connection: MysqlConnection): void {
+  const { connection: core } = connection as { readonly connection?: { readonly stream?: { destroy(): void } } };
+  connection.destroy();
+  core?.stream?.destroy();
+}
+
+const CONTROL = /^(?:begin(?!\s+not\b)|start\s+transaction|commit|rollback(?!(?:\s+work)?\s+to\b))\b/i;
+const SETS_AUTOCOMMIT = /^set\b.*?\bautocommit`?\s*:?=/is;
 const IMPLICIT_COMMIT = /^(?:(?:create|drop)(?!\s+(?:or\s+replace\s+)?temporary\b)|alter|rename|truncate|lock)\b/i;
 const CONTROL_METHODS: readonly PropertyKey[] = ["beginTransaction", "commit", "rollback", "reset", "changeUser"];
 
@@ -103,9 +111,23 @@ async function guarded<C extends MysqlConnection>(
   const reject = (command: string, next = "use a SAVEPOINT"): Error =>
     (rejection ??= new Error(`Cannot run ${command}: a handler already runs in a transaction; ${next}`));
   let hasEnded = false;
+  let running = 0;
+  /** Counts the statement until its promise settles or its callback is called. */
+  const counted = (send: (args: readonly unknown[]) => unknown, args: readonly unknown[]): unknown => {
+    const ending =
+      (callback: (error: Error, ...results: unknown[]) => void): typeof callback =>
+      (...results) => {
+        running--;
+        callback(...results);
+      };
+    const result = send(args.map((arg) => (isCallback(arg) ? ending(arg) : arg)));
+    if (result instanceof Promise || args.some(isCallback)) running++;
+    return result instanceof Promise ? result.finally(() => running--) : result;
+  };
   const errorOf = (statement: string | { readonly sql?: string }): Error | undefined => {
     if (hasEnded) return new Error("Cannot run the statement: its handler has ended; await it");
-    const text = (typeof statement === "string" ? statement : (statement.sql ?? "")).replace(COMMENTS, "");
+    const text = withoutLeadingComments(typeof statement === "string" ? statement : (statement.sql ?? ""));
+    if (SETS_AUTOCOMMIT.test(text)) return reject("SET autocommit", "this statement could commit it");
     const [control, committing] = [CONTROL, IMPLICIT_COMMIT].map((pattern) => pattern.exec(text)?.[0].toUpperCase());
     if (committing !== undefined) return reject(committing, "this statement would commit it");
     return control === undefined ? undefined : reject(control);
@@ -121,7 +143,7 @@ async function guarded<C extends MysqlConnection>(
       return (...args: Parameters<typeof errorOf>): unknown => {
         const error = errorOf(...args);
         use.hasStream ||= fail === failCallback && !args.some(isCallback);
-        return error === undefined ? Reflect.apply(member, target, args) : fail(error, args);
+        return error === undefined ? counted((own) => Reflect.apply(member, target, own), args) : fail(error, args);
       };
     };
     return new Proxy<T>(target, { get });
@@ -129,7 +151,9 @@ async function guarded<C extends MysqlConnection>(
   try {
     const value = await work(lend(connection, failPromise));
     if (rejection !== undefined) throw rejection; // the work has caught it, and may be incomplete
-    return value;
+    if (running === 0) return value;
+    const why = "it has returned while a statement was running; add the missing await";
+    throw new Error(`Cannot commit the handler: ${why}. Nothing was changed`);
   } finally {
     hasEnded = true;
   }

@@ -33,8 +33,8 @@ export function pgBarrier<P extends SqlPool>(pool: P, options: PgBarrierOptions 
   return {
     pass: async ({ run, branch, op }, work) => {
       const ids = [run, branch].map((id) => barrierId(id, true));
-      return await inTransaction(pool, (client) =>
-        passBarrier(rowsIn(client, table, ids), op, () => work(client as ClientOf<P>)),
+      return await inTransaction(pool, (client, lend) =>
+        passBarrier(rowsIn(client, table, ids), op, () => lend((lent) => work(lent as ClientOf<P>))),
       );
     },
   };

@@ -14,7 +14,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { SqlClient, SqlDatabase, SqlHandle } from "../context.ts";
 import type { JsonValue } from "../entry.ts";
-import { inTransaction } from "./sql-transaction.ts";
+import { inTransaction, type Lend } from "./sql-transaction.ts";
 
 /** The PostgreSQL journal also creates this table, and deletes its rows together with their runs. */
 export const stepTable = `create table if not exists althing_saga.step (
@@ -44,7 +44,7 @@ export async function doOnce<Client = SqlClient>(
   work: (client: Client) => Promise<JsonValue>,
 ): Promise<JsonValue> {
   const key = [run, instance, path];
-  return await inStepTransaction(pool, signal, async (client, userClient) => {
+  return await inStepTransaction(pool, signal, async (client, lend) => {
     const begun =
       "insert into althing_saga.step (run, instance, path) values ($1, $2, $3) on conflict do nothing returning 1";
     const { rows } = await client.query(begun, key);
@@ -53,7 +53,7 @@ export async function doOnce<Client = SqlClient>(
       if (!isUndone) return result; // saga-tx/result-row
       throw new AlthingError("SESSION_EXPIRED", `Cannot do the step ${path}: another process has undone it`);
     }
-    const result = await work(userClient as Client);
+    const result = await lend((lent) => work(lent as Client));
     signal.throwIfAborted(); // another attempt waits for this one
     const done = `update althing_saga.step set result = $4 where ${ROW}`;
     await client.query(done, [...key, result ?? null]);
@@ -68,14 +68,14 @@ export async function undoOnce<Client = SqlClient>(
   undo: (client: Client, result: JsonValue) => unknown,
 ): Promise<void> {
   const key = [run, instance, path];
-  await inStepTransaction(pool, signal, async (client, userClient) => {
+  await inStepTransaction(pool, signal, async (client, lend) => {
     const begun =
       "insert into althing_saga.step (run, instance, path, is_undone) values ($1, $2, $3, true) on conflict do nothing returning 1";
     const { rows } = await client.query(begun, key);
     if (rows.length > 0) return; // saga-tx/undo-once: it never happened, and never will
     const { result, isUndone } = await resultOf(client, key);
     if (isUndone) return;
-    await undo(userClient as Client, result);
+    await lend((lent) => undo(lent as Client, result));
     await client.query(`update althing_saga.step set is_undone = true where ${ROW}`, key);
   });
 }
@@ -110,17 +110,17 @@ async function prepare(pool: SqlDatabase, client: Querier): Promise<void> {
 async function inStepTransaction<T>(
   pool: SqlDatabase,
   signal: AbortSignal,
-  work: (client: Querier, userClient: unknown) => Promise<T>,
+  work: (client: Querier, lend: Lend<unknown>) => Promise<T>,
 ): Promise<T> {
   try {
     if ("connect" in pool) {
-      return await inTransaction(pool, (client) => work(client, client), {
+      return await inTransaction(pool, work, {
         prepare: (client) => prepare(pool, client),
         signal,
       });
     }
     await prepare(pool, querierOf(pool));
-    return await pool.transaction((sql) => work(querierOf(sql), sql), { signal });
+    return await pool.transaction((sql) => work(querierOf(sql), async (use) => await use(sql)), { signal });
   } catch (error) {
     prepared.delete(pool); // the table may be gone
     throw error;

@@ -5,10 +5,10 @@
  * saga-tx/stays-inside. A statement of the work runs in this transaction, or not at all. A COMMIT of an ORM would keep
  *     the row that marks the work as done, so a retry would skip the rest of it. After a ROLLBACK, later statements
  *     would commit without that row, and a retry would repeat them.
- * saga-tx/open-cursor. If failed work has used a cursor, its connection is closed. A ROLLBACK would wait forever behind
- *     a cursor that is still open, and every retry would wait for this transaction's locks.
+ * saga-tx/open-cursor. If the work leaves a cursor open, it fails and its connection is closed. A COMMIT or ROLLBACK
+ *     would wait forever behind the cursor, and every retry would wait for this transaction's locks.
  */
-import { type Guard, withGuardedClient } from "../../database/guarded-pg-client.ts";
+import { Cursors, type Guard, withGuardedClient } from "../../database/guarded-pg-client.ts";
 import type { SqlClient, SqlPool } from "../context.ts";
 import { UsageError } from "../failure.ts";
 
@@ -22,9 +22,12 @@ interface TransactionSettings {
   readonly signal?: AbortSignal;
 }
 
+/** Calls the application's function with a client of the transaction that is valid only during the call. */
+export type Lend<Client = SqlClient> = <T>(use: (client: Client) => T | Promise<T>) => Promise<T>;
+
 export async function inTransaction<T>(
   pool: SqlPool,
-  work: (client: SqlClient) => Promise<T>,
+  work: (client: SqlClient, lend: Lend) => Promise<T>,
   { prepare, signal }: TransactionSettings = {},
 ): Promise<T> {
   const client = await pool.connect();
@@ -37,20 +40,16 @@ export async function inTransaction<T>(
     if (!isReleased) client.release(isBroken);
     isReleased = true;
   };
-  let mayBeBlocked = false; // saga-tx/open-cursor
-  const onCursor = (): void => {
-    mayBeBlocked = true;
-  };
+  const cursors = new Cursors(); // saga-tx/open-cursor
+  const lend: Lend = (use) => withGuardedClient(client, guard, use, cursors);
   // It waits for the running statement: the server would not notice the close, and each retry would add a session.
-  const discard = (): void => (mayBeBlocked ? release() : void client.query("select 1").then(release, release));
+  const discard = (): void => (cursors.mayBlock ? release() : void client.query("select 1").then(release, release));
   try {
     await prepare?.(client);
     await client.query("begin");
     signal?.throwIfAborted();
     signal?.addEventListener("abort", discard, { once: true });
-    const result = await withGuardedClient(client, guard, work, onCursor).finally(() =>
-      signal?.removeEventListener("abort", discard),
-    );
+    const result = await work(client, lend).finally(() => signal?.removeEventListener("abort", discard));
     signal?.throwIfAborted();
     const { command } = await client.query("commit");
     isBroken = false;
@@ -58,7 +57,7 @@ export async function inTransaction<T>(
     throw new Error("one of its statements had failed, so PostgreSQL has rolled the transaction back");
   } catch (error) {
     // The pool discards a connection whose rollback fails.
-    if (isBroken && !isReleased && !mayBeBlocked)
+    if (isBroken && !isReleased && !cursors.mayBlock)
       isBroken = (await client.query("rollback").catch(() => undefined)) === undefined;
     throw error;
   } finally {

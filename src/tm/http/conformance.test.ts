@@ -207,13 +207,14 @@ whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, 
       await expect(kept?.query("select 1")).rejects.toThrow("its handler has ended");
     });
 
-    it("releases the branch of a handler that throws while its cursor is open", async () => {
+    it.each(["throws", "returns"])("releases the branch of a handler that %s with an open cursor", async (end) => {
       const [store, xid] = [postgresStore(pool, { table }), newXid()];
       const failing = store.update(xid, async (_, db) => {
         await db.query(new Cursor("select generate_series(1, 10)")).read(1);
-        throw new Error("a transient failure");
+        if (end === "throws") throw new Error("a transient failure");
+        return undefined;
       });
-      await expect(failing).rejects.toThrow("a transient failure");
+      await expect(failing).rejects.toThrow(end === "throws" ? "a transient failure" : "a cursor was open");
       await store.update(xid, () => Promise.resolve(undefined));
     });
 

@@ -7,7 +7,7 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
-import { type Guard, withGuardedClient } from "../../database/guarded-pg-client.ts";
+import { Cursors, type Guard, withGuardedClient } from "../../database/guarded-pg-client.ts";
 import type { BranchStore, StoredBranch } from "./branch-store.ts";
 
 interface Result {
@@ -70,11 +70,11 @@ export function postgresStore<P extends Pool>(
   const save = `update ${table} set state = $2, at_ms = $3, calls = $4 where xid = $1 returning 1`;
   return {
     update: (xid, change) =>
-      inTransaction(pool, async (connection, onCursor) => {
+      inTransaction(pool, async (connection, cursors) => {
         const [row] = (await connection.query(upsert, [xid, "absent", ""])).rows as readonly StoredBranch[];
         const before = row?.calls === "" ? undefined : row;
         const handle = (db: Connection): ReturnType<typeof change> => change(before, db as ConnectionOf<P>);
-        const after = await withGuardedClient(connection, guard, handle, onCursor);
+        const after = await withGuardedClient(connection, guard, handle, cursors);
         if (after === undefined) return "rollback";
         // This also fails if a handler has caught the error of a statement, after which COMMIT would roll back.
         const { rows } = await connection.query(save, [xid, after.state, after.atMs, after.calls]);
@@ -99,20 +99,20 @@ export function postgresStore<P extends Pool>(
 
 async function inTransaction(
   pool: Pool,
-  work: (connection: Connection, onCursor: () => void) => Promise<"commit" | "rollback">,
+  work: (connection: Connection, cursors: Cursors) => Promise<"commit" | "rollback">,
 ): Promise<void> {
   const connection = await pool.connect();
   // A connection that breaks between two statements must not end the process: the next statement fails too.
   connection.on?.("error", ignore);
   let isBroken = false;
-  let hasCursor = false;
+  const cursors = new Cursors();
   try {
     await connection.query("begin");
-    await connection.query(await work(connection, () => (hasCursor = true)));
+    await connection.query(await work(connection, cursors));
   } catch (error) {
     // ROLLBACK could wait behind a statement that has timed out, or an open cursor. Closing rolls back too.
     const hasTimedOut = error instanceof AlthingError && error.code === "TIMEOUT";
-    isBroken = hasTimedOut || hasCursor || (await connection.query("rollback").catch(ignore)) === undefined;
+    isBroken = hasTimedOut || cursors.mayBlock || (await connection.query("rollback").catch(ignore)) === undefined;
     throw error;
   } finally {
     connection.off?.("error", ignore);

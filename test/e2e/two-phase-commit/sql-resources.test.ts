@@ -364,7 +364,7 @@ function mariadbOnly(): void {
       name = /^XA START (.*)/.exec(text)?.[1] ?? name;
     };
     const { xid, account, client } = await depositIn(resource);
-    for (const statement of [`xa end ${name}`, `xa commit ${name} one phase`])
+    for (const statement of [`/* a tag */ xa end ${name}`, `xa commit ${name} one phase`])
       await expect(client.query(statement)).rejects.toThrow("Cannot run XA in a branch");
     expect(await resource.rollback(xid, call)).toBe("rolled-back");
     await expectBalance("mariadb", account, 0);

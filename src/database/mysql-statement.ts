@@ -1,0 +1,8 @@
+/**
+ * Finds the first word of a statement of MySQL or MariaDB.
+ * Source  MySQL's manual, section 11.7 (comments).
+ */
+
+const COMMENTS = /^(?:\s|\/\*[\s\S]*?\*\/|(?:#|--[ \t])[^\n]*\n)*/;
+
+export const withoutLeadingComments = (statement: string): string => statement.replace(COMMENTS, "");
