@@ -1,4 +1,5 @@
 /** Lends a client of the npm package `pg` to a function that must not end its transaction or use it afterwards. */
+import { RunningStatements } from "./running-statements.ts";
 import { hasEndedTransaction, transactionControlIn } from "./transaction-control.ts";
 
 interface Result {
@@ -48,8 +49,8 @@ export class Cursors {
 }
 
 /**
- * Fails with the error of a rejected statement, even if `work` has caught or wrapped it. Also fails if `work` returns
- * while a statement runs or a cursor is open: the commit would include only a part of the work, or wait forever.
+ * Fails with the error of a rejected statement, even if `work` has caught or wrapped it. Waits for the statements that
+ * `work` has not awaited. Fails if it leaves a cursor open, because the commit would wait forever.
  */
 export async function withGuardedClient<C extends Client, T>(
   client: C,
@@ -59,7 +60,7 @@ export async function withGuardedClient<C extends Client, T>(
 ): Promise<T> {
   let rejection: Error | undefined;
   let hasEnded = false;
-  let running = 0;
+  const running = new RunningStatements();
   const rejectControl = (command: string): void => {
     rejection ??= errorOf(`Cannot run ${command}: a ${borrower} already runs in a transaction; use a SAVEPOINT`);
   };
@@ -76,24 +77,24 @@ export async function withGuardedClient<C extends Client, T>(
     if (command !== undefined) rejectControl(command);
     if (rejection !== undefined) throw rejection;
     if (typeof statement === "object" && "submit" in Object(statement)) cursors.add(statement);
-    const result: unknown = client.query(...args);
+    const result = running.track(args, (own) => client.query(...(own as typeof args)));
     if (!(result instanceof Promise)) return result; // the statement has a callback, or is a cursor
-    running++;
-    const checked = result.then((results: Result) => {
+    return result.then((results: Result) => {
       if (hasEndedTransaction(client, text, results)) rejectControl("COMMIT or ROLLBACK");
       return results;
     });
-    return checked.finally(() => running--);
   };
   // Kysely calls `release` after each statement
   const get = (_: unknown, name: PropertyKey): unknown =>
     name === "query" ? query : name === "release" ? ignore : Reflect.get(client, name);
   try {
     const result = await work(new Proxy<C>(client, { get }));
+    await running.drain(() => {
+      if (!cursors.hasOpen) return;
+      throw errorOf(`Cannot commit the ${borrower}: it has left a cursor open. Nothing was changed; close the cursor`);
+    });
     if (rejection !== undefined) throw rejection;
-    if (running === 0 && !cursors.hasOpen) return result;
-    const why = cursors.hasOpen ? "a cursor was open; close it" : "a statement was running; add the missing await";
-    throw errorOf(`Cannot commit the ${borrower}: it has returned while ${why}. Nothing was changed`);
+    return result;
   } catch (error) {
     throw rejection ?? error;
   } finally {

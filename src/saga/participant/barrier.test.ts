@@ -28,6 +28,12 @@ function serviceOf<C>(
   run: (db: C, text: string) => Promise<unknown>,
   effects: () => Promise<readonly string[]>,
 ): Service {
+  const insertLater = async (db: C): Promise<void> => {
+    for (const what of ["debit", "credit", "fee"]) {
+      await new Promise((resolve) => process.nextTick(resolve));
+      await run(db, `insert into effect (what) values ('${what}')`);
+    }
+  };
   return {
     effects,
     pass: (branch, op, failure) =>
@@ -35,7 +41,7 @@ function serviceOf<C>(
         await run(db, `insert into effect (what) values ('${op} ${branch}')`);
         if (failure === "throws") throw new Error("no");
         if (failure === "swallows") await run(db, "insert into nowhere values (1)").catch(() => undefined);
-        if (failure === "does not await") void run(db, "insert into effect (what) values ('not awaited')");
+        if (failure === "does not await") void insertLater(db);
         return { receipt: branch };
       }),
   };
@@ -60,11 +66,6 @@ function behaves(service: () => Service): void {
     expect(await service().pass("c", "action")).toMatchObject({ type: "done" });
     expect(await service().effects()).toEqual(["action a", "compensate a", "action c"]);
   });
-  it("commits nothing if the action returns while a statement runs", async () => {
-    await expect(service().pass("k", "action", "does not await")).rejects.toThrow("add the missing await");
-    expect(await service().pass("k", "compensate")).toEqual({ type: "empty" });
-    expect(await service().effects()).toEqual(["action a", "compensate a", "action c"]);
-  });
   it("tells branches apart that differ in upper case, an accent or a space at the end", async () => {
     for (const branch of ["e", "E", "e ", "é"]) {
       expect(await service().pass(branch, "action"), branch).toMatchObject({
@@ -72,6 +73,10 @@ function behaves(service: () => Service): void {
         value: { receipt: branch },
       });
     }
+  });
+  it("commits all statements of a function that the action has not awaited", async () => {
+    expect(await service().pass("k", "action", "does not await")).toMatchObject({ type: "done" });
+    expect((await service().effects()).slice(-4)).toEqual(["action k", "debit", "credit", "fee"]);
   });
 }
 
@@ -101,9 +106,9 @@ whenInstalled(postgresBinDirectory !== undefined, "pgBarrier() (PostgreSQL, Debi
         pgBarrier(pool).pass({ run: "r", branch: "cursor", op: "action" }, async (db) => {
           const cursor = db.query(new Cursor("select generate_series(1, 10)"));
           await cursor.read(1);
-          if (closes) await cursor.close();
+          if (closes) process.nextTick(() => void cursor.close()); // as Knex does after a `break`
         });
-      await expect(pass(false)).rejects.toThrow("a cursor was open");
+      await expect(pass(false)).rejects.toThrow("left a cursor open");
       expect(await pass(true)).toMatchObject({ type: "done" });
     });
     it("saga-tx/stays-inside: does not mark an action as done that runs COMMIT and then fails", async () => {

@@ -9,6 +9,7 @@
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { withoutLeadingComments } from "../../database/mysql-statement.ts";
+import { isCallback, RunningStatements } from "../../database/running-statements.ts";
 import { type Barrier, type BarrierRows, barrierId, checkedTable, passBarrier } from "./barrier.ts";
 
 /** The part of a `mysql2/promise` connection that the barrier uses. */
@@ -88,8 +89,6 @@ const CONTROL_METHODS: readonly PropertyKey[] = ["beginTransaction", "commit", "
 /** Reports an error in the way that the caller of a method with these arguments expects. */
 type Fail = (error: Error, args: readonly unknown[]) => unknown;
 
-const isCallback = (arg: unknown): arg is (error: Error) => void => typeof arg === "function";
-
 const failPromise: Fail = (error) => Promise.reject(error);
 
 const failCallback: Fail = (error, args) => {
@@ -111,19 +110,7 @@ async function guarded<C extends MysqlConnection>(
   const reject = (command: string, next = "use a SAVEPOINT"): Error =>
     (rejection ??= new Error(`Cannot run ${command}: a handler already runs in a transaction; ${next}`));
   let hasEnded = false;
-  let running = 0;
-  /** Counts the statement until its promise settles or its callback is called. */
-  const counted = (send: (args: readonly unknown[]) => unknown, args: readonly unknown[]): unknown => {
-    const ending =
-      (callback: (error: Error, ...results: unknown[]) => void): typeof callback =>
-      (...results) => {
-        running--;
-        callback(...results);
-      };
-    const result = send(args.map((arg) => (isCallback(arg) ? ending(arg) : arg)));
-    if (result instanceof Promise || args.some(isCallback)) running++;
-    return result instanceof Promise ? result.finally(() => running--) : result;
-  };
+  const running = new RunningStatements();
   const errorOf = (statement: string | { readonly sql?: string }): Error | undefined => {
     if (hasEnded) return new Error("Cannot run the statement: its handler has ended; await it");
     const text = withoutLeadingComments(typeof statement === "string" ? statement : (statement.sql ?? ""));
@@ -143,17 +130,18 @@ async function guarded<C extends MysqlConnection>(
       return (...args: Parameters<typeof errorOf>): unknown => {
         const error = errorOf(...args);
         use.hasStream ||= fail === failCallback && !args.some(isCallback);
-        return error === undefined ? counted((own) => Reflect.apply(member, target, own), args) : fail(error, args);
+        return error === undefined
+          ? running.track(args, (own) => Reflect.apply(member, target, own))
+          : fail(error, args);
       };
     };
     return new Proxy<T>(target, { get });
   };
   try {
     const value = await work(lend(connection, failPromise));
+    await running.drain();
     if (rejection !== undefined) throw rejection; // the work has caught it, and may be incomplete
-    if (running === 0) return value;
-    const why = "it has returned while a statement was running; add the missing await";
-    throw new Error(`Cannot commit the handler: ${why}. Nothing was changed`);
+    return value;
   } finally {
     hasEnded = true;
   }

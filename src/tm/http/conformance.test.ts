@@ -214,7 +214,7 @@ whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, 
         if (end === "throws") throw new Error("a transient failure");
         return undefined;
       });
-      await expect(failing).rejects.toThrow(end === "throws" ? "a transient failure" : "a cursor was open");
+      await expect(failing).rejects.toThrow(end === "throws" ? "a transient failure" : "left a cursor open");
       await store.update(xid, () => Promise.resolve(undefined));
     });
 
