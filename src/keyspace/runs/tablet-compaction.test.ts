@@ -1,5 +1,5 @@
 /** Cases that the random runs of `tablet-store.test.ts` seldom reach, and what compaction achieves. */
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { ByteReader, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -243,23 +243,6 @@ describe("compaction", () => {
     await node.clean(20);
     expect(node.manifest.committed.bytes).toBeLessThan(before / 3);
     expect(node.rows().length).toBe(200);
-  });
-
-  test("does not repeat a fold that frees nothing at each new horizon (compaction/no-repeated-pass)", async () => {
-    const node = new Node();
-    node.isSpaceLow = true;
-    const layer = (i: number): string[] => names(400).filter((_, at) => at % compaction.mergeWidth === i);
-    for (let i = 0; i < compaction.mergeWidth; i++) node.commit(layer(i), 5 + i, "a value of some length");
-    await node.clean(10);
-    await node.clean(11);
-    const layers = (): number => node.manifest.committed.layers.length;
-    expect(layers()).toBe(compaction.mergeWidth);
-    const steps = vi.spyOn(node.shared.segments, "hold");
-    await node.clean(12);
-    expect(steps.mock.calls.length).toBe(0);
-    node.isSpaceLow = false;
-    await node.clean(13);
-    expect([layers(), node.rows().length]).toEqual([1, 400]);
   });
 
   test("keeps what commands read again after a crash (compaction/durable-input)", async () => {

@@ -11,9 +11,6 @@
  * compaction/spares-low-disk. While disk space is low, a step writes a segment only if it removes garbage. The engine's
  *     tree does not shrink, so folding its entries would use the space that deletions need. Entries that delete
  *     rows of segments are still folded, because nothing else frees those rows.
- * compaction/no-repeated-pass. While disk space is low, a pass that began with all versions below the horizon is not
- *     repeated for a later horizon. On a full disk the horizon rises every second, and each pass would encode and
- *     discard the same segments.
  */
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -38,7 +35,6 @@ import {
 import { foldStep, mergeStep, type StepOutput, type StepWork } from "./compaction-step.ts";
 import { type Manifest, withEdit, withoutCleared } from "./manifest.ts";
 import type { Segment } from "./segment.ts";
-import { newestOf } from "./segment-list.ts";
 import type { TabletManifests } from "./tablet-manifests.ts";
 import type { WriteTurns } from "./write-turns.ts";
 
@@ -98,8 +94,6 @@ export class TabletCompaction {
     horizon: TIMESTAMP_ZERO,
     coldUpTo: 0,
   };
-  /** compaction/no-repeated-pass: the size of the entries at the last pass, unless that pass has to be repeated. */
-  #settledBytes: number | undefined;
 
   constructor(saved: SavedState | undefined, port: CompactionPort) {
     this.saved = saved;
@@ -118,12 +112,9 @@ export class TabletCompaction {
 
   async #continue(job: CompactionJob, saved: SavedState): Promise<boolean> {
     this.#job = undefined; // after an error it is planned again
-    const settledBytes = this.#settledBytes;
-    this.#settledBytes = undefined;
     const range = intersectRanges(job.range, saved.head.range);
     const done = range === undefined ? undefined : await this.#execute({ ...job, range });
     if (done === "no-space") return false;
-    if (this.#current()?.generation === saved.generation) this.#settledBytes = settledBytes;
     if (done?.to !== undefined && compareEnds(done.to, job.range.to) < 0)
       this.#job = { ...job, range: { from: done.to, to: job.range.to } };
     return true;
@@ -162,10 +153,6 @@ export class TabletCompaction {
     const inspectsEntries = hasColder && hasEntries && !isSpaceLow && newest > passed.coldUpTo;
     const inspectsSegments = committed.parts.length > 0 && (committed !== passed.committed || horizon > passed.horizon);
     if (!inspectsEntries && !inspectsSegments) return undefined;
-    if (isSpaceLow && committed === passed.committed && sizeBytes === this.#settledBytes && newest <= passed.horizon)
-      return undefined;
-    const isSettled = isSpaceLow && newest <= horizon && committed.parts.every((part) => newestOf(part) <= horizon);
-    this.#settledBytes = isSettled ? sizeBytes : undefined;
     this.#passed = { committed, horizon, coldUpTo: inspectsEntries ? coldUpTo : passed.coldUpTo };
     const usedBytes = new Map<Segment, number>();
     for (const { segment, bytes } of committed.parts) usedBytes.set(segment, (usedBytes.get(segment) ?? 0) + bytes);
