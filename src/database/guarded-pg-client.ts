@@ -76,9 +76,12 @@ export async function withGuardedClient<C extends Client, T>(
     const command = typeof text === "string" ? transactionControlIn(text) : undefined;
     if (command !== undefined) rejectControl(command);
     if (rejection !== undefined) throw rejection;
-    if (typeof statement === "object" && "submit" in Object(statement)) cursors.add(statement);
+    if (typeof statement === "object" && "submit" in Object(statement)) {
+      cursors.add(statement);
+      return client.query(...args);
+    }
     const result = running.track(args, (own) => client.query(...(own as typeof args)));
-    if (!(result instanceof Promise)) return result; // the statement has a callback, or is a cursor
+    if (!(result instanceof Promise)) return result; // the statement has a callback
     return result.then((results: Result) => {
       if (hasEndedTransaction(client, text, results)) rejectControl("COMMIT or ROLLBACK");
       return results;

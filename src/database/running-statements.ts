@@ -6,10 +6,14 @@
  */
 import { Deferred } from "../base/deferred.ts";
 
-declare const setImmediate: (callback: () => void) => unknown;
+/**
+ * No simulation has such a client, so there is no port. It is read once, because tests may install fake timers. A
+ * browser lacks it, and loads this module without using it.
+ */
+const afterIteration = Reflect.get(globalThis, "setImmediate") as (callback: () => void) => unknown;
 
-/** No simulation has such a client, so there is no port. It is read once, because tests may install fake timers. */
-const afterIteration = setImmediate;
+/** Ends the wait for a loop that never stops. */
+const WAITS_MAX = 1_000;
 
 type Callback = (...results: unknown[]) => void;
 
@@ -21,8 +25,10 @@ export class RunningStatements {
 
   /** Returns the result of `send`. Its statement runs until that promise settles, or its callback is called. */
   track(args: readonly unknown[], send: (args: readonly unknown[]) => unknown): unknown {
+    let hasEnded = false; // both drivers call some callbacks twice after an error
     const end = (): void => {
-      if (--this.#count === 0) this.#idle?.resolve();
+      if (!hasEnded && --this.#count === 0) this.#idle?.resolve();
+      hasEnded = true;
     };
     const ending =
       (callback: Callback): Callback =>
@@ -35,9 +41,9 @@ export class RunningStatements {
     return result instanceof Promise ? result.finally(end) : result;
   }
 
-  /** Resolves when no statement runs. Calls `check` before each wait, and at the end. */
+  /** Resolves when no statement runs. Calls `check` before each wait, and at the end. Fails if they never stop. */
   async drain(check?: () => void): Promise<void> {
-    for (;;) {
+    for (let waits = 0; waits < WAITS_MAX; waits++) {
       // A query builder sends a statement, or closes a stream, some microtasks or ticks after its call.
       await new Promise<void>((resolve) => afterIteration(resolve));
       check?.();
@@ -45,5 +51,6 @@ export class RunningStatements {
       this.#idle = new Deferred();
       await this.#idle.promise;
     }
+    throw new Error("its function has returned, but still starts statements; add the missing await");
   }
 }

@@ -111,6 +111,19 @@ whenInstalled(postgresBinDirectory !== undefined, "pgBarrier() (PostgreSQL, Debi
       await expect(pass(false)).rejects.toThrow("left a cursor open");
       expect(await pass(true)).toMatchObject({ type: "done" });
     });
+    it("commits an action after pg has called a callback twice", async () => {
+      const passing = pgBarrier(pool).pass({ run: "r", branch: "twice", op: "action" }, async (db) => {
+        await new Promise((resolve) => db.query("select $1::json", [{ unserializable: 1n }], resolve));
+      });
+      expect(await passing).toMatchObject({ type: "done" });
+    });
+    it("commits nothing if the action leaves an endless loop of statements behind", async () => {
+      const passing = pgBarrier(pool).pass({ run: "r", branch: "loop", op: "action" }, (db) => {
+        const repeat = (): void => void db.query("select 1").then(repeat, () => undefined);
+        repeat();
+      });
+      await expect(passing).rejects.toThrow("add the missing await");
+    });
     it("saga-tx/stays-inside: does not mark an action as done that runs COMMIT and then fails", async () => {
       const committing = pgBarrier(pool).pass({ run: "r".repeat(200), branch: "f", op: "action" }, async (db) => {
         await db.query("commit");
