@@ -16,7 +16,7 @@ import type { ValueType } from "../query/bind/declared-types.ts";
 import { onlyExpression } from "../query/bind/routine-calls.ts";
 import { NameScope } from "../query/bind/scope.ts";
 import type { Expression, Variable } from "../query/bound/bound-tree.ts";
-import { childrenOf, mapChildren, some, variableOf } from "../query/bound/expression.ts";
+import { childrenOf, hasSideEffects, mapChildren, some, variableOf } from "../query/bound/expression.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { expressionPlanner } from "../query/plan-query.ts";
 import { rowExpression } from "../query/row-expressions.ts";
@@ -225,6 +225,8 @@ export class ExpressionSite {
     // As in PostgreSQL, a literal that is not valid for the target has no position.
     const whole = to && converted(binding, isUnknownType(from) ? resolveUnknown(binding, e) : e, to);
     if (verifiesAfterEffect(whole ?? e)) return asQuery;
+    // A later query of this stable routine may find that the catalog has changed, and its caller then repeats the call.
+    if (frame.options.isReadOnly && hasSideEffects(whole ?? e)) return asQuery;
     const evaluate = overSlots(binding, whole ?? e);
     if (!binding.isReusable) guards.push(whileUnchanged(frame));
     if (to === undefined || whole !== undefined) return { scope, guards, evaluate, type: (whole ?? e).dataType };

@@ -181,6 +181,10 @@ describe("routines/effects-once: a change of the catalog in the middle of an exp
     create function defined() returns int language plpgsql as $$
       begin insert into log values (1); create table if not exists own (); return 0; end $$;
     create function counted() returns int stable language plpgsql as $$ begin return (select count(*) from log); end $$;
+    create function indirect() returns int stable language plpgsql as $$
+      declare n int := currval('numbers'); begin n := n + advanced(); return n + counted() * 0; end $$;
+    create function advanced() returns int language plpgsql as $$
+      begin perform nextval('numbers'); return logged(); end $$;
     prepare store (int, int) as insert into result values ($1 + $2)`;
   const assigned = (expression: string): string =>
     `do $$ declare v int; begin v := ${expression}; insert into result values (v); end $$`;
@@ -195,6 +199,7 @@ describe("routines/effects-once: a change of the catalog in the middle of an exp
     [assigned("defined() + counted()"), "0"],
     [assigned("logged() + nextval('numbers')"), "1"],
     [assigned("setval('numbers', logged() + 7)"), "7"],
+    [`select nextval('numbers'); ${assigned("indirect()")}`, "1"],
   ])("%s", async (sql, result) => {
     const server = new MemoryServer();
     const [other, client] = [await server.connect(), await server.connect()];
