@@ -76,8 +76,9 @@ export class LocalJobSession implements JobSession {
   /** table-load/first-receipt-wins */
   async #commitWith({ key, value }: Receipt): Promise<Uint8Array | undefined> {
     const session = this.#session;
-    assert(session.transaction !== "none", "table-load/one-transaction: the load has not committed yet");
     const found = await session.guarded(async () => {
+      // Not before `guarded`, which fails if the session has been closed and therefore has no transaction.
+      assert(session.transaction !== "none", "table-load/one-transaction: the load has not committed yet");
       const statement = session.begin().transaction.statement(true);
       const [existing] = await statement.getLocked([key], "update");
       if (existing !== undefined) return existing;
