@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { text as textOf } from "node:stream/consumers";
 import type pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { NODE } from "../access/principal.ts";
 import { fromUtf8 } from "../base/bytes.ts";
 import { newSnapshot, rowsAt } from "../database/held-snapshot.ts";
 import { containsKey } from "../keyspace/key-range.ts";
@@ -162,6 +163,43 @@ test("table-load/first-receipt-wins of concurrent loads and withdrawals, one tak
   await expect(sinkOf("raced", "replace", ben).deliver("b", output, undefined)).rejects.toMatchObject({
     code: "ACCESS_DENIED",
   });
+});
+
+test("job-sql/outlives-job-token a load and a query outlive a job's token, but no other", {
+  timeout: SLOW,
+}, async () => {
+  await sql.query(`create table slow (n int);
+    create function sleep() returns trigger language plpgsql as 'begin perform pg_sleep(5); return null; end';
+    create trigger sleep after insert on slow execute function sleep()`);
+  const output = await staged([{ n: 1 }]);
+  const { access, keyspace } = node.server.node;
+  const at = await newSnapshot(keyspace?.service ?? expect.unreachable());
+  const resource = { type: "database", name: "althing" } as const;
+  const options = { ttlMs: 4_000, permissions: [{ actions: ["connect", "read", "write"], resource }] } as const;
+  const withToken = (isLocal: boolean) => ({
+    urls: [node.endpoint],
+    credentials: { token: () => access.issueToken(NODE, { ...options, isLocal }) },
+  });
+  const [ofJob, ofClient] = [withToken(true), withToken(false)];
+  const queries = new QueryInput(ofJob);
+  const results = await Promise.allSettled([
+    new TableSink(ofJob, "table:slow", "append").deliver("slow-job", output, undefined),
+    textOf(queries.lines("query:select 1 as n from pg_sleep(5)", at, undefined)),
+    new TableSink(ofClient, "table:slow", "append").deliver("slow-client", output, undefined),
+  ]);
+  queries.close();
+  expect(results.map(({ status }) => status)).toEqual(["fulfilled", "fulfilled", "rejected"]);
+  expect(await select("select n from slow")).toEqual([1]);
+});
+
+test("a running query is not idle in its transaction", { timeout: SLOW }, async () => {
+  const admin = await node.connectSql(await node.addUser("dora", "admin"));
+  await admin.query("alter role dora set idle_in_transaction_session_timeout = 50");
+  const token = String((await node.administer("users/dora/tokens", {}))["token"]);
+  const queries = new QueryInput(endpointsOf({ name: "dora", token }));
+  const at = await newSnapshot(node.server.node.keyspace?.service ?? expect.unreachable());
+  expect(await textOf(queries.lines("query:select 1 as n from pg_sleep(0.3)", at, undefined))).toBe('{"n":1}\n');
+  queries.close();
 });
 
 test("a rejected row is named with its file and line, and no row is written", { timeout: SLOW }, async () => {

@@ -3,6 +3,8 @@
  * Leaves  the statements to `sql/session/job-session.ts`.
  *
  * job-sql/as-caller. Each call runs in its own SQL session with the caller's permissions, and ends with its connection.
+ * job-sql/outlives-job-token. A session does not end when the token that a node has issued to a job expires. The job
+ *     has a new token by then, but a load or a query cannot be resumed. A revocation does end the session.
  * job-sql/own-receipt. The key of a receipt includes its user, so a user cannot withdraw another user's load.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -214,7 +216,7 @@ export class JobSql {
     http.access.require(principal, "connect", resource, action);
     let session: JobSession | undefined;
     const close = (): void => void session?.close();
-    const permissions = new SessionPermissions(http.access, principal, database);
+    const permissions = new SessionPermissions(http.access, withoutJobExpiry(principal), database);
     const stopWatching = permissions.watch(close);
     signal.addEventListener("abort", close);
     try {
@@ -225,6 +227,8 @@ export class JobSql {
         settings: new Map([
           ["application_name", "althing job"],
           ["TimeZone", "UTC"],
+          // A query would count as idle while it runs. The request's own timeouts end the session of a stalled client.
+          ["idle_in_transaction_session_timeout", "0"],
         ]),
         listener: { notice: () => undefined, notification: () => undefined, setting: () => undefined },
       });
@@ -238,6 +242,12 @@ export class JobSql {
       await session?.close();
     }
   }
+}
+
+/** job-sql/outlives-job-token. Only the tokens of jobs are narrowed, and not signed with the cluster's key. */
+function withoutJobExpiry(principal: Principal): Principal {
+  const isJob = principal.tokenKey === undefined && principal.restrictions.length > 0;
+  return isJob ? { ...principal, expiresAtMs: undefined } : principal;
 }
 
 function closeOf(response: ServerResponse): AbortSignal {
