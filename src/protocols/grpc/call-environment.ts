@@ -8,6 +8,7 @@ import type { Traffic } from "../request-metrics.ts";
 import type { CallCounts } from "./call-counts.ts";
 import type { GrpcStatus } from "./status.ts";
 import type { StatusMapper } from "./status-mapping.ts";
+import type { UnreadResponses } from "./unread-responses.ts";
 
 /** A call whose request has not arrived completely. It has a timeout. */
 export interface ArrivingCall {
@@ -38,6 +39,7 @@ export interface CallEnvironment {
   /** grpc/decompress-in-turn. Not the lane of the node, whose reads would wait for anonymous clients. */
   readonly decompression: BackgroundLane;
   readonly arriving: Set<ArrivingCall>;
+  readonly unread: UnreadResponses;
   readonly openStreams: Set<OpenStream>;
   /**
    * A coarse clock for the timeout of arriving calls: it costs nothing to read, and a call needs no timer of its own.

@@ -5,8 +5,9 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vit
 import { AssertionError } from "../../base/assert.ts";
 import { ByteBudget } from "../../base/byte-budget.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
-import { ErrorCode } from "../http2/frame.ts";
+import { ErrorCode, Flag, FrameType, Setting } from "../http2/frame.ts";
 import { frame, GrpcClient } from "../testing/grpc-client.ts";
+import { blockBytes, frameBytes, Http2Peer } from "../testing/http2-peer.ts";
 import { GrpcServer, type GrpcServerOptions } from "./grpc-server.ts";
 import { FRAME_HEADROOM, type Service, type Services, type StreamCall, type UnaryCall } from "./method.ts";
 import { grpcStatus, OK } from "./status.ts";
@@ -496,6 +497,59 @@ describe("a client that never reads (grpc/reset-stalled)", () => {
     await expect.poll(() => held[1]?.rstCode, { timeout: 20_000 }).toBe(ErrorCode.enhanceYourCalm);
     expect([unread.isExhausted, held[0]?.closed]).toEqual([false, false]);
     lazy.close();
+  });
+});
+
+describe("a client that does not read small responses", () => {
+  const head = (path: string, ...fields: readonly (readonly [string, string])[]): Buffer =>
+    blockBytes([[":method", "POST"], [":scheme", "http"], [":path", path], ...fields]);
+  const openPeer = async (): Promise<Http2Peer> => {
+    const peer = await Http2Peer.open(Number(address.split(":")[1]), [[Setting.initialWindowSize, 0]]);
+    onTestFinished(() => peer.destroy());
+    return peer;
+  };
+
+  it.each([
+    ["Echo", "application/grpc"],
+    ["Count", "application/grpc"],
+    ["Echo", "text/plain"],
+  ])("grpc/bounded-unread: loses the oldest ones of %s with %s", async (method, type) => {
+    await open({ unreadStreamsMax: 2 });
+    const peer = await openPeer();
+    const ids = [1, 3, 5, 7];
+    for (const id of ids) {
+      peer.send(
+        frameBytes(FrameType.headers, Flag.endHeaders, id, head(`/test.Echo/${method}`, ["content-type", type])),
+        frameBytes(FrameType.data, Flag.endStream, id, frame(bytes(1))),
+      );
+    }
+    await peer.barrier();
+    expect(ids.filter((id) => peer.of(id, FrameType.reset).length > 0)).toEqual([1, 3]);
+    expect((await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] })).grpcStatus).toBe(0);
+  });
+
+  it("http2/bounded-headers: loses its connection if the errors exhaust the budget", async () => {
+    await open({ unsentHeaderBytesMax: 200_000 });
+    const block = head("/test.Echo/Echo", ["content-type", "application/grpc"], ["grpc-timeout", "x".repeat(8_000)]);
+    /** The server's socket writes nothing, as if the buffers of the OS were full. */
+    const flood = async (requests: number): Promise<Socket | undefined> => {
+      const peer = await openPeer();
+      await peer.barrier();
+      const socket = lastSocket;
+      socket?.cork();
+      for (let i = 0; i < requests; i++)
+        peer.send(frameBytes(FrameType.headers, Flag.endHeaders | Flag.endStream, 2 * i + 1, block));
+      await expect
+        .poll(() => socket?.destroyed === true || (socket?.writableLength ?? 0) > 8_000 * requests)
+        .toBe(true);
+      return socket;
+    };
+    await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] }); // it has connected
+    const first = await flood(20);
+    const second = await flood(20);
+    expect([first?.destroyed, second?.destroyed]).toEqual([false, true]);
+    first?.destroy();
+    expect((await flood(20))?.destroyed).toBe(false);
   });
 });
 

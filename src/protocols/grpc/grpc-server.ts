@@ -44,6 +44,7 @@ import { grpcStatus } from "./status.ts";
 import { type StatusMapper, unchangedStatus } from "./status-mapping.ts";
 import { StreamRpc } from "./stream-rpc.ts";
 import { UnaryRpc } from "./unary-rpc.ts";
+import { UnreadResponses } from "./unread-responses.ts";
 
 export interface GrpcServerOptions {
   readonly services: Services;
@@ -67,6 +68,10 @@ export interface GrpcServerOptions {
   readonly requestArrivalMs?: number;
   /** grpc/bounded-arrivals. Default 20,000. */
   readonly arrivingMax?: number;
+  /** grpc/bounded-unread. Default 50,000. */
+  readonly unreadStreamsMax?: number;
+  /** http2/bounded-headers. Default 64 MiB. */
+  readonly unsentHeaderBytesMax?: number;
   /** A ping is sent this often, and must be acknowledged within `keepaliveTimeoutMs`. Defaults 60 s and 20 s. */
   readonly keepaliveMs?: number;
   readonly keepaliveTimeoutMs?: number;
@@ -80,6 +85,8 @@ export interface GrpcServerOptions {
 
 const TICKS_PER_ARRIVAL = 3;
 const ARRIVING_MAX = 20_000;
+const UNREAD_STREAMS_MAX = 50_000;
+const UNSENT_HEADER_BYTES_MAX = 64 * 1024 * 1024;
 const REFILL_MS = 1_000;
 /** This many checks in a row must find no leader, as in etcd. */
 const LEADERLESS_CHECKS = 3;
@@ -100,6 +107,7 @@ export class GrpcServer {
   /** Over all connections. */
   readonly #unreadResponses: ByteBudget;
   readonly #unreadBytesMax: number;
+  readonly #unsentHeaders: ByteBudget;
   readonly #options: GrpcServerOptions;
   readonly #connections = new Set<Connection>();
   readonly #bySocket = new WeakMap<Socket, Http2Connection<PreparedCall>>();
@@ -117,6 +125,7 @@ export class GrpcServer {
     this.#budget = new ByteBudget(options.unfinishedBytesMax);
     this.#unreadBytesMax = options.unreadBytesMax ?? 64 * 1024 * 1024;
     this.#unreadResponses = options.unread ?? new ByteBudget(8 * this.#unreadBytesMax);
+    this.#unsentHeaders = new ByteBudget(options.unsentHeaderBytesMax ?? UNSENT_HEADER_BYTES_MAX);
     this.#server = {
       messageBytesMax: options.messageBytesMax,
       observer: options.observer,
@@ -125,6 +134,7 @@ export class GrpcServer {
       calls: options.calls,
       decompression: new BackgroundLane(new NodeClock()),
       arriving: new Set(),
+      unread: new UnreadResponses(options.unreadStreamsMax ?? UNREAD_STREAMS_MAX),
       openStreams: new Set(),
       tick: 0,
     };
@@ -159,6 +169,7 @@ export class GrpcServer {
     const http2 = new Http2Connection<PreparedCall>(socket, {
       streamsMax: this.#options.streamsPerConnectionMax,
       observer: this.#options.observer,
+      unsentHeaders: this.#unsentHeaders,
       prepare: (head) => prepareCall(this.#router, head),
       serve: (stream, call) => this.#serve(stream, call, environment),
       queued: (bytes) => (bytes >= 0 ? unreadResponses.charge(bytes) : unreadResponses.release(-bytes)),
@@ -283,6 +294,7 @@ function serve(stream: Http2Stream, call: PreparedCall, environment: ConnectionE
     if (call.text === undefined) return;
     stream.write(Buffer.from(call.text));
     stream.end();
+    environment.server.unread.add(stream);
     return;
   }
   const { method, request } = call;

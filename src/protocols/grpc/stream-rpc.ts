@@ -110,6 +110,7 @@ export class StreamRpc implements StreamCall, OpenStream {
     const trailers = statusTrailers(this.#connection.server.mapStatus(status));
     if (this.#stream.isRespondedTo) this.#stream.end(trailers);
     else this.#stream.respond([...this.#request.headers, ...trailers], true);
+    this.#connection.server.unread.add(this.#stream);
     this.#stream.resume(); // so that the end of the client's side is noticed
   }
 

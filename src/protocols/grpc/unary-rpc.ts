@@ -103,6 +103,7 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
     this.#stream.write(frameInPlace(framed, moreBytes));
     for (const chunk of more) this.#stream.write(chunk);
     this.#stream.end(OK_TRAILERS);
+    this.#connection.server.unread.add(this.#stream);
   }
 
   fail(status: GrpcStatus): void {

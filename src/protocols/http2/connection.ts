@@ -12,8 +12,11 @@
  * http2/error-scope. A stream error resets that stream. A connection error ends the connection with GOAWAY and the
  *     reason.
  * http2/backpressure. The server stops reading from a peer that does not read the responses.
+ * http2/bounded-headers. No window limits headers, and a request of 14 bytes can have 8 KiB of them as its response. So
+ *     all connections share a budget for unsent headers. While it is exhausted, a connection that has many is closed.
  */
 import type { Socket } from "node:net";
+import type { ByteBudget } from "../../base/byte-budget.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { CONNECTION_WINDOW_BYTES, ConnectionWindows, windowOverflow } from "./connection-windows.ts";
 import {
@@ -55,6 +58,8 @@ import { Http2Stream, type StreamTransport } from "./stream.ts";
 export interface Http2Options<Call> {
   readonly streamsMax: number;
   readonly observer: Observer;
+  /** http2/bounded-headers. Default: no limit. */
+  readonly unsentHeaders?: ByteBudget;
   /** The result must depend only on the head, because it is cached. */
   readonly prepare: (head: RequestHead) => Call;
   readonly serve: (stream: Http2Stream, call: Call) => void;
@@ -67,6 +72,8 @@ const STREAM_WINDOW_BYTES = 256 * 1024;
 /** Unsent bytes in the socket at which sending stops, and at which reading stops (http2/backpressure). */
 const UNSENT_BYTES_HIGH = 256 * 1024;
 const UNSENT_BYTES_MAX = 1024 * 1024;
+/** http2/bounded-headers: fewer unsent bytes of headers are not charged. */
+const FREE_HEADER_BYTES = 64 * 1024;
 
 const TOO_LARGE: readonly WireField[] = [wireField(":status", "431")];
 
@@ -87,6 +94,9 @@ export class Http2Connection<Call> implements StreamTransport {
   #lastStreamId = 0;
   /** The last stream that is served. After GOAWAY it stays the same: a second GOAWAY must not name a later one. */
   #lastServedId = 0;
+  /** An upper bound of the unsent bytes that are headers, and what is charged for them. */
+  #headerBytes = 0;
+  #chargedBytes = 0;
   #onPong: (() => void) | undefined;
   #isDraining = false;
   #isClosed = false;
@@ -101,7 +111,10 @@ export class Http2Connection<Call> implements StreamTransport {
     this.#reader = new FrameReader((type, flags, id, bytes, from, to) => this.#frame(type, flags, id, bytes, from, to));
     socket.setNoDelay(true);
     socket.on("error", () => undefined); // `close` follows
-    socket.on("close", () => this.#closed());
+    socket.on("close", () => {
+      this.#closed();
+      this.#chargeHeaders();
+    });
     socket.on("end", () => this.#onPeerEnd());
     socket.on("drain", () => this.#drained());
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
@@ -161,7 +174,9 @@ export class Http2Connection<Call> implements StreamTransport {
   sendHeaders(stream: Http2Stream, fields: readonly WireField[], isLast: boolean): void {
     this.#guard.sentContent();
     if (isLast) this.#guard.responded();
+    const before = this.#output.unsentBytes;
     this.#output.headers(stream.id, fields, Flag.endHeaders | (isLast ? Flag.endStream : 0), this.#encoder);
+    this.#headerBytes = Math.min(this.#headerBytes, before) + this.#output.unsentBytes - before;
   }
 
   sendData(stream: Http2Stream, bytes: Uint8Array, isLast: boolean): void {
@@ -221,6 +236,16 @@ export class Http2Connection<Call> implements StreamTransport {
       this.#output.uncork();
     }
     if (this.#output.unsentBytes > UNSENT_BYTES_MAX && !this.#isClosed) this.#socket.pause(); // http2/backpressure
+    this.#chargeHeaders();
+    if (this.#chargedBytes > 0 && this.#options.unsentHeaders?.isExhausted === true) this.destroy();
+  }
+
+  /** http2/bounded-headers. A connection that has failed holds its output until the socket closes. */
+  #chargeHeaders(): void {
+    const bytes = this.#socket.destroyed ? 0 : Math.min(this.#headerBytes, this.#output.unsentBytes);
+    this.#options.unsentHeaders?.release(this.#chargedBytes);
+    this.#chargedBytes = bytes > FREE_HEADER_BYTES ? bytes : 0;
+    this.#options.unsentHeaders?.charge(this.#chargedBytes);
   }
 
   #readPreface(chunk: Uint8Array): number {
@@ -449,6 +474,7 @@ export class Http2Connection<Call> implements StreamTransport {
   }
 
   #drained(): void {
+    this.#chargeHeaders();
     if (this.#isClosed) return;
     this.#sendWaiting();
     if (this.#socket.isPaused() && this.#output.unsentBytes <= UNSENT_BYTES_MAX) this.#socket.resume();
