@@ -2,6 +2,7 @@
  * Who may do what: signatures in headers, presigned URLs and forms; permissions, policies and ACLs; pages of other origins.
  */
 import { createHmac, hash } from "node:crypto";
+import { connect } from "node:net";
 import * as s3 from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
@@ -116,6 +117,27 @@ describe("a signature", () => {
 test("s3/authorize-before-body: an anonymous client's list of keys to delete is not read if the bucket is closed", async () => {
   expect(await codeOf({ method: "POST", path: "/photos?delete", body: "no XML" })).toBe("AccessDenied");
 });
+
+test("anonymous clients share a budget for their lists of keys to delete", async () => {
+  const Statement = [{ Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::site/*" }];
+  const Policy = JSON.stringify({ Version: "2012-10-17", Statement });
+  await client.send(new s3.CreateBucketCommand({ Bucket: "site" }));
+  await client.send(new s3.PutBucketPolicyCommand({ Bucket: "site", Policy }));
+  const [host = "", port] = rig.server.address.split(":");
+  const body = "x".repeat(6_000_000);
+  let received = "";
+  const sockets = Array.from({ length: 5 }, () => connect({ host, port: Number(port) }));
+  for (const socket of sockets) {
+    socket.on("error", () => undefined).on("data", (bytes) => (received += bytes.toString()));
+    socket.write(`POST /site?delete HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${body.length + 1}\r\n\r\n${body}`);
+  }
+  await expect.poll(() => received, { timeout: 20_000 }).toContain("SlowDown");
+  const list = { method: "POST", path: "/site?delete", body };
+  expect(await codeOf({ ...list, key: reader })).toBe("MalformedXML");
+  for (const socket of sockets) socket.destroy();
+  await expect.poll(() => codeOf(list), { timeout: 20_000 }).toBe("MalformedXML");
+  await client.send(new s3.DeleteBucketCommand({ Bucket: "site" }));
+}, 60_000);
 
 describe("a presigned URL", () => {
   const command = new s3.GetObjectCommand({ Bucket, Key: "b", ResponseContentType: "text/x" });

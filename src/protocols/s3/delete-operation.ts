@@ -1,5 +1,6 @@
 /** DeleteObjects: up to 1,000 keys in one request, each with its own result. */
 
+import { ByteBudget } from "../../base/byte-budget.ts";
 import { S3Error as Failure, type S3Error, s3Errors } from "../aws/s3-error.ts";
 import { childOf, childrenOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
 import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
@@ -13,6 +14,9 @@ const XML_BYTES_MAX = 6 * 1024 * 1024;
 /** The number of concurrent deletes. */
 const CONCURRENCY = 16;
 
+/** Each key is authorized after the body is read, so anyone can send one to a bucket that has a policy. */
+const anonymousBodies = new ByteBudget(4 * XML_BYTES_MAX);
+
 export interface DeleteRules {
   readonly bypassGovernance: boolean;
   /** Fails with AccessDenied. */
@@ -21,6 +25,22 @@ export interface DeleteRules {
 }
 
 export async function deleteObjects(context: S3Context, request: S3Request, rules: DeleteRules): Promise<S3Response> {
+  if (request.caller.type !== "anonymous") return await deleteListed(context, request, rules);
+  let charged = 0;
+  const next = async (): Promise<Uint8Array | undefined> => {
+    const part = await request.body.next();
+    if (!anonymousBodies.tryAcquire(part?.length ?? 0)) throw new Failure("SlowDown");
+    charged += part?.length ?? 0;
+    return part;
+  };
+  try {
+    return await deleteListed(context, { ...request, body: { next } }, rules);
+  } finally {
+    anonymousBodies.release(charged);
+  }
+}
+
+async function deleteListed(context: S3Context, request: S3Request, rules: DeleteRules): Promise<S3Response> {
   const root = await readXml(await receiveText(context.kernels, request, XML_BYTES_MAX), "Delete");
   const objects = childrenOf(root, "Object");
   if (objects.length === 0 || objects.length > KEYS_MAX) throw new Failure("MalformedXML");
