@@ -1,7 +1,7 @@
 /**
  * Reads JSON for the gateway: several values in one body, and integers over 2^53 without loss.
  */
-import { BytesError } from "../../base/bytes.ts";
+import { BytesError, ByteWriter } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 
 /** A number that is not a safe integer, as text: `1e3`, `1.5`, `9223372036854775807`. */
@@ -57,8 +57,8 @@ export class JsonSplitter {
   readonly #itemsMax: number;
   /** The objects, arrays and commas of the current value. Each costs much more than a byte to convert. */
   #items = 0;
-  #parts: Uint8Array[] = [];
-  #bytes = 0;
+  /** The bytes of the current value. A list of chunks could have an object for each byte. */
+  #value: ByteWriter | undefined;
   #depth = 0;
   #inString = false;
   #escaped = false;
@@ -104,13 +104,13 @@ export class JsonSplitter {
         start = at + 1;
       }
     }
-    this.#append(chunk.slice(start)); // a copy, because the transport reuses the chunk
+    this.#append(chunk.subarray(start));
     return values;
   }
 
   /** The last value, which may be incomplete; undefined if there is none. */
   finish(): string | undefined {
-    return this.#bytes === 0 ? undefined : this.#text();
+    return this.#value && this.#text(this.#value);
   }
 
   #countItem(): void {
@@ -119,20 +119,19 @@ export class JsonSplitter {
 
   #append(part: Uint8Array): void {
     if (part.length === 0) return;
-    this.#bytes += part.length;
-    if (this.#bytes > this.#valueBytesMax) throw new BytesError("a JSON value is over the size limit");
-    this.#parts.push(part);
+    const bytes = (this.#value?.length ?? 0) + part.length;
+    if (bytes > this.#valueBytesMax) throw new BytesError("a JSON value is over the size limit");
+    (this.#value ??= new ByteWriter(bytes)).raw(part);
   }
 
   #emitValue(chunk: Uint8Array, from: number, to: number, values: string[]): void {
     this.#append(chunk.subarray(from, to));
-    if (this.#bytes > 0) values.push(this.#text());
+    if (this.#value !== undefined) values.push(this.#text(this.#value));
   }
 
-  #text(): string {
-    const text = Buffer.concat(this.#parts).toString("utf8");
-    this.#parts = [];
-    this.#bytes = 0;
+  #text(value: ByteWriter): string {
+    const text = Buffer.from(value.finish()).toString("utf8");
+    this.#value = undefined;
     this.#items = 0;
     return text;
   }

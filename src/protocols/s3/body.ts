@@ -7,7 +7,7 @@
  * s3-body/one-part-in-memory. At most one part of the body is in memory: the next one is read when the sink has
  *     consumed the previous one.
  */
-import { EMPTY_BYTES, fromUtf8 } from "../../base/bytes.ts";
+import { ByteWriter, EMPTY_BYTES, fromUtf8 } from "../../base/bytes.ts";
 import type { Checksum, ChecksumAlgorithm } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../aws/s3-error.ts";
@@ -143,16 +143,14 @@ const LENGTH_DIFFERS = "You did not provide the number of bytes that you declare
  * Reads a short body, such as XML or JSON, as a string. Fails with MaxMessageLengthExceeded, and as `receiveBody` does.
  */
 export async function receiveText(kernels: Kernels, request: BodyRequest, bytesMax: number): Promise<string> {
-  const parts: Uint8Array[] = [];
+  const text = new ByteWriter(); // a list of parts could have an object for each byte
   try {
-    await receiveBody(kernels, request, { bytesMax }, (part) => {
-      parts.push(new Uint8Array(part));
-    });
+    await receiveBody(kernels, request, { bytesMax }, (part) => void text.raw(part));
   } catch (error) {
     const isLarge = error instanceof S3Error && error.code === "EntityTooLarge";
     throw isLarge ? new S3Error("MaxMessageLengthExceeded") : error;
   }
-  return fromUtf8(Buffer.concat(parts));
+  return fromUtf8(text.finish());
 }
 
 /** Like `receiveText`, for an operation whose body is optional. A request without a length has an empty body. */

@@ -4,7 +4,7 @@
  *
  * s3-form/bounded-memory. The total size of the fields is limited, and the file is never in memory as a whole.
  */
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { ByteSource } from "./s3-request.ts";
 
@@ -74,15 +74,17 @@ export class FormBody implements ByteSource {
         this.#pending = this.#pending.subarray(safeBytes);
         return part;
       }
-      await this.#more();
+      this.#pending = Buffer.concat([this.#pending, await this.#receive()]);
     }
     return undefined;
   }
 
   /** s3-form/bounded-memory. The bytes up to `end`, which is consumed too. */
   async #until(end: Uint8Array, bytesMax: number): Promise<Uint8Array> {
-    for (;;) {
-      const at = this.#pending.indexOf(end);
+    // Each byte is copied and searched a bounded number of times, even if the client sends them one by one.
+    let collected: ByteWriter | undefined;
+    for (let from = 0; ; ) {
+      const at = this.#pending.indexOf(end, from);
       if (at > bytesMax || (at < 0 && this.#pending.length > bytesMax))
         throw malformed("the fields before the file are too long");
       if (at >= 0) {
@@ -90,13 +92,16 @@ export class FormBody implements ByteSource {
         this.#pending = this.#pending.subarray(at + end.length);
         return found;
       }
-      await this.#more();
+      from = Math.max(0, this.#pending.length - end.length + 1);
+      collected ??= new ByteWriter().raw(this.#pending);
+      const { buffer, byteOffset, length } = collected.raw(await this.#receive()).finish();
+      this.#pending = Buffer.from(buffer, byteOffset, length);
     }
   }
 
-  async #more(): Promise<void> {
+  async #receive(): Promise<Uint8Array> {
     const bytes = await this.#source.next();
     if (bytes === undefined) throw malformed("it ends too early");
-    this.#pending = Buffer.concat([this.#pending, bytes]);
+    return bytes;
   }
 }
