@@ -64,6 +64,14 @@ export function sourceOf(typed: TypedBody, sql: SqlText): StatementSource {
 
 /** Compiles a bound expression whose parameters are the frame's slots. */
 export function overSlots(binding: Binding, bound: Expression): Evaluate {
+  const evaluate = compiled(binding, bound);
+  if (!hasSideEffects(bound)) return evaluate;
+  // A later query of a stable routine may find that the catalog has changed, and its caller then repeats the call.
+  return (frame) =>
+    frame.options.isReadOnly ? andThen(frame.execution.checked.check(), () => evaluate(frame)) : evaluate(frame);
+}
+
+function compiled(binding: Binding, bound: Expression): Evaluate {
   if (some(bound, ({ type }) => type === "subquery")) return withSubqueries(binding, bound);
   const variables: Variable[] = [];
   const unused = binding.variable("", binding.type("bool"));
@@ -225,8 +233,6 @@ export class ExpressionSite {
     // As in PostgreSQL, a literal that is not valid for the target has no position.
     const whole = to && converted(binding, isUnknownType(from) ? resolveUnknown(binding, e) : e, to);
     if (verifiesAfterEffect(whole ?? e)) return asQuery;
-    // A later query of this stable routine may find that the catalog has changed, and its caller then repeats the call.
-    if (frame.options.isReadOnly && hasSideEffects(whole ?? e)) return asQuery;
     const evaluate = overSlots(binding, whole ?? e);
     if (!binding.isReusable) guards.push(whileUnchanged(frame));
     if (to === undefined || whole !== undefined) return { scope, guards, evaluate, type: (whole ?? e).dataType };
