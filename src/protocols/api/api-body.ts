@@ -51,7 +51,9 @@ export async function sendDownload(
   const parts = source[Symbol.asyncIterator]();
   try {
     const first = await parts.next();
-    response.setTimeout(STALL_MS, () => response.destroy());
+    response.setTimeout(STALL_MS, () => {
+      if (response.writableLength > 0) response.destroy(); // otherwise the source is slow; a write restarts the timer
+    });
     response.writeHead(status, headers);
     if (first.done === true) return void response.end();
     const ended = finished(response);
