@@ -49,7 +49,8 @@ export class SessionPermissions implements SqlPermissions {
 
   get hasPassword(): boolean {
     const { credential, tokenKey, expiresAtMs } = this.#principal;
-    return credential.type === "password" && tokenKey === undefined && expiresAtMs === undefined;
+    const isToken = tokenKey !== undefined || expiresAtMs !== undefined || this.isNarrowed;
+    return credential.type === "password" && !isToken;
   }
 
   async changeUsers(changes: readonly RoleChange[], apply: () => Promise<boolean>): Promise<boolean> {
