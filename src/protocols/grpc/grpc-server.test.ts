@@ -551,6 +551,21 @@ describe("a client that does not read small responses", () => {
     first?.destroy();
     expect((await flood(20))?.destroyed).toBe(false);
   });
+
+  it("http2/bounded-headers: loses its connection if the replies to its pings exhaust the budget", async () => {
+    await open({ unsentHeaderBytesMax: 100_000 });
+    await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] }); // it has connected
+    const peer = await openPeer();
+    await peer.barrier();
+    const socket = lastSocket;
+    socket?.cork();
+    const block = head("/test.Echo/Missing", ["content-type", "application/grpc"]);
+    const pings = Array.from({ length: 50 }, () => frameBytes(FrameType.ping, 0, 0, Buffer.alloc(8)));
+    for (let i = 0; i < 200; i++)
+      peer.send(frameBytes(FrameType.headers, Flag.endHeaders | Flag.endStream, 2 * i + 1, block), ...pings);
+    await expect.poll(() => socket?.destroyed === true || (socket?.writableLength ?? 0) >= 170_000).toBe(true);
+    expect(socket?.destroyed).toBe(true);
+  });
 });
 
 describe("UnaryCall.admit()", () => {

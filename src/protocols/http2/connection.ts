@@ -94,7 +94,7 @@ export class Http2Connection<Call> implements StreamTransport {
   #lastStreamId = 0;
   /** The last stream that is served. After GOAWAY it stays the same: a second GOAWAY must not name a later one. */
   #lastServedId = 0;
-  /** An upper bound of the unsent bytes that are headers, and what is charged for them. */
+  /** An upper bound of the unsent bytes that are headers or replies to pings, and what is charged for them. */
   #headerBytes = 0;
   #chargedBytes = 0;
   #onPong: (() => void) | undefined;
@@ -176,6 +176,11 @@ export class Http2Connection<Call> implements StreamTransport {
     if (isLast) this.#guard.responded();
     const before = this.#output.unsentBytes;
     this.#output.headers(stream.id, fields, Flag.endHeaders | (isLast ? Flag.endStream : 0), this.#encoder);
+    this.#countAsHeaders(before);
+  }
+
+  /** http2/bounded-headers. `before`: the unsent bytes before a frame that no window limits. */
+  #countAsHeaders(before: number): void {
     this.#headerBytes = Math.min(this.#headerBytes, before) + this.#output.unsentBytes - before;
   }
 
@@ -242,9 +247,9 @@ export class Http2Connection<Call> implements StreamTransport {
 
   /** http2/bounded-headers. A connection that has failed holds its output until the socket closes. */
   #chargeHeaders(): void {
-    const bytes = this.#socket.destroyed ? 0 : Math.min(this.#headerBytes, this.#output.unsentBytes);
+    this.#headerBytes = this.#socket.destroyed ? 0 : Math.min(this.#headerBytes, this.#output.unsentBytes);
     this.#options.unsentHeaders?.release(this.#chargedBytes);
-    this.#chargedBytes = bytes > FREE_HEADER_BYTES ? bytes : 0;
+    this.#chargedBytes = this.#headerBytes > FREE_HEADER_BYTES ? this.#headerBytes : 0;
     this.#options.unsentHeaders?.charge(this.#chargedBytes);
   }
 
@@ -434,7 +439,9 @@ export class Http2Connection<Call> implements StreamTransport {
       return;
     }
     this.#guard.ping();
+    const before = this.#output.unsentBytes;
     writePong(this.#output, copyOf(bytes, from, to));
+    this.#countAsHeaders(before);
   }
 
   #onWindowUpdate(id: number, bytes: Uint8Array, from: number): void {

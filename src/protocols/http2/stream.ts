@@ -61,6 +61,8 @@ type SendState =
   | "ending"
   | "ended";
 
+const COPIED_BYTES_MAX = 1_024;
+
 export class Http2Stream {
   readonly id: number;
   /** By the monotonic clock. */
@@ -329,7 +331,9 @@ export class Http2Stream {
   }
 
   #enqueue(bytes: Uint8Array): void {
-    (this.#queue ??= []).push(bytes);
+    // A short view would retain its whole slab, which no budget counts.
+    const isCopied = bytes.length <= COPIED_BYTES_MAX && !isExclusive(bytes);
+    (this.#queue ??= []).push(isCopied ? new Uint8Array(bytes) : bytes);
     this.#queuedBytes += bytes.length;
     this.#transport.queued(bytes.length);
   }

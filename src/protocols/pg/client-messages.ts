@@ -60,7 +60,9 @@ export const MESSAGE_BYTES_MAX: number = 2 * VALUE_BYTES_MAX + 1024 * 1024;
 const ALLOCATED_SHARE = 1 / 16;
 /** As in PostgreSQL, only messages that carry SQL text or user values may be longer. */
 const SHORT_BYTES_MAX = 10_000;
-/** The text of such a message is freed once it is decoded. The garbage collector would let ten of them accumulate. */
+/** More chunks are joined. A message that is sent byte by byte would otherwise hold megabytes. */
+const UNTRUSTED_CHUNKS_MAX = 32;
+/** The text of a longer message is freed once it is decoded. The garbage collector would let ten of them accumulate. */
 const HUGE_BYTES = 1024 * 1024;
 /** Up to this length a loop is faster than a view of the bytes and a decoder. V8 keeps such strings flat. */
 const SHORT_TEXT_BYTES = 12;
@@ -98,6 +100,7 @@ export class MessageReader {
     }
     this.#chunks.push(chunk);
     this.#length += chunk.length;
+    if (!this.isTrusted && this.#chunks.length > UNTRUSTED_CHUNKS_MAX) this.#joined();
   }
 
   /** Takes over the chunks, and frees all but the first: earlier messages may still use it. */

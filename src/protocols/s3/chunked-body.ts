@@ -17,7 +17,7 @@
  * s3-chunks/line-limit. The lines between the chunks have a length limit, so an endless line cannot exhaust memory.
  */
 import { assert } from "../../base/assert.ts";
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Digest, Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import {
@@ -62,8 +62,7 @@ export class ChunkedBody {
   readonly #hasTrailers: boolean;
   readonly #trailers = new Map<string, string>();
   #state: State = { type: "size" };
-  #line: Uint8Array[] = [];
-  #lineBytes = 0;
+  readonly #line = new ByteWriter();
   #digest: Digest;
   #previous: string;
 
@@ -114,15 +113,14 @@ export class ChunkedBody {
 
   /** s3-chunks/line-limit. */
   #appendToLine(part: Uint8Array): void {
-    this.#lineBytes += part.length;
-    if (this.#lineBytes > LINE_BYTES_MAX) throw new S3Error("InvalidRequest", "A line between the chunks is too long");
-    this.#line.push(new Uint8Array(part)); // the caller may reuse its buffer, and `Buffer.slice` does not copy
+    if (this.#line.length + part.length > LINE_BYTES_MAX)
+      throw new S3Error("InvalidRequest", "A line between the chunks is too long");
+    this.#line.raw(part);
   }
 
   #consumeLine(): string {
-    const text = this.#line.map(fromUtf8).join("");
-    this.#line = [];
-    this.#lineBytes = 0;
+    const text = fromUtf8(this.#line.finish());
+    this.#line.clear();
     if (!text.endsWith("\r\n"))
       throw new S3Error("InvalidRequest", "A line between the chunks does not end with CR LF");
     return text.slice(0, -2);

@@ -13,6 +13,8 @@ import type { ByteSource } from "./s3-request.ts";
 
 /** The bytes that may be buffered when the reader is slower than the client. */
 const QUEUE_BYTES_MAX = 256 * 1024;
+/** A client chooses the size of its chunks, and each is an object. */
+const QUEUE_PARTS_MAX = 256;
 
 /** The rest of a rejected body is read for this long, or the client would lose the response with the connection. */
 const LINGER_MS = 10_000;
@@ -64,7 +66,7 @@ export class HttpBody implements ByteSource {
       .on("data", (part: Buffer) => {
         this.#queue.push(part);
         this.#queuedBytes += part.length;
-        if (this.#queuedBytes >= QUEUE_BYTES_MAX) this.#request.pause();
+        if (this.#queuedBytes >= QUEUE_BYTES_MAX || this.#queue.length >= QUEUE_PARTS_MAX) this.#request.pause();
         wake();
       })
       .on("end", wake)
