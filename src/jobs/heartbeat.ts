@@ -24,6 +24,13 @@ export class Heartbeat {
     this.#beat();
   }
 
+  /** For an operation that reports no progress. The beats stop after `limitMs`, so that a hung one times out. */
+  async during(limitMs: number, work: () => Promise<void>): Promise<void> {
+    const endMs = performance.now() + limitMs;
+    const timer = setInterval(() => (performance.now() < endMs ? this.beatNow() : undefined), INTERVAL_MS);
+    await work().finally(() => clearInterval(timer));
+  }
+
   beat(): void {
     if (--this.#left > 0) return;
     const now = performance.now();

@@ -7,7 +7,7 @@
  *     however it ends. Elsewhere its directory holds the runs, and the master removes it.
  */
 
-import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { flushCompileCache, registerHooks } from "node:module";
 import { Socket } from "node:net";
 import { getPriority, setPriority } from "node:os";
@@ -70,6 +70,8 @@ import { zstdCodec } from "./zstd-codec.ts";
 type Command<Type extends TaskCommand["type"]> = TaskCommand & { readonly type: Type };
 
 /** The number of bytes read from each split for a sample. */
+/** The task timeout starts when an output has not been stored at this rate: 1 MB/s. */
+const PUT_BYTES_PER_MS = 1_000;
 const SAMPLE_BYTES = 256 * 1024;
 const nowhere = { append: () => undefined };
 /** Saved before a user function can change the working directory. */
@@ -274,7 +276,7 @@ class Executor {
 
   async #finish(
     command: Command<"map"> | Command<"reduce">,
-    { files, directory, disk }: EngineFiles,
+    { files, directory, disk, heartbeat }: EngineFiles,
     counters: Counters,
     runs: readonly Run[],
   ): Promise<void> {
@@ -282,7 +284,11 @@ class Executor {
     const names = files.close();
     if (disk.failure !== undefined) throw disk.failure; // task-disk/write-errors
     const storage = await this.#storages.at(output.type);
-    for (const name of names) await storage.put(join(directory, name), `${output.path}/${attempt}/${name}`);
+    for (const name of names) {
+      const file = join(directory, name);
+      const limitMs = statSync(file).size / PUT_BYTES_PER_MS;
+      await heartbeat.during(limitMs, () => storage.put(file, `${output.path}/${attempt}/${name}`));
+    }
     const isHere = runsAt === "here";
     const partitionCount =
       command.type === "map" && command.partitioning !== undefined ? partitionsOf(command.partitioning) : 0;
@@ -340,7 +346,7 @@ class Executor {
       openOutput: (name: string) => files.open(`${NAMED_FILE}${name}`),
     };
     const host = { runs: store, crc32, codec };
-    this.#files = { host, options, files, directory, store, disk };
+    this.#files = { host, options, files, directory, store, disk, heartbeat };
     return this.#files;
   }
 }
@@ -352,6 +358,7 @@ interface EngineFiles {
   readonly directory: string;
   readonly store: DiskRunStore;
   readonly disk: TaskDisk;
+  readonly heartbeat: Heartbeat;
 }
 
 class AttemptFiles {
