@@ -77,9 +77,10 @@ export class LocalSqlServer implements SqlServer {
       ),
       withdrawAbandoned(options, transactions, store),
     ];
-    this.#longTransactions = new LongTransactions(options, () =>
-      [...this.#sessions.values()].flatMap(({ block }) => block ?? []),
-    );
+    this.#longTransactions = new LongTransactions(options, () => [
+      ...[...this.#sessions.values()].flatMap(({ block }) => block ?? []),
+      ...analyzer.running,
+    ]);
     this.#threads = options.queryThreads && new QueryThreads(options.queryThreads, options);
     const { roles = new MemoryRoles() } = options;
     this.#services = {

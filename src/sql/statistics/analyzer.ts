@@ -66,6 +66,8 @@ export type AnalyzerOptions = SqlServerOptions & {
 
 export class Analyzer {
   readonly task: BackgroundTask;
+  /** One object for each automatic analysis in progress, whose snapshot must be retained (`long-transactions.ts`). */
+  readonly running: Set<object> = new Set();
   readonly #options: AnalyzerOptions;
   readonly #store: StatisticsStore;
   /** 0: automatic ANALYZE is off. */
@@ -278,6 +280,7 @@ export class Analyzer {
       if (this.task.signal.aborted) throw new SqlError("57P01", "the node is shutting down");
       return this.#options.pause?.();
     };
+    this.running.add(transaction);
     try {
       const reads = transaction.statement();
       // auto-analyze/own-catalog
@@ -286,6 +289,7 @@ export class Analyzer {
       if (current?.rows.storage === table.rows.storage)
         await this.analyze(database, catalog, current, { reads, pause }, claim);
     } finally {
+      this.running.delete(transaction);
       transaction.rollBack();
     }
   }
