@@ -95,12 +95,15 @@ const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once">> 
   "abort-upload": "idempotent",
 };
 
+/** A node sends nothing while it adds up a large folder, or encrypts a copy. */
+export const IDLE_TIMEOUT_MS = 30_000;
+
 export class HttpFiles implements FileService {
   readonly #transport: HttpTransport;
   readonly #failover: Failover;
   readonly #retryForMs: number;
 
-  constructor({ urls, clock, credentials, retryForMs = RETRY_MS, idleTimeoutMs = 30_000 }: HttpFilesOptions) {
+  constructor({ urls, clock, credentials, retryForMs = RETRY_MS, idleTimeoutMs = IDLE_TIMEOUT_MS }: HttpFilesOptions) {
     this.#transport = new HttpTransport({ credentials, idleTimeoutMs });
     this.#failover = new Failover(urls, clock);
     this.#retryForMs = retryForMs;

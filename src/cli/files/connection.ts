@@ -2,7 +2,7 @@
 
 import { AlthingError } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
-import { HttpFiles } from "../../client/http-files.ts";
+import { HttpFiles, IDLE_TIMEOUT_MS } from "../../client/http-files.ts";
 import { Files } from "../../fs/files/files.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
@@ -32,6 +32,7 @@ export async function withFiles<T>(
     clock,
     credentials,
     retryForMs: options.timeout ?? TIMEOUT_MS,
+    idleTimeoutMs: Math.max(options.timeout ?? 0, IDLE_TIMEOUT_MS),
   });
   try {
     return await work({
