@@ -3,6 +3,6 @@
  * Source  MySQL's manual, section 11.7 (comments).
  */
 
-const COMMENTS = /^(?:\s|\/\*[\s\S]*?\*\/|(?:#|--[ \t])[^\n]*\n)*/;
+const COMMENTS = /^(?:\s|\/\*[\s\S]*?\*\/|(?:#|--(?=\s))[^\n]*\n)*/;
 
 export const withoutLeadingComments = (statement: string): string => statement.replace(COMMENTS, "");

@@ -169,6 +169,7 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
         (db) => db.execute("commit"),
         (db) => db.query("rollback"),
         (db) => db.query("/* a */ -- b\n commit"),
+        (db) => db.query("--\ncommit"),
         (db) => db.query("set autocommit = 1"),
         (db) => db.query("set names utf8mb4, @@session.autocommit := 1"),
         (db) => db.query("create table if not exists other (id int)"),
