@@ -16,7 +16,7 @@ async function download(source: AsyncIterable<Uint8Array>, sent?: (part: Uint8Ar
   const [, response] = (await once(server, "request")) as [IncomingMessage, ServerResponse];
   const outcome = sendDownload(response, source, 200, {}, sent).catch((error: unknown) => error);
   const [body] = (await once(request, "response")) as [IncomingMessage];
-  return { body, outcome };
+  return { body, outcome, response };
 }
 
 describe("sendDownload()", () => {
@@ -27,6 +27,22 @@ describe("sendDownload()", () => {
     expect((await buffer(body)).equals(expected)).toBe(true);
     expect(await outcome).toBeUndefined();
     expect(parts.map((part) => part[0])).toEqual([0, 0, 0, 0]);
+  });
+
+  it.each([
+    ["a slow source", 1, false],
+    ["a client that does not read", 8 * PART_BYTES, true],
+  ])("disconnects only a stalled client at its timeout: %s", async (_, bytes, isDisconnected) => {
+    const later = Promise.withResolvers<Uint8Array>();
+    async function* parts(): AsyncGenerator<Uint8Array> {
+      yield new Uint8Array(bytes);
+      yield await later.promise;
+    }
+    const { body, response } = await download(parts());
+    body.on("error", () => undefined);
+    response.socket?.emit("timeout");
+    expect(response.destroyed).toBe(isDisconnected);
+    later.resolve(new Uint8Array(1));
   });
 
   it("fails and closes its source when the client disconnects", async () => {

@@ -1,5 +1,5 @@
 /** One stream with a fake connection: windows, queue, pauses, and the bytes that are released at the end. */
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { freeMemory, markExclusive } from "../../base/exclusive-memory.ts";
 import { ErrorCode } from "./frame.ts";
 import { Http2Stream, type StreamListener, type StreamTransport } from "./stream.ts";
@@ -113,6 +113,15 @@ describe("sending", () => {
     stream.increaseWindow(1, WINDOW_MAX);
     expect(transport.sent.slice(2)).toEqual(["data 3", "data 1", "headers 0 last"]);
     expect(transport.queuedBytes).toBe(0);
+  });
+
+  it("does not retain the slab of a short response that has to wait", () => {
+    const stream = open({ send: 0 });
+    const sendData = vi.spyOn(transport, "sendData");
+    stream.respond([]);
+    stream.write(new Uint8Array(32_768).subarray(0, 7));
+    stream.increaseWindow(7, WINDOW_MAX);
+    expect(sendData.mock.calls.map(([, bytes]) => bytes.buffer.byteLength)).toEqual([7]);
   });
 
   it("counts memory that is freed as a whole until all of it was sent", () => {
