@@ -51,6 +51,6 @@ export class RunningStatements {
       this.#idle = new Deferred();
       await this.#idle.promise;
     }
-    throw new Error("its function has returned, but still starts statements; add the missing await");
+    throw new Error("statements keep starting after its function has returned; add the missing await");
   }
 }

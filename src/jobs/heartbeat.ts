@@ -1,4 +1,7 @@
-/** Calls a function about four times a second from a loop over records, and reads the clock rarely. */
+/**
+ * Calls a function about four times a second: from a loop over records, where it reads the clock rarely, or from a
+ * timer during an upload.
+ */
 const INTERVAL_MS = 250;
 const POLL_MS = 10;
 /** If records suddenly become slow, this many of them pass without a beat, and must not exceed the task timeout. */

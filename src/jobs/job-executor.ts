@@ -69,9 +69,9 @@ import { zstdCodec } from "./zstd-codec.ts";
 
 type Command<Type extends TaskCommand["type"]> = TaskCommand & { readonly type: Type };
 
-/** The number of bytes read from each split for a sample. */
-/** The task timeout starts when an output has not been stored at this rate: 1 MB/s. */
+/** An upload sends heartbeats for as long as it would take at 1 MB/s. Then the task timeout starts. */
 const PUT_BYTES_PER_MS = 1_000;
+/** The number of bytes read from each split for a sample. */
 const SAMPLE_BYTES = 256 * 1024;
 const nowhere = { append: () => undefined };
 /** Saved before a user function can change the working directory. */

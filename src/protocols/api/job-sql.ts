@@ -244,7 +244,7 @@ export class JobSql {
   }
 }
 
-/** job-sql/outlives-job-token. Only the tokens of jobs are narrowed, and not signed with the cluster's key. */
+/** job-sql/outlives-job-token. Only a job's token is both narrowed and signed with a node's local key. */
 function withoutJobExpiry(principal: Principal): Principal {
   const isJob = principal.tokenKey === undefined && principal.restrictions.length > 0;
   return isJob ? { ...principal, expiresAtMs: undefined } : principal;

@@ -13,7 +13,8 @@
  *     reason.
  * http2/backpressure. The server stops reading from a peer that does not read the responses.
  * http2/bounded-headers. No window limits headers, and a request of 14 bytes can have 8 KiB of them as its response. So
- *     all connections share a budget for unsent headers. While it is exhausted, a connection that has many is closed.
+ *     all connections share a budget for unsent headers and ping replies. While it is exhausted, a connection that has
+ *     many is closed.
  */
 import type { Socket } from "node:net";
 import type { ByteBudget } from "../../base/byte-budget.ts";
@@ -72,7 +73,7 @@ const STREAM_WINDOW_BYTES = 256 * 1024;
 /** Unsent bytes in the socket at which sending stops, and at which reading stops (http2/backpressure). */
 const UNSENT_BYTES_HIGH = 256 * 1024;
 const UNSENT_BYTES_MAX = 1024 * 1024;
-/** http2/bounded-headers: fewer unsent bytes of headers are not charged. */
+/** http2/bounded-headers: a connection is charged only above this many unsent bytes. */
 const FREE_HEADER_BYTES = 64 * 1024;
 
 const TOO_LARGE: readonly WireField[] = [wireField(":status", "431")];

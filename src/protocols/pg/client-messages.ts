@@ -60,7 +60,7 @@ export const MESSAGE_BYTES_MAX: number = 2 * VALUE_BYTES_MAX + 1024 * 1024;
 const ALLOCATED_SHARE = 1 / 16;
 /** As in PostgreSQL, only messages that carry SQL text or user values may be longer. */
 const SHORT_BYTES_MAX = 10_000;
-/** More chunks are joined. A message that is sent byte by byte would otherwise hold megabytes. */
+/** Before authentication, more chunks than this are joined. A message in one-byte chunks would hold megabytes. */
 const UNTRUSTED_CHUNKS_MAX = 32;
 /** The text of a longer message is freed once it is decoded. The garbage collector would let ten of them accumulate. */
 const HUGE_BYTES = 1024 * 1024;

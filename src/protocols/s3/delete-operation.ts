@@ -14,7 +14,7 @@ const XML_BYTES_MAX = 6 * 1024 * 1024;
 /** The number of concurrent deletes. */
 const CONCURRENCY = 16;
 
-/** Each key is authorized after the body is read, so anyone can send one to a bucket that has a policy. */
+/** Each key is authorized after the body is read, so anyone can send a body to a bucket that has a policy. */
 const anonymousBodies = new ByteBudget(4 * XML_BYTES_MAX);
 
 export interface DeleteRules {

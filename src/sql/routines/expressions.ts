@@ -3,7 +3,8 @@
  *
  * An expression without subqueries becomes a closure whose row is the frame's slots. It runs without a statement and,
  * unless a function that it calls has to wait, without a promise. Any other expression runs as a query. So does one
- * that could not be evaluated again after a change of the catalog (routines/effects-once).
+ * that could not be evaluated again after a change of the catalog (routines/effects-once). In a stable routine, a
+ * closure with side effects first verifies the catalog.
  */
 
 import type { Node } from "@pgsql/types";
