@@ -151,7 +151,7 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
 
     it("seeks to an event, copies the permalink, and starts new runs", async () => {
       const page = await open("#raft?at=2460&commands=1000-request-write,1700-stop-1");
-      await expect.poll(() => page.locator(".clock").innerText(), WAIT).toBe("2.40 s");
+      await expect.poll(() => page.locator(".clock").innerText(), WAIT).toBe("2.46 s");
       await page.getByRole("listitem").filter({ hasText: "You crashed node 1" }).locator(".time").click();
       await expect.poll(() => page.locator(".clock").innerText(), WAIT).toBe("1.70 s");
       await says(page, /^1.70 s\nYou crashed node 1/);
