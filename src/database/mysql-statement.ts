@@ -1,5 +1,5 @@
 /**
- * Finds the first word of a statement of MySQL or MariaDB.
+ * Skips the comments before a statement of MySQL or MariaDB.
  * Source  MySQL's manual, section 11.7 (comments).
  */
 

@@ -2,7 +2,7 @@
  * The statements that an application's function runs on a borrowed client of `pg` or `mysql2`.
  *
  * A missing `await` must not commit half of the function's work. So the transaction waits for the statements that are
- * still running when the function returns, and for those that follow them directly.
+ * still running when the function returns, and for those that start immediately after them.
  */
 import { Deferred } from "../base/deferred.ts";
 
@@ -18,6 +18,14 @@ const WAITS_MAX = 1_000;
 type Callback = (...results: unknown[]) => void;
 
 export const isCallback = (arg: unknown): arg is Callback => typeof arg === "function";
+
+/** Fails a call of a callback API: through its callback, or by throwing if it has none. */
+export function failCall(error: Error, args: readonly unknown[]): undefined {
+  const callback = args.find(isCallback);
+  if (callback === undefined) throw error;
+  queueMicrotask(() => callback(error));
+  return undefined;
+}
 
 export class RunningStatements {
   #count = 0;

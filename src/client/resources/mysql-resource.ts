@@ -3,6 +3,7 @@
  * Source  the documentation of mysql2: "Using Connection Pools" and "Promise Wrappers".
  */
 import { withoutLeadingComments } from "../../database/mysql-statement.ts";
+import { failCall, isCallback } from "../../database/running-statements.ts";
 import type { Resource } from "../../tm/resource.ts";
 import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
@@ -186,15 +187,6 @@ class MysqlConnection implements Connection {
 
 /** The application may have configured other conversions. */
 const asText = (field: { string(encoding: string): string | null }): string | null => field.string("utf8");
-
-const isCallback = (arg: unknown): arg is Callback => typeof arg === "function";
-
-function failCall(error: Error, args: readonly unknown[]): undefined {
-  const callback = args.find(isCallback);
-  if (callback === undefined) throw error;
-  process.nextTick(callback, error);
-  return undefined;
-}
 
 /** The server accepts XA END and XA COMMIT for the branch's own xid. */
 const isXa = (statement: unknown): boolean =>

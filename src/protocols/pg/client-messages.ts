@@ -62,7 +62,7 @@ const ALLOCATED_SHARE = 1 / 16;
 const SHORT_BYTES_MAX = 10_000;
 /** Before authentication, more chunks than this are joined. A message in one-byte chunks would hold megabytes. */
 const UNTRUSTED_CHUNKS_MAX = 32;
-/** The text of a longer message is freed once it is decoded. The garbage collector would let ten of them accumulate. */
+/** The text of a message this long is freed once it is decoded. The garbage collector would let ten accumulate. */
 const HUGE_BYTES = 1024 * 1024;
 /** Up to this length a loop is faster than a view of the bytes and a decoder. V8 keeps such strings flat. */
 const SHORT_TEXT_BYTES = 12;

@@ -9,7 +9,7 @@
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { withoutLeadingComments } from "../../database/mysql-statement.ts";
-import { isCallback, RunningStatements } from "../../database/running-statements.ts";
+import { failCall, isCallback, RunningStatements } from "../../database/running-statements.ts";
 import { type Barrier, type BarrierRows, barrierId, checkedTable, passBarrier } from "./barrier.ts";
 
 /** The part of a `mysql2/promise` connection that the barrier uses. */
@@ -91,12 +91,6 @@ type Fail = (error: Error, args: readonly unknown[]) => unknown;
 
 const failPromise: Fail = (error) => Promise.reject(error);
 
-const failCallback: Fail = (error, args) => {
-  const callback = args.find(isCallback);
-  if (callback === undefined) throw error;
-  queueMicrotask(() => callback(error));
-};
-
 /**
  * Rejects transaction control and DDL, which would commit the barrier's row before the work is complete. It does not
  * see the statements of a stored procedure, or those after the first one of a script.
@@ -125,11 +119,11 @@ async function guarded<C extends MysqlConnection>(
       if (CONTROL_METHODS.includes(name)) return (...args: unknown[]) => fail(reject(`${String(name)}()`), args);
       const member: unknown = Reflect.get(target, name);
       // Kysely and Knex use the wrapped connection, which has callbacks. Kysely releases it after each statement.
-      if (name === "connection" && typeof member === "object" && member !== null) return lend(member, failCallback);
+      if (name === "connection" && typeof member === "object" && member !== null) return lend(member, failCall);
       if (typeof member !== "function" || (name !== "query" && name !== "execute")) return member;
       return (...args: Parameters<typeof errorOf>): unknown => {
         const error = errorOf(...args);
-        use.hasStream ||= fail === failCallback && !args.some(isCallback);
+        use.hasStream ||= fail === failCall && !args.some(isCallback);
         return error === undefined
           ? running.track(args, (own) => Reflect.apply(member, target, own))
           : fail(error, args);
