@@ -16,12 +16,12 @@
 
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError, isCoreError } from "../base/errors.ts";
+import { networkOf } from "../base/ip-network.ts";
 import type { GuestAccess } from "../config/node-config.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
 import type { LoginAttempt, LoginGuard } from "./audit/audit-log.ts";
-import { networkOf } from "./audit/login-limiter.ts";
 import type { Authorizer } from "./authorizer.ts";
 import { equalSecrets } from "./equal-secrets.ts";
 import type { Claim, MemberVerdicts } from "./member-verdicts.ts";

@@ -11,6 +11,8 @@ export interface IpNetwork {
 
 /** The upper 96 bits of `::ffff:a.b.c.d`. */
 const IPV4_MAPPED = 0xffffn;
+/** The length of the longest IPv6 address. A malformed one from a header could have any length. */
+const ADDRESS_CHARS_MAX = 45;
 
 /** Parses `10.0.0.0/8`, `2001:db8::/32` or one address. IPv4-mapped ones become IPv4. Undefined: malformed. */
 export function parseNetwork(text: string): IpNetwork | undefined {
@@ -31,6 +33,18 @@ export function isInNetworks(address: string, networks: readonly IpNetwork[]): b
     ({ bits, address: base, prefixLength }) =>
       host?.bits === bits && (host.address ^ base) >> BigInt(bits - prefixLength) === 0n,
   );
+}
+
+/**
+ * The addresses that one client usually controls: an IPv4 address, or the IPv6 network with a prefix of `bits`. Every
+ * local user can connect from any address in 127.0.0.0/8.
+ */
+export function networkOf(address: string, bits = 64): string {
+  const unmapped = address.includes(".") ? address.replace(/^::ffff:/, "") : address;
+  if (!unmapped.includes(":")) return unmapped.startsWith("127.") ? "127.0.0.0/8" : unmapped;
+  const parsed = parseNetwork(address.replace(/%.*/, ""));
+  if (parsed?.bits !== 128) return address.slice(0, ADDRESS_CHARS_MAX);
+  return `${(parsed.address >> BigInt(128 - bits)).toString(16)}/${bits}`;
 }
 
 /** Rejects leading zeros, which some programs read as octal. */

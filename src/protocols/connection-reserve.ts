@@ -5,7 +5,7 @@
  * connection-reserve/not-evicted. While the other connections are at their limit, one in the reserve is not evicted.
  *     During its handshake it is the only idle one, so each new connection of the busy client would close it.
  */
-import { networkOf } from "../access/audit/login-limiter.ts";
+import { networkOf } from "../base/ip-network.ts";
 
 const RESERVED_SHARE = 0.02;
 /** A browser opens six. */

@@ -17,7 +17,7 @@
  * login-limit/unguessable-passes. Tokens and certificates are never blocked. Neither is a valid signature from a
  *     network that has used its access key before: key ids are public, and a signature can be attacked offline anyway.
  */
-import { parseNetwork } from "../../base/ip-network.ts";
+import { networkOf } from "../../base/ip-network.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { LoginAttempt } from "./audit-log.ts";
 import { truncated } from "./audit-record.ts";
@@ -102,17 +102,6 @@ function keysOf({ method, name = "", address }: LoginAttempt): Keys {
   const keys = { network, site: networkOf(address, 48), name: qualified, pair: `${network} ${qualified}` };
   last = { method, name, address, keys };
   return keys;
-}
-
-/**
- * The addresses that one client usually controls: an IPv4 address, or the IPv6 network with a prefix of `bits`. Every
- * local user can connect from any address in 127.0.0.0/8.
- */
-export function networkOf(address: string, bits = 64): string {
-  const unmapped = address.includes(".") ? address.replace(/^::ffff:/, "") : address;
-  if (!unmapped.includes(":")) return unmapped.startsWith("127.") ? "127.0.0.0/8" : unmapped;
-  const parsed = parseNetwork(address.replace(/%.*/, ""));
-  return parsed?.bits === 128 ? `${(parsed.address >> BigInt(128 - bits)).toString(16)}/${bits}` : truncated(address);
 }
 
 /** Token buckets. Each stores the time at which it is full again. */

@@ -10,6 +10,7 @@
  *     recorded when writes succeed again.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { networkOf } from "../../base/ip-network.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -19,7 +20,7 @@ import { AuditChain, type ChainReport, SEGMENTS_MAX } from "./audit-chain.ts";
 import type { Audit, AuditCategory, AuditEvent, AuditOutcome, LoginAttempt, LoginGuard } from "./audit-log.ts";
 import { type AuditEntry, type AuditRecord, entryOf, truncated } from "./audit-record.ts";
 import { type AggregatorLimits, EventAggregator } from "./event-aggregator.ts";
-import { LoginLimiter, networkOf } from "./login-limiter.ts";
+import { LoginLimiter } from "./login-limiter.ts";
 
 const chainNames = [
   "changes",
