@@ -11,6 +11,7 @@ import { CertsDirectories, TestAuthority } from "../tls/testing/test-certificate
 import { parseAddress } from "./address.ts";
 import { encodeFrames } from "./frame.ts";
 import { NodeNetwork } from "./node-network.ts";
+import { UnauthenticatedConnections } from "./unauthenticated-connections.ts";
 
 const [ours, foreign] = [new TestAuthority(), new TestAuthority()];
 const directories = new CertsDirectories();
@@ -147,4 +148,26 @@ test("silent connections do not keep a node out (handshake/evict-oldest-silent)"
   await expect.poll(() => silent.filter((socket) => !socket.closed).length).toBeLessThanOrEqual(64);
   (await dial(address)).send(utf8("in"));
   await expect.poll(() => seen.frames).toEqual(["in"]);
+});
+
+test.each([
+  ["address", (): string => "10.0.0.9"],
+  ["IPv6 network", (i: number): string => `2001:db8::${i}`],
+])("stalled handshakes from one %s do not evict a node (handshake/evict-largest-network)", (_, addressOf) => {
+  const pending = new UnauthenticatedConnections<{ readonly remoteAddress: string }>();
+  const flood = (): void => {
+    for (let i = 0; i < 100; i++) {
+      const stalled = { remoteAddress: addressOf(i) };
+      pending.add(stalled);
+      pending.markActive(stalled);
+    }
+  };
+  const member = { remoteAddress: "10.0.0.2" };
+  flood();
+  pending.add(member);
+  flood();
+  pending.markActive(member);
+  flood();
+  expect([...pending]).toContain(member);
+  expect(pending.size).toBe(64);
 });
