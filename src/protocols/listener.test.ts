@@ -252,6 +252,36 @@ describe("Listener", () => {
     await expect.poll(() => taken.length).toBe(198);
   });
 
+  it("listener/time-to-log-in: the only idle connection is not closed for a newer one while it is new", async () => {
+    await open({ connectionsMax: 100 }); // 2 in the reserve, and 1 newcomer for each network
+    const first = dial();
+    first.write("GET / ");
+    await expect.poll(() => taken.length).toBe(1);
+    for (let i = 0; i < 97; i++) dial().write("GET / ");
+    await expect.poll(() => taken.length).toBe(98);
+    taken[0]?.socket.destroy(); // all have one address here, so the login needs the place of this newcomer
+    await expect.poll(() => listener.connections).toBe(97);
+    const login = dial();
+    await expect.poll(() => listener.connections).toBe(98);
+    dial().write("GET / ");
+    await expect.poll(() => taken.length).toBe(99);
+    login.write("GET / ");
+    await expect.poll(() => taken.length).toBe(100);
+  });
+
+  it("listener/time-to-log-in: ends after the detection timeout", async () => {
+    await open({
+      connectionsMax: 100,
+      detectionMs: 1_000,
+      closeIfIdle: (socket) => socket === taken[0]?.socket && socket.destroy().destroyed,
+    });
+    for (let i = 0; i < 98; i++) dial().write("GET / ");
+    await expect.poll(() => taken.length).toBe(98);
+    await new Promise((resolve) => setTimeout(resolve, 1_100));
+    dial();
+    await expect.poll(() => taken[0]?.socket.destroyed).toBe(true);
+  });
+
   it("connection-reserve/per-network: a busy client leaves places for others", () => {
     const reserve = new ConnectionReserve(10_000);
     const admitted = (remoteAddress: (i: number) => string): number =>

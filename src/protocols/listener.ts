@@ -8,6 +8,8 @@
  * listener/evict-idle. At the limit, connections without a request are evicted for new ones, the longest idle first.
  *     If there are none, the new connection takes a place in `connection-reserve.ts`, or is closed immediately. So idle
  *     clients cannot lock others out, and no client loses a call or a watch.
+ * listener/time-to-log-in. A few new connections of each network are not evicted for `detectionMs`. Otherwise a client
+ *     that keeps all but one connection busy could evict each login, which is the only idle connection.
  * listener/tls-required. A connection that needs TLS reaches no server without it. The one exception is PostgreSQL's
  *     CancelRequest, which libpq before version 17 never encrypts.
  * listener/nothing-before-tls. After PostgreSQL's SSLRequest only a TLS handshake may follow. So bytes that an attacker
@@ -79,6 +81,8 @@ export class Listener {
   readonly #options: ListenerOptions;
   readonly #server: Server;
   readonly #reserve: ConnectionReserve<Socket>;
+  /** listener/time-to-log-in. It has the limits of the reserve, but its connections count among the others. */
+  readonly #newcomers: ConnectionReserve<Socket>;
   /** Each socket's received bytes at the last `#updateLruOrder`. The longest idle come first (listener/evict-idle). */
   readonly #sockets = new Map<Socket, number>();
   /** Connections whose protocol is unknown or rejected. A closing listener does not wait for them. */
@@ -109,6 +113,7 @@ export class Listener {
     this.#options = options;
     this.#address = options.address;
     this.#reserve = new ConnectionReserve(options.connectionsMax);
+    this.#newcomers = new ConnectionReserve(options.connectionsMax);
     // Half-open, because an HTTP/1.1 client may end its side before the response. Each path below ends ours.
     this.#server = createServer({ noDelay: true, allowHalfOpen: true, keepAlive: true, keepAliveInitialDelay: 60_000 });
     this.#server.on("connection", (socket) => this.#accept(socket));
@@ -236,9 +241,22 @@ export class Listener {
       this.#emptied?.resolve();
       this.#emptied = undefined;
     });
+    this.#protectLogin(socket);
     throttleEnd(socket);
     this.#unserved.add(socket);
     this.#detect(socket, { type: "plaintext" });
+  }
+
+  /** listener/time-to-log-in */
+  #protectLogin(socket: Socket): void {
+    if (!this.#newcomers.admit(socket)) return;
+    const release = (): void => {
+      clearTimeout(timer);
+      socket.off("close", release);
+      this.#newcomers.release(socket);
+    };
+    const timer = setTimeout(release, this.#options.detectionMs ?? 10_000);
+    socket.on("close", release);
   }
 
   #count(socket: Socket): void {
@@ -270,7 +288,7 @@ export class Listener {
     let closed = 0;
     for (const socket of this.#sockets.keys()) {
       if (closed === this.#evictionCount) break;
-      if (this.#reserve.has(socket)) continue;
+      if (this.#reserve.has(socket) || this.#newcomers.has(socket)) continue;
       if (this.#unserved.has(socket)) socket.destroy();
       else if (this.#options.closeIfIdle?.(this.#encrypted.get(socket) ?? socket) !== true) continue;
       this.#sockets.delete(socket); // immediately, because `close` fires in a later event-loop iteration
