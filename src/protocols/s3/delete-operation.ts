@@ -16,6 +16,8 @@ const CONCURRENCY = 16;
 
 /** Each key is authorized after the body is read, so anyone can send a body to a bucket that has a policy. */
 const anonymousBodies = new ByteBudget(4 * XML_BYTES_MAX);
+/** This much of each body is not charged, so four stalled bodies cannot block requests of an ordinary size. */
+const FREE_BYTES = 128 * 1024;
 
 export interface DeleteRules {
   readonly bypassGovernance: boolean;
@@ -26,11 +28,14 @@ export interface DeleteRules {
 
 export async function deleteObjects(context: S3Context, request: S3Request, rules: DeleteRules): Promise<S3Response> {
   if (request.caller.type !== "anonymous") return await deleteListed(context, request, rules);
+  let received = 0;
   let charged = 0;
   const next = async (): Promise<Uint8Array | undefined> => {
     const part = await request.body.next();
-    if (!anonymousBodies.tryAcquire(part?.length ?? 0)) throw new Failure("SlowDown");
-    charged += part?.length ?? 0;
+    received += part?.length ?? 0;
+    const more = Math.max(0, received - FREE_BYTES) - charged;
+    if (!anonymousBodies.tryAcquire(more)) throw new Failure("SlowDown");
+    charged += more;
     return part;
   };
   try {
