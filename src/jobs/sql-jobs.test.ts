@@ -13,6 +13,7 @@ import { newSnapshot, rowsAt } from "../database/held-snapshot.ts";
 import { containsKey } from "../keyspace/key-range.ts";
 import type { StoredFile } from "../mapreduce/job-storage.ts";
 import type { StagedOutput, TableMode } from "../mapreduce/output-sink.ts";
+import { SessionPermissions } from "../protocols/pg/sql-permissions.ts";
 import { type Account, SecuredNode } from "../server/testing/secured-node.ts";
 import { KeyspaceStorage } from "./keyspace-storage.ts";
 import { LocalStorage } from "./local-storage.ts";
@@ -190,6 +191,15 @@ test("job-sql/outlives-job-token a load and a query outlive a job's token, but n
   queries.close();
   expect(results.map(({ status }) => status)).toEqual(["fulfilled", "fulfilled", "rejected"]);
   expect(await select("select n from slow")).toEqual([1]);
+});
+
+test("the session of a job is no login with a password, although its principal does not expire", () => {
+  const { access } = node.server.node;
+  const login = access.withPassword(access.principalOf("anna"), node.users.passwordVerifier("anna"));
+  const resource = { type: "database", name: "althing" } as const;
+  const ofJob = { ...login, restrictions: [[{ actions: ["connect", "read"], resource }]] } as const;
+  expect(new SessionPermissions(access, login, "althing").hasPassword).toBe(true);
+  expect(new SessionPermissions(access, ofJob, "althing").hasPassword).toBe(false);
 });
 
 test("a running query is not idle in its transaction", { timeout: SLOW }, async () => {

@@ -1,13 +1,16 @@
 /** A client without credentials chooses the size of a body's chunks. Small ones must not multiply its cost. */
 import { EventEmitter } from "node:events";
-import type { IncomingMessage } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { Readable } from "node:stream";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ByteBudget } from "../base/byte-budget.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { JsonSplitter } from "./etcd/json-text.ts";
 import { type Body, readBody } from "./http/request-body.ts";
+import { MessageReader } from "./pg/client-messages.ts";
 import { receiveText } from "./s3/body.ts";
 import { FormBody } from "./s3/form-body.ts";
+import { HttpBody } from "./s3/http-body.ts";
 import { usedBytes } from "./testing/used-bytes.ts";
 
 const TEXT = "0123456789é".repeat(20_000);
@@ -61,4 +64,31 @@ test("the fields of a form are searched in linear time", async () => {
     ([, from], i) => (search.mock.contexts[i] as Buffer).length - Number(from ?? 0),
   );
   expect(searched.reduce((sum, count) => sum + count, 0)).toBeLessThan(10 * bytes.length);
+});
+
+test("the body of an S3 request is paused after a few hundred chunks", async () => {
+  const stream = Object.assign(new Readable({ read: () => undefined }), { headers: {} });
+  const body = new HttpBody(stream as IncomingMessage, {} as ServerResponse, 60_000); // it uses nothing else
+  const first = body.next();
+  await new Promise((resolve) => setImmediate(resolve));
+  for (let at = 0; at < 10_000; at++) stream.push(byteAt(at));
+  const parts = [Buffer.from((await first) ?? [])];
+  expect(stream.readableLength).toBeGreaterThan(9_000);
+  for (let length = 1; length < 10_000; length += parts.at(-1)?.length ?? 0)
+    parts.push(Buffer.from((await body.next()) ?? []));
+  expect(Buffer.concat(parts)).toEqual(BYTES.subarray(0, 10_000));
+});
+
+test("a message of PostgreSQL before authentication", async () => {
+  const password = "x".repeat(9_000);
+  const message = Buffer.from(`p\0\0\0\0${password}`);
+  message.writeUInt32BE(message.length - 1, 1);
+  const readers = Array.from({ length: 20 }, () => new MessageReader());
+  const before = await usedBytes();
+  for (const reader of readers) for (const byte of message.subarray(0, -1)) reader.push(Buffer.of(byte));
+  expect((await usedBytes()) - before).toBeLessThan(20 * readers.length * message.length);
+  for (const reader of readers) {
+    reader.push(Buffer.from(message.subarray(-1)));
+    expect(reader.next()).toMatchObject({ type: "password" });
+  }
 });
