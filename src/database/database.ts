@@ -46,6 +46,8 @@ export interface Database<V = JsonCompatible> extends api.Database<V> {
   speculative(): SpeculativeReads<V>;
   /** With the access `reserved`, the view also includes the reserved keys (`reserved-rows.ts`). */
   withValues<T>(codec: ValueCodec<T>, access?: KeyAccess): Database<T>;
+  /** Returns a view whose transactions use the service that `wrap` returns. */
+  through(wrap: (service: TransactionService) => TransactionService): Database<V>;
 }
 
 /** Restores the internal type of a database that an application passes back to Althing. */
@@ -105,6 +107,11 @@ class RunnerDatabase<V> implements Database<V> {
     return new RunnerDatabase(this.#runner, this.#updates, codec, this.#ports, access);
   }
 
+  through(wrap: (service: TransactionService) => TransactionService): Database<V> {
+    const runner = new TransactionRunner(wrap(this.#runner.service), this.#ports);
+    return new RunnerDatabase(runner, this.#updates, this.#codec, this.#ports, this.#access);
+  }
+
   async transaction<R>(
     work: (tx: DatabaseTransaction<V>) => R | Promise<R>,
     options: TransactionOptions = {},
@@ -126,11 +133,7 @@ class RunnerDatabase<V> implements Database<V> {
     if (Number.isNaN(ms)) throw invalid("read a snapshot", "asOf must be a valid Date");
     const { service } = this.#runner;
     const at = await this.#runner.run(() => pastTimestamp(service, this.#ports.clock, ms * 1_000), options);
-    const runner = new TransactionRunner(transactionsAt(service, at), this.#ports);
-    return await new RunnerDatabase(runner, this.#updates, this.#codec, this.#ports, this.#access).snapshot(
-      work,
-      options,
-    );
+    return await this.through(() => transactionsAt(service, at)).snapshot(work, options);
   }
 
   get<T extends V = V>(key: Key, options?: WaitOptions): Promise<T | undefined> {

@@ -8,6 +8,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import { forLongReads } from "../../database/long-reads.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -167,6 +168,8 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly joined: JoinedWrites;
   readonly #parts: StoreParts;
   readonly #node: string;
+  /** For adding up the usage of a folder. */
+  readonly #longReads: Database<Uint8Array>;
   readonly #buckets: BucketTable;
   readonly #uploads: Uploads;
   readonly #garbage: Garbage;
@@ -177,6 +180,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   constructor(options: ObjectStoreOptions) {
     const { masterKeys, clock, random, kernels, observer, tasks, node, requireSessions, tuning = {} } = options;
     const database = options.database.withValues(storedRows);
+    this.#longReads = forLongReads(database, { clock, random });
     const newId = idsOf(random);
     const names = new NameTree(NAMES, newId, (rows, root, id) => new InodeIndex(rows, root).placeFolder(id, undefined));
     const { blobBytes = BLOB_BYTES_MAX } = tuning;
@@ -199,7 +203,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     const locks = new ObjectLocks(clock, options.timeBounds);
     const events = new ObjectEvents({ clock, random }, tuning.movedMax);
     const countingAs = (counter: string): Pick<StoreParts, "versions" | "quotas"> => {
-      const quotas = new FolderQuotas({ ...own, node: counter });
+      const quotas = new FolderQuotas({ ...own, database: this.#longReads, node: counter });
       return {
         quotas,
         versions: new ObjectVersions({ clock, names, layouts, locks, events, quotas, node: counter, newId }),
@@ -605,8 +609,8 @@ class DatabaseObjectStore implements OpenObjectStore {
 
   /** Includes all versions. A bucket or a folder with a quota takes a few row reads; other folders are scanned. */
   async usage(bucket: string, prefix = ""): ReturnType<ObjectStore["usage"]> {
-    const { database, quotas } = this.#parts;
-    return await database.snapshot(async (snapshot) => {
+    const { quotas } = this.#parts;
+    return await this.#longReads.snapshot(async (snapshot) => {
       const row = await bucketIn(snapshot, bucket);
       if (prefix === "") {
         const pendingBytes = await this.#pending.bytesOf(snapshot, bucket);

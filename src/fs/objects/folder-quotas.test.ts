@@ -1,7 +1,8 @@
 /** Quotas of folders. `object-model.test.ts` compares what they count with flat lists, after any requests. */
 import { describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
-import { sleep } from "../../ports/clock.ts";
+import { SnapshotHolds } from "../../database/held-snapshot.ts";
+import { type Clock, sleep } from "../../ports/clock.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import type { ObjectStore, QuotaLimits } from "./object-store.ts";
 
@@ -166,4 +167,28 @@ test("a quota ends when its limits are removed, and leaves no rows when its buck
   await world.until(world.store.deleteBucket("photos"));
   await world.cluster.pass(1_000);
   expect(await world.cluster.collect(world.cluster.db.scan({ prefix: ["fs"] }))).toEqual([]);
+});
+
+test.each(["usage", "quota"])("a slow sum for the %s of a folder holds the GC horizon until it ends", async (use) => {
+  const world = await withBucket();
+  const { cluster } = world;
+  const { clock } = cluster.link;
+  await world.until(Promise.all(Array.from({ length: 520 }, (_, i) => world.put(`a/${i % 40}/${i}`, "x"))), 600_000);
+  const slow: Clock = {
+    sliceUnits: clock.sliceUnits,
+    monotonicMs: () => clock.monotonicMs(),
+    wallMs: () => clock.wallMs(),
+    timer: (ms, callback) => clock.timer(ms, callback),
+    afterIteration: (callback) => clock.afterIteration(callback),
+    laterIteration: (callback) => void clock.timer(100_000, callback),
+  };
+  const store = world.open({ clock: slow });
+  const holds = new SnapshotHolds(cluster.db, { clock, observer: world.observer });
+  const summing: Promise<unknown> =
+    use === "usage" ? store.usage("photos", "a/") : store.changeFolderQuota("photos", "a/", () => ({ objects: 999 }));
+  await cluster.pass(150_000);
+  expect(await world.until(holds.oldest())).toBeDefined();
+  await world.until(summing, 600_000);
+  await cluster.pass(1_000);
+  expect(await world.until(holds.oldest())).toBeUndefined();
 });

@@ -1,5 +1,6 @@
 /** Erasure coding on one node: wires the components of `fs/erasure/`. */
 import type { Database } from "../../database/database.ts";
+import { forLongReads } from "../../database/long-reads.ts";
 import type { BlobNodes } from "../../fs/contents/blob-nodes.ts";
 import type { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { combineSimd } from "../../fs/erasure/combine-simd.ts";
@@ -21,7 +22,7 @@ export interface ErasureTuning {
 }
 
 export interface NodeErasureOptions extends ErasureTuning {
-  readonly ports: Pick<Ports, "clock" | "observer">;
+  readonly ports: Pick<Ports, "clock" | "observer" | "random">;
   readonly database: Database;
   readonly local: LocalBlobs;
   readonly nodes: ShardNodes & Pick<BlobNodes, "put">;
@@ -54,7 +55,7 @@ export function nodeErasure(options: NodeErasureOptions): NodeErasure {
     ...{ ports, nodes, placement, combine, blobBytes, codedBytesMin },
     pieces: new LocalPieces(clock, () => local.store()),
     policies: () => policies.refresh(),
-    withBuckets: (work) => withBuckets(database, work),
+    withBuckets: (work) => withBuckets(forLongReads(database, ports), work),
     fetchedCopies: () => contents().fetcher.fetchedCount,
     readBlob: (id) => contents().readBlob(id),
     recycle: (part) => local.readBuffers.release(part),

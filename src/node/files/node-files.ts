@@ -9,6 +9,7 @@ import { Scope } from "../../base/scope.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { Database } from "../../database/database.ts";
+import { forLongReads } from "../../database/long-reads.ts";
 import { jsonValues } from "../../database/value-codec.ts";
 import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
@@ -204,7 +205,7 @@ export class NodeFiles implements BlobExport {
       fetcher: contents.fetcher,
       shards: erasure.upkeep,
       heldRepair,
-      references: () => references(database, ports.clock),
+      references: () => references(forLongReads(database, ports), ports.clock),
       liveSessions: () => liveSessions(database, (node) => placement.allNodes.some((id) => id === node)),
       sessionCount: countSessions,
       renewSession: () => {
