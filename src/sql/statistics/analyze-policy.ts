@@ -11,8 +11,8 @@ const SCALE_FACTOR = 0.1;
 const DUTY_CYCLE = 0.05;
 /** A table that has doubled, and gained this many rows, does not wait for the interval. */
 const GROWTH_ROWS_MIN = 1_000;
-/** After this time a node that has claimed a table counts as failed. */
-const CLAIM_MS: number = 10 * 60_000;
+/** A node that has not renewed its claim on a table for this long counts as failed. */
+export const CLAIM_MS: number = 10 * 60_000;
 
 export const isAutoAnalyzed = ({ parameters }: Table): boolean =>
   !/^(f|off|n|0)/i.test(parameters?.["autovacuum_enabled"] ?? "");

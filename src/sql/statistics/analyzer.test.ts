@@ -4,6 +4,7 @@ import type { ObservedEvent } from "../../ports/observer.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
 import { defaultBatchSizes } from "../storage/batch-sizes.ts";
+import { CLAIM_MS } from "./analyze-policy.ts";
 
 const INTERVAL_MS = 8_000;
 
@@ -107,6 +108,23 @@ test("auto-analyze/changes-kept: rows that change during an analysis lead to ano
   paused.resolve();
   expect(await pass(2 * INTERVAL_MS)).toBe("t 20"); // the next one waits twenty times as long as this one took
   expect(await pass(80_000)).toBe("t 100");
+});
+
+test("an analysis that takes longer than a claim lasts is not repeated by another node", async () => {
+  let gate: PromiseWithResolvers<void> | undefined;
+  const { server, session, pass } = await cluster({ pause: () => gate?.promise ?? Promise.resolve() });
+  await session.run(`${TABLE}; ${fill(1, 20)}`);
+  const first = (gate = Promise.withResolvers());
+  expect(await pass(CLAIM_MS - 60_000)).toBe("");
+  gate = Promise.withResolvers();
+  first.resolve();
+  expect(await pass(120_000)).toBe("");
+  const other = await server.connect(server.newServer(2, { analyzeMs: INTERVAL_MS }));
+  await other.run(fill(21, 100));
+  await pass(INTERVAL_MS);
+  expect(await other.run("SELECT autoanalyze_count FROM pg_stat_user_tables")).toEqual(["0"]);
+  gate.resolve();
+  expect(await pass(1_000)).toBe("t 20");
 });
 
 test("auto-analyze/own-catalog: a table gets a new enum value while another one is analyzed", async () => {

@@ -24,7 +24,7 @@ import { defaultBatchSizes } from "../storage/batch-sizes.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import { dueAtMs, isAutoAnalyzed, thresholdOf } from "./analyze-policy.ts";
+import { CLAIM_MS, dueAtMs, isAutoAnalyzed, thresholdOf } from "./analyze-policy.ts";
 import { StatisticsStore, type TableActivity } from "./statistics-store.ts";
 import { type SampleSource, statisticsOf } from "./table-sample.ts";
 
@@ -38,6 +38,7 @@ const REPORTED_SHARE = 1 / 8;
  * ANALYZE may store statistics before the transaction that creates the table commits, so such rows are kept a while.
  */
 const UNUSED_MS = 3_600_000;
+const RENEW_MS = CLAIM_MS / 4;
 const REMOVED_TABLES_MAX = 1_000;
 
 /** The rows that this node has changed and not reported. */
@@ -268,7 +269,8 @@ export class Analyzer {
   }
 
   async #analyzeIfClaimed(database: Oid, table: Table): Promise<void> {
-    const nowMs = Math.round(this.#options.clock.wallMs());
+    const { clock } = this.#options;
+    const nowMs = Math.round(clock.wallMs());
     const claim = await this.#store.update(database, table.rows.storage, (before) =>
       before !== undefined && dueAtMs(table, before, this.#intervalMs) <= nowMs
         ? { ...before, claimedAtMs: nowMs }
@@ -276,9 +278,16 @@ export class Analyzer {
     );
     if (claim === undefined) return; // another node was faster
     const transaction = this.#transaction();
+    let renewAtMs = clock.monotonicMs() + RENEW_MS;
+    const renew = async (): Promise<void> => {
+      renewAtMs = clock.monotonicMs() + RENEW_MS;
+      const renewed = (before: TableActivity | undefined): TableActivity | undefined =>
+        before?.claimedAtMs === undefined ? undefined : { ...before, claimedAtMs: Math.round(clock.wallMs()) };
+      await this.#store.update(database, table.rows.storage, renewed).catch(ignoreSqlError);
+    };
     const pause = (): Promise<void> | undefined => {
       if (this.task.signal.aborted) throw new SqlError("57P01", "the node is shutting down");
-      return this.#options.pause?.();
+      return clock.monotonicMs() >= renewAtMs ? renew() : this.#options.pause?.();
     };
     this.running.add(transaction);
     try {
