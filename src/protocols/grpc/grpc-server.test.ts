@@ -746,6 +746,18 @@ describe("connections", () => {
     expect(seen.observed.map((one) => one.type)).toContain("client-keepalive-timeout");
   });
 
+  it("stay open while a ping waits behind a large response (grpc/keepalive)", async () => {
+    await open({ keepaliveMs: 200, keepaliveTimeoutMs: 500 });
+    await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] });
+    const socket = lastSocket as Socket;
+    // The acknowledgement of a ping is not read from now on, and the response seems to be in transit.
+    Object.defineProperty(socket, "bytesWritten", { value: socket.bytesWritten + 1_000_000 });
+    socket.pause();
+    await new Promise((resolve) => setTimeout(resolve, 1_500));
+    expect(socket.destroyed).toBe(false);
+    socket.resume();
+  });
+
   it("are closed if the client floods pings", async () => {
     await open();
     await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] });

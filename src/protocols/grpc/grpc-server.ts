@@ -7,7 +7,8 @@
  *     resets and pings.
  * grpc/bounded-arrivals. A call needs no credentials until its request has arrived. So it has a timeout, and at the
  *     limit of such calls the oldest one ends early.
- * grpc/keepalive. A connection that does not acknowledge a ping is closed. So is one that sends no SETTINGS.
+ * grpc/keepalive. A connection that does not acknowledge a ping is closed. So is one that sends no SETTINGS. A ping
+ *     waits behind the responses that are in transit, so its timeout grows with the bytes sent since the last one.
  * grpc/require-leader. A client can require a leader with the header `hasleader`. When this node has known no leader
  *     for `leaderlessMs`, new calls of such a client are rejected and its streams end. Otherwise a watch on a
  *     partitioned node would get no events, and its client would not try another node. A short election does not
@@ -88,16 +89,22 @@ const ARRIVING_MAX = 20_000;
 const UNREAD_STREAMS_MAX = 50_000;
 const UNSENT_HEADER_BYTES_MAX = 64 * 1024 * 1024;
 const REFILL_MS = 1_000;
+/** grpc/keepalive: the slowest link that is allowed for, and the longest extension of the timeout. */
+const SLOW_BYTES_PER_MS = 10;
+const TRANSIT_MS_MAX = 600_000;
 /** This many checks in a row must find no leader, as in etcd. */
 const LEADERLESS_CHECKS = 3;
 const NO_LEADER = grpcStatus(etcdErrors.NO_LEADER.grpc, etcdErrors.NO_LEADER.text);
 
 interface Connection {
   readonly http2: Http2Connection<PreparedCall>;
+  readonly socket: Socket;
   readonly unread: ByteBudget;
   readonly handshake: NodeJS.Timeout;
   /** The timeout of our ping; undefined if none is outstanding. */
   pingTimer: NodeJS.Timeout | undefined;
+  /** The bytes that were written before the last ping. */
+  pingedBytes: number;
 }
 
 export class GrpcServer {
@@ -178,7 +185,14 @@ export class GrpcServer {
     const handshake = setTimeout(() => {
       if (!http2.hasSettings) http2.destroy();
     }, this.#options.handshakeMs ?? 10_000).unref();
-    const connection: Connection = { http2, unread: unreadResponses, handshake, pingTimer: undefined };
+    const connection: Connection = {
+      http2,
+      socket,
+      unread: unreadResponses,
+      handshake,
+      pingTimer: undefined,
+      pingedBytes: 0,
+    };
     this.#connections.add(connection);
     this.#bySocket.set(socket, http2);
   }
@@ -233,12 +247,16 @@ export class GrpcServer {
   }
 
   #pingAll(): void {
+    const { keepaliveTimeoutMs = 20_000 } = this.#options;
     for (const connection of this.#connections) {
       if (connection.pingTimer !== undefined) continue;
+      const { bytesWritten } = connection.socket;
+      const transitMs = Math.min(TRANSIT_MS_MAX, (bytesWritten - connection.pingedBytes) / SLOW_BYTES_PER_MS);
+      connection.pingedBytes = bytesWritten;
       connection.pingTimer = setTimeout(() => {
         this.#options.observer.observe({ type: "client-keepalive-timeout", level: "info" });
         connection.http2.destroy();
-      }, this.#options.keepaliveTimeoutMs ?? 20_000).unref();
+      }, keepaliveTimeoutMs + transitMs).unref();
       connection.http2.ping(() => {
         clearTimeout(connection.pingTimer);
         connection.pingTimer = undefined;
