@@ -344,6 +344,11 @@ export type Statement = ByteLimit &
          * Only in the process of the gateway.
          */
         readonly unlocksIfFound?: boolean;
+        /**
+         * The read does not wait for a lock. The result is `declined`, and no new lock is kept, unless one request to
+         * each tablet grants them all. Only in the process of the gateway.
+         */
+        readonly isIfFree?: boolean;
         /** For each lock; default: the transaction's `lockMs`. */
         readonly waitMs?: number;
       }

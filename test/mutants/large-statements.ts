@@ -2,6 +2,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const largeWrites = "src/sql/dml/large-writes.test.ts";
+const conflictBatch = "src/sql/dml/conflict-batch.test.ts";
 const boundaries = "src/sql/dml/batch-boundaries.test.ts";
 
 export const largeStatementMutants: readonly Mutant[] = [
@@ -172,5 +173,51 @@ export const largeStatementMutants: readonly Mutant[] = [
       },
     ],
     why: "COPY reorders the rows of a table without a primary key, and has to sort them",
+  },
+  {
+    name: "declined-upsert-keeps-locks",
+    engine: "unit",
+    invariant: "conflict-batch/all-or-none",
+    test: conflictBatch,
+    edits: [
+      {
+        file: "src/txn/gateway/statement-run.ts",
+        find: "[...unlocks, ...this.#state.dropLocks(this.#lockPosition), ...done(DECLINED)]",
+        replace: "done(DECLINED)",
+      },
+    ],
+    why: "an upsert waits for a row while it holds the keys of later rows, and can deadlock",
+  },
+  {
+    name: "upsert-uses-changed-entry",
+    engine: "unit",
+    invariant: "conflict-batch/all-or-none",
+    test: conflictBatch,
+    edits: [{ file: "src/sql/dml/conflict-batch.ts", find: " && (await this.#areUnchanged(found))", replace: "" }],
+    why: "an upsert fails because a unique value has moved to another row",
+  },
+  {
+    name: "upsert-uses-values-after-flush",
+    engine: "unit",
+    invariant: "conflict-batch/current",
+    test: conflictBatch,
+    edits: [
+      {
+        file: "src/sql/dml/conflict-batch.ts",
+        find: "this.#statement.writes.sendCount === this.#sendCount && ",
+        replace: "",
+      },
+    ],
+    why: "an upsert does not find the rows that it has sent",
+  },
+  {
+    name: "skipped-row-keeps-lock",
+    engine: "unit",
+    invariant: "conflict-batch/same-locks",
+    test: conflictBatch,
+    edits: [
+      { file: "src/sql/dml/on-conflict.ts", find: "if (others.length > 0 || (owner", replace: "if (false && (owner" },
+    ],
+    why: "DO NOTHING blocks the inserters of a key that it has not inserted",
   },
 ];

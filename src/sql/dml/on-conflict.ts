@@ -8,6 +8,7 @@
 
 import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
+import { keyName } from "../../txn/key-name.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { inheritedIndex } from "../catalog/partitions.ts";
 import type { Index, Table } from "../catalog/relation.ts";
@@ -22,6 +23,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import { AffectedRows, affectedTwice } from "./affected-rows.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { tableFields } from "./change-work.ts";
+import { ConflictBatch, type ConflictKeys } from "./conflict-batch.ts";
 import { isExclusion, wouldConflict } from "./exclusion-checks.ts";
 import { flushWrites, sendWrites } from "./large-writes.ts";
 import { checkNotNested } from "./nested-changes.ts";
@@ -49,12 +51,9 @@ export function planConflict(
   if (clause.action !== "ONCONFLICT_UPDATE") {
     return async (rows, execution) => {
       const written: SqlRow[] = [];
-      for (const row of rows) {
-        await flushWrites(execution);
-        const found = siteOf(row, execution);
-        const site = found instanceof Promise ? await found : found;
-        const entries = await arbiterEntries(row, site, execution);
-        if (entries === "own" || (await findConflict(entries, site.writer.table, execution)) !== undefined) continue;
+      for await (const proposed of proposedRows(rows, { siteOf, strength: undefined, isRowByRow: false }, execution)) {
+        const { row, site } = proposed;
+        if (isOwn(proposed, execution) || (await findConflict(proposed, execution)) !== undefined) continue;
         if (site.arbiters.some(isExclusion) && (await isExcluded(row, site, execution))) continue;
         written.push([...row, 0, await writer.insert(row, execution)]);
       }
@@ -69,14 +68,13 @@ export function planConflict(
     assignments(writer, update.assigned, context, { mayMove: false }),
   );
   const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
+  const batches: BatchPlan = { siteOf, strength, isRowByRow: change.binding.callsVolatile };
   return async (rows, execution) => {
     const written: SqlRow[] = [];
     const affected = (execution.work.affected ??= new AffectedRows());
-    for (const row of rows) {
-      await flushWrites(execution);
-      const routed = siteOf(row, execution);
-      const site = routed instanceof Promise ? await routed : routed;
-      const found = await lockExisting(await arbiterEntries(row, site, execution), site, strength, execution);
+    for await (const proposed of proposedRows(rows, batches, execution)) {
+      const { row, site } = proposed;
+      const found = await lockExisting(proposed, strength, execution);
       if (found === undefined) {
         const key = await writer.insert(row, execution);
         affected.written(key);
@@ -108,12 +106,10 @@ interface ConflictSite extends Readonly<Record<"toLeaf" | "fromLeaf", (row: SqlR
   loader?: RowLoader;
 }
 
+type SiteOf = (row: SqlRow, execution: ChangeExecution) => MaybePromise<ConflictSite>;
+
 /** `arbiters`: undefined for all keys, including those that only a partition has. */
-function conflictSites(
-  root: TableWriter,
-  arbiters: readonly Index[] | undefined,
-  { catalog }: PlanContext,
-): (row: SqlRow, execution: ChangeExecution) => MaybePromise<ConflictSite> {
+function conflictSites(root: TableWriter, arbiters: readonly Index[] | undefined, { catalog }: PlanContext): SiteOf {
   const arbitersIn = (table: Table): readonly Index[] =>
     arbiters?.flatMap(({ oid }) => inheritedIndex(catalog, table, oid) ?? []) ?? arbitersOf({}, table, () => []);
   const { partitions } = root;
@@ -135,12 +131,95 @@ function conflictSites(
 const transactionId = ({ environment }: ChangeExecution): number =>
   Math.max(1, Number(BigInt.asUintN(31, environment.transactionTimestamp)));
 
-/** The entries that the row would have in the arbiter indexes. `own`: this statement has just inserted one of them. */
+/** A row that is proposed for insertion. */
+interface ProposedRow {
+  readonly row: SqlRow;
+  readonly site: ConflictSite;
+  /** Its entries in the arbiter indexes. */
+  readonly entries: readonly TableEntry[];
+  readonly batch?: ConflictBatch | undefined;
+}
+
+interface BatchPlan {
+  readonly siteOf: SiteOf;
+  /** As for `ConflictBatch.lock`. */
+  readonly strength: LockStrength | undefined;
+  /** A function may wait for other locks between two rows. */
+  readonly isRowByRow: boolean;
+}
+
+/** Yields the rows, each with the batch that has locked its keys, if any. */
+async function* proposedRows(
+  rows: readonly SqlRow[],
+  { siteOf, strength, isRowByRow }: BatchPlan,
+  execution: ChangeExecution,
+): AsyncGenerator<ProposedRow> {
+  const { statement, session } = execution;
+  const known: ProposedRow[] = [];
+  const proposedAt = async (at: number): Promise<ProposedRow> => {
+    const row = rows[at] as SqlRow; // in bounds
+    const site = known[at]?.site ?? (await siteOf(row, execution));
+    return (known[at] ??= { row, site, entries: await arbiterEntries(row, site, execution) });
+  };
+  /** The rows from `from` on that can be locked together. They end before `end`, which is after `from`. */
+  const membersOf = async (from: number, to: number): Promise<{ members: ConflictKeys[]; end: number }> => {
+    const members: ConflictKeys[] = [];
+    const owners = new Map<string, ConflictKeys>();
+    let end = from;
+    for (; end < to && owners.size < session.batchSizes.keys; end++) {
+      const proposed = await proposedAt(end);
+      if (proposed.site.arbiters.some(isExclusion)) break;
+      const member = conflictKeys(proposed, strength !== undefined, execution);
+      if (member.keys.length === 0 || isOwn(proposed, execution)) continue;
+      const names = member.keys.map(keyName);
+      const [owner, ...others] = new Set(names.map((name) => owners.get(name)));
+      // conflict-batch/same-locks: the keys that this row needs depend on the outcome of an earlier one.
+      if (others.length > 0 || (owner !== undefined && owner.keys.length > names.length)) break;
+      if (owner !== undefined) continue;
+      for (const name of names) owners.set(name, member);
+      members.push(member);
+    }
+    return { members, end: Math.max(end, from + 1) };
+  };
+  for (let at = 0, size = session.batchSizes.keys; at < rows.length; ) {
+    await flushWrites(execution);
+    const from = at;
+    const to = isRowByRow || statement.hasNestedStatements ? at + 1 : Math.min(rows.length, at + size);
+    const { members, end } = to > at + 1 ? await membersOf(at, to) : { members: [], end: to };
+    const batch = members.length > 1 ? await ConflictBatch.lock(statement, members, strength) : undefined;
+    do {
+      yield { ...(await proposedAt(at++)), batch };
+      if (at < end) await flushWrites(execution);
+    } while (at < end && batch?.isCurrent !== false);
+    // Large rows are sent often, and each time the rest of the batch has been read in vain.
+    size = Math.min(2 * (at < end ? at - from : size), session.batchSizes.keys);
+  }
+}
+
+/** `locksRow`: an existing row will be locked. */
+function conflictKeys({ site, entries }: ProposedRow, locksRow: boolean, { writes }: ChangeExecution): ConflictKeys {
+  const { rows } = site.writer.table;
+  const present = entries.filter(({ key }) => !writes.hasRemoved(key));
+  const rowAt = (at: number): Uint8Array | undefined =>
+    present[at]?.index.storage === rows.storage ? present[at].key : undefined;
+  return {
+    keys: present.map(({ key }) => key),
+    // The entry of the primary key is the row, so one lock is enough whether it exists or not.
+    isRow: locksRow && entries.length === 1 && rowAt(0) !== undefined,
+    rowOf: (at, value) => rowAt(at) ?? rowOfEntry(rows, value),
+  };
+}
+
+/** Whether this statement has just inserted one of the row's entries. */
+const isOwn = ({ entries }: ProposedRow, { work }: ChangeExecution): boolean =>
+  entries.some(({ key }) => work.hasInserted(key));
+
+/** The entries that the row would have in the arbiter indexes. */
 async function arbiterEntries(
   row: SqlRow,
   { arbiters, writer, toLeaf }: ConflictSite,
   execution: ChangeExecution,
-): Promise<readonly TableEntry[] | "own"> {
+): Promise<readonly TableEntry[]> {
   const isDeferrable = (index: Index): boolean =>
     isExclusion(index)
       ? writer.table.constraints.some((it) => "index" in it && it.index === index.oid && it.isDeferrable)
@@ -154,8 +233,7 @@ async function arbiterEntries(
     });
   }
   const entries = await writer.allEntries(toLeaf(row), execution, EMPTY_BYTES); // only their keys are used
-  const matching = entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
-  return matching.some(({ key }) => execution.work.hasInserted(key)) ? "own" : matching;
+  return entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
 }
 
 /** Whether an EXCLUDE constraint among the arbiters rejects the row. Its groups stay locked (exclusion/no-conflict). */
@@ -174,42 +252,39 @@ async function isExcluded(
 
 /** Returns the first entry that exists, with its row's key. undefined: none exists, and all are locked. */
 async function findConflict(
-  entries: readonly TableEntry[],
-  { rows }: Table,
-  { writes }: ChangeExecution,
+  proposed: ProposedRow,
+  execution: ChangeExecution,
 ): Promise<{ readonly entry: Uint8Array; readonly key: Uint8Array } | undefined> {
-  const keys = entries.map(({ key }) => key).filter((key) => !writes.hasRemoved(key));
-  const found = await writes.reserve(keys);
-  for (const { key: entry, index } of entries) {
-    const value = found[keys.indexOf(entry)];
-    if (value !== undefined) return { entry, key: index.storage === rows.storage ? entry : rowOfEntry(rows, value) };
+  const conflict = conflictKeys(proposed, false, execution);
+  const found = proposed.batch?.reserved(conflict.keys) ?? (await execution.writes.reserve(conflict.keys));
+  for (const [at, entry] of conflict.keys.entries()) {
+    const value = found[at];
+    if (value !== undefined) return { entry, key: conflict.rowOf(at, value) };
   }
   return undefined;
 }
 
 /** Locks the row that has one of the entries. undefined: there is none, and the entries are locked instead. */
 async function lockExisting(
-  entries: readonly TableEntry[] | "own",
-  site: ConflictSite,
+  proposed: ProposedRow,
   strength: LockStrength,
   execution: ChangeExecution,
 ): Promise<{ readonly key: Uint8Array; readonly stored: Uint8Array; readonly before: SqlRow } | undefined> {
-  if (entries === "own") throw affectedTwice();
+  if (isOwn(proposed, execution)) throw affectedTwice();
+  const { site, batch } = proposed;
   const { writer } = site;
   const loader = (site.loader ??= writer.loader("all"));
-  const { table } = writer;
   const { writes, statement, environment, pause } = execution;
-  const [first] = entries;
-  // The entry of the primary key is the row, so one lock is enough whether it exists or not.
-  const isRow = entries.length === 1 && first?.index.storage === table.rows.storage && !writes.hasRemoved(first.key);
+  const { keys, isRow } = conflictKeys(proposed, true, execution);
+  const row = isRow ? keys[0] : undefined;
   for (let last: Uint8Array | undefined; ; ) {
-    const conflict = isRow ? { entry: first.key, key: first.key } : await findConflict(entries, table, execution);
+    const conflict = row === undefined ? await findConflict(proposed, execution) : { entry: row, key: row };
     if (conflict === undefined) return undefined;
     const { entry, key } = conflict;
     if (writes.hasReplaced(key)) throw affectedTwice();
     // A row changes its entries only under its lock, which this transaction must have lost.
     if (last !== undefined && equalBytes(last, key)) throw concurrentUpdate();
-    const [stored] = await writes.getLocked([key], strength);
+    const [stored] = batch?.locked(key) ?? (await writes.getLocked([key], strength));
     const loaded = stored && loader.values(stored, { environment, pause, reads: newestChunks(statement) });
     const before = loaded instanceof Promise ? await loaded : loaded;
     const found = stored && before && { key, stored, before };

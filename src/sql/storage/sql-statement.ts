@@ -332,6 +332,40 @@ export class SqlStatement implements StatementWrites {
     }
   }
 
+  /** Like `reserve`, without waiting. undefined: a key is busy or the values are large, and no new lock is kept. */
+  reserveIfFree(keys: readonly Uint8Array[]): Promise<StoredValues | undefined> {
+    return this.#readIfFree(keys, INSERT_STRENGTH, true);
+  }
+
+  /** The same for `getLocked`. */
+  getLockedIfFree(keys: readonly Uint8Array[], lock: LockStrength): Promise<StoredValues | undefined> {
+    return this.#readIfFree(keys, lock, false);
+  }
+
+  async #readIfFree(
+    keys: readonly Uint8Array[],
+    lock: LockStrength,
+    unlocksIfFound: boolean,
+  ): Promise<StoredValues | undefined> {
+    if (keys.length === 0) return [];
+    if (this.#hasLong(keys)) return undefined;
+    const { isLatest } = this.#context;
+    const result = await this.#context.run({ type: "read", keys, lock, unlocksIfFound, isIfFree: true, isLatest });
+    return result.type === "declined" ? undefined : valuesOf(result);
+  }
+
+  /**
+   * If `lock` resolves with false, the locks of its calls are released before the next wait (lock-order/spare-locks).
+   * That applies only at READ COMMITTED, and not to locks that have been flushed meanwhile.
+   */
+  async lockAllOrNone(lock: () => Promise<boolean>): Promise<boolean> {
+    const { locks } = this.#context;
+    const position = locks.lockPosition();
+    const isLocked = await lock();
+    if (!isLocked) locks.abandonLocks(position);
+    return isLocked;
+  }
+
   /**
    * Reads the newest values of rows that the same call locks or, without `lock`, that the transaction has written. This
    * needs no snapshot, and a later snapshot shows the same values. Returns undefined if a locked read is not possible.

@@ -69,6 +69,8 @@ interface Change {
 export class WriteSet {
   mode: WriteMode = "sorted";
   pending: PendingWrites | undefined;
+  /** Increases whenever buffered writes leave the map, so that `hasReplaced` and `hasRemoved` forget them. */
+  sendCount = 0;
   readonly #context: WriteContext;
   readonly #snapshot: SnapshotSource;
   readonly #changes = new Map<string, Change>();
@@ -235,6 +237,7 @@ export class WriteSet {
   }
 
   #clear(): void {
+    this.sendCount++;
     this.#changes.clear();
     this.#bytes = 0;
   }

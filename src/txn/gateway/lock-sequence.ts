@@ -42,6 +42,8 @@ export interface LockSequenceOptions {
   readonly windowMax: number | undefined;
   /** lock-order/on-conflict */
   readonly isArbiter: boolean;
+  /** No round waits, so the caller stops after one that leaves keys. */
+  readonly neverWaits: boolean;
 }
 
 export class LockSequence {
@@ -57,10 +59,12 @@ export class LockSequence {
   /** The key that the last round found busy. The next round waits for it. */
   #busy: RequestedLock | undefined;
   readonly #isArbiter: boolean;
+  readonly #neverWaits: boolean;
 
   constructor(state: TransactionState, requested: readonly RequestedLock[], options: LockSequenceOptions) {
     const windowMax = (options.isArbiter ? undefined : options.windowMax) ?? Number.POSITIVE_INFINITY;
     this.#isArbiter = options.isArbiter;
+    this.#neverWaits = options.neverWaits;
     this.#window = windowMax;
     this.#windowMax = windowMax;
     this.#state = state;
@@ -90,7 +94,8 @@ export class LockSequence {
     const state = this.#state;
     const next = this.#left.length <= this.#window ? this.#left : this.#left.slice(0, this.#window);
     const requested = this.#busy === undefined ? next : [this.#busy];
-    this.#isTryLock = longestMs > 0 && this.#busy === undefined && (requested.length > 1 || state.hasSpareLocks);
+    const waitsLater = longestMs > 0 && this.#busy === undefined && (requested.length > 1 || state.hasSpareLocks);
+    this.#isTryLock = this.#neverWaits || waitsLater;
     const waitMs = this.#isTryLock ? 0 : longestMs;
     const unlocks = waitMs > 0 && state.hasSpareLocks ? state.releaseSpareLocks() : undefined; // lock-order/spare-locks
     const { id: transaction, ids, options, lockEpoch: epoch } = state;

@@ -122,6 +122,10 @@ export class StatementRun {
     return this.#statement.type === "read" && this.#statement.unlocksIfFound === true;
   }
 
+  get #isIfFree(): boolean {
+    return this.#statement.type === "read" && this.#statement.isIfFree === true;
+  }
+
   get #excludesLockWait(): boolean {
     return this.#state.options.excludesLockWait === true;
   }
@@ -274,8 +278,9 @@ export class StatementRun {
   #lock(requested: readonly RequestedLock[], nowMs: number): readonly StatementEffect[] {
     if (requested.length === 0) return this.#locked();
     const windowMax = this.#statement.bytesMax === undefined ? undefined : LIMITED_LOCKS;
-    const isArbiter = this.#unlocksIfFound && this.#state.options.level === "read-committed";
-    return this.#lockRound(new LockSequence(this.#state, requested, { windowMax, isArbiter }), nowMs);
+    const neverWaits = this.#isIfFree;
+    const isArbiter = this.#unlocksIfFound && !neverWaits && this.#state.options.level === "read-committed";
+    return this.#lockRound(new LockSequence(this.#state, requested, { windowMax, isArbiter, neverWaits }), nowMs);
   }
 
   #lockRound(sequence: LockSequence, nowMs: number): readonly StatementEffect[] {
@@ -633,6 +638,8 @@ export class StatementRun {
     }
     if (this.#isTooLarge) return [...this.#state.restoreLocks(early), ...done(TOO_LARGE)];
     const unlocks = this.#state.restoreLocks(early);
+    if (this.#isIfFree && !sequence.isDone)
+      return [...unlocks, ...this.#state.dropLocks(this.#lockPosition), ...done(DECLINED)];
     return [...unlocks, ...(sequence.isDone ? this.#locked() : this.#lockRound(sequence, nowMs))];
   }
 

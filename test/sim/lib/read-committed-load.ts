@@ -25,7 +25,8 @@ const schema = `
   insert into post select i, 'größe-' || i, 0 from generate_series(1, ${POSTS.length}) i on conflict do nothing`;
 
 const slugOf = (id: number): string => `'größe-${id}'`;
-const upsert = (id: number): string => `insert into post values (${id}, ${slugOf(id)}, 0) on conflict`;
+const upsert = (...ids: readonly number[]): string =>
+  `insert into post values ${ids.map((id) => `(${id}, ${slugOf(id)}, 0)`).join(", ")} on conflict`;
 
 const replies: readonly ((id: number) => string)[] = [
   (id) => `insert into reply (post) values (${id})`,
@@ -36,6 +37,7 @@ const replies: readonly ((id: number) => string)[] = [
 const ignoredInserts: readonly ((id: number) => string)[] = [
   (id) => `${upsert(id)} do nothing`,
   (id) => `${upsert(id)} (slug) do nothing`,
+  () => `${upsert(...POSTS)} do nothing`,
 ];
 
 const increments: readonly ((id: number) => string)[] = [
@@ -65,6 +67,8 @@ function statementsOf({ random }: Client): readonly string[] {
   const listed = `id in (${[0, ...ids].join(", ")})`;
   if (random.chance(0.2)) statements.push(`select from post where ${listed} order by id for no key update`);
   if (random.chance(0.3)) statements.push(`update post set replies = replies + 1 where ${listed}`);
+  else if (ids.length > 1 && random.chance(0.5))
+    statements.push(`${upsert(...ids)} (${random.pick(["id", "slug"])}) do update set replies = post.replies + 1`);
   else statements.push(...ids.map((id) => random.pick(increments)(id)));
   if (random.chance(0.4)) statements.push(random.pick(visits));
   return [...statements, random.chance(0.1) ? "rollback" : "commit"];
