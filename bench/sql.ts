@@ -13,7 +13,7 @@ import { hardware } from "./lib/hardware.ts";
 import { alterPage } from "./lib/sql-alter.ts";
 import { applicationPart } from "./lib/sql-application.ts";
 import { badInputPage } from "./lib/sql-bad-input.ts";
-import { bulkPart, diskPart, initPart, scanPart } from "./lib/sql-bulk.ts";
+import { bulkPart, diskPart, initPart, scanPart, upsertPart } from "./lib/sql-bulk.ts";
 import { growthPart } from "./lib/sql-growth.ts";
 import { largeTablePage, measureLargeTable } from "./lib/sql-large-table.ts";
 import { migrationsPart } from "./lib/sql-migrations.ts";
@@ -45,6 +45,7 @@ function partsOf(directory: string, flags: { readonly scale: string; readonly ti
     ["sysbench", sysbenchPart],
     ["application", applicationPart],
     ["disk", diskPart],
+    ["upsert", upsertPart],
     ["growth", growthPart],
     ["restore", restorePart],
     ["migrations", migrationsPart],

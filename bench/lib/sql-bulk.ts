@@ -23,7 +23,7 @@ export function* eventLines(from: number, to: number): Generator<string> {
 
 export interface Step {
   readonly work: string;
-  readonly target: number;
+  readonly target?: number;
   readonly action: (system: System) => Promise<unknown>;
   /** Queries that must have the same results on both servers afterwards. */
   readonly checks: readonly string[];
@@ -75,6 +75,24 @@ export async function bulkPart(context: PartContext): Promise<void> {
     },
   ];
   for (const step of steps) await compareOnce(context, peer, step);
+}
+
+/** The first statement only inserts. Half of the rows of each other statement exist. */
+export async function upsertPart(context: PartContext): Promise<void> {
+  const peer = await context.startPeer();
+  const half = rowCountOf(context, 10_000);
+  for (const system of [context.own, peer])
+    await execute(system, "CREATE TABLE accounts (id int PRIMARY KEY, name text UNIQUE, version int, note text)");
+  const update = "DO UPDATE SET version = accounts.version + 1";
+  for (const [i, clause] of ["DO NOTHING", "(name) DO NOTHING", `(id) ${update}`, `(name) ${update}`].entries()) {
+    const ids = `generate_series(${i * half + 1}, ${(i + 2) * half}) i`;
+    const sql = `INSERT INTO accounts SELECT i, 'nöm ' || i, 0, repeat(md5(i::text), 4) FROM ${ids} ON CONFLICT ${clause}`;
+    await compareOnce(context, peer, {
+      work: `${figure(2 * half)} rows, ON CONFLICT ${clause.replace(/ SET .*/, "")}`,
+      action: (system) => execute(system, sql),
+      checks: ["SELECT count(*), sum(version::bigint * id), max(name), max(note) FROM accounts"],
+    });
+  }
 }
 
 async function loadEvents(systems: readonly System[], rows: number): Promise<void> {
