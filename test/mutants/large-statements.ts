@@ -194,7 +194,7 @@ export const largeStatementMutants: readonly Mutant[] = [
     invariant: "conflict-batch/all-or-none",
     test: conflictBatch,
     edits: [{ file: "src/sql/dml/conflict-batch.ts", find: " && (await this.#areUnchanged(found))", replace: "" }],
-    why: "an upsert fails because a unique value has moved to another row",
+    why: "an upsert is restarted or fails because a unique value has moved to another row",
   },
   {
     name: "upsert-uses-values-after-flush",

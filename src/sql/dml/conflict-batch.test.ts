@@ -80,7 +80,7 @@ describe.each(["do nothing", "(u) do nothing", `(id) ${UPDATE}`, `(u) ${UPDATE}`
 test("conflict-batch/same-locks: DO NOTHING keeps no lock for a row that it skips", async () => {
   const { sessions } = await evenRows();
   const [session, other] = sessions as [TestSession, TestSession];
-  const rows = "(1, 'a'), (2, 'b'), (3, 'c'), (3, 'd'), (5, 'e'), (7, 'é4')";
+  const rows = "(1, 'a'), (2, 'b'), (3, 'c'), (3, 'd'), (5, 'e'), (9, 'e'), (7, 'é4')";
   expect(await session.run(`begin; insert into t values ${rows} on conflict do nothing`)).toContain("INSERT 0 3");
   await other.run("set lock_timeout = '1s'");
   expect(await other.run("insert into t values (7, 'b'), (9, 'd'); delete from t where id in (2, 4)")).toEqual([
@@ -127,6 +127,7 @@ test.each([
     return await this.getLockedIfFree(keys, strength);
   });
   expect(await session.run(upsert(`(u) ${UPDATE}`, 1, 4))).toEqual(["INSERT 0 4"]);
+  expect(spy, "the statement is not restarted").toHaveBeenCalledTimes(2); // the second call is the one above
   expect(await other.run("select id, n from t where id <= 4 order by id")).toEqual([rows]);
 });
 
