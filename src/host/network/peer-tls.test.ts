@@ -171,3 +171,14 @@ test.each([
   expect([...pending]).toContain(member);
   expect(pending.size).toBe(64);
 });
+
+test("silent connections from many networks do not evict the handshakes of nodes that share an address", () => {
+  const pending = new UnauthenticatedConnections<{ readonly remoteAddress: string }>();
+  const members = [{ remoteAddress: "10.0.0.2" }, { remoteAddress: "10.0.0.2" }];
+  for (const member of members) {
+    pending.add(member);
+    pending.markActive(member);
+  }
+  for (let i = 0; i < 200; i++) pending.add({ remoteAddress: `10.0.1.${i}` });
+  expect([...pending].filter((connection) => members.includes(connection))).toHaveLength(2);
+});

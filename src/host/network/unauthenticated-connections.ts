@@ -2,10 +2,10 @@
  * Incoming connections that have not finished their handshake. Any host can open a connection, so their number is
  * limited, and a flood from a few other networks does not lock a member out.
  *
- * handshake/evict-oldest-silent. A new connection is always accepted. If there are too many, the oldest idle one is
- *     closed; one that has sent something is closed only if all have. So a returning member gets past a thousand idle
+ * handshake/evict-oldest-silent. A new connection is always accepted. If there are too many, an idle one is closed
+ *     first, and the oldest. While most are idle, no other is closed. So a returning member gets past a thousand idle
  *     connections: its first TLS record follows within a round trip.
- * handshake/evict-largest-network. Only the networks with the most connections lose one. Otherwise a host that sends
+ * handshake/evict-largest-network. Only the networks with the most candidates lose one. Otherwise a host that sends
  *     one byte on each of its connections would make a member's new connection the only idle one.
  */
 import { networkOf } from "../../base/ip-network.ts";
@@ -36,7 +36,7 @@ export class UnauthenticatedConnections<Connection extends { readonly remoteAddr
 
   /** handshake/evict-largest-network */
   #victim(): Connection | undefined {
-    const all = [...this.#idle, ...this.#active];
+    const all = this.#idle.size > this.#active.size ? [...this.#idle] : [...this.#idle, ...this.#active];
     const counts = new Map<string, number>();
     for (const [, network] of all) counts.set(network, (counts.get(network) ?? 0) + 1);
     const most = Math.max(...counts.values());
