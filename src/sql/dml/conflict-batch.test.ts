@@ -99,16 +99,20 @@ test("conflict-batch/all-or-none: an existing row is waited for without the key 
   expect(await server.until(waiting)).toEqual(["BEGIN", "INSERT 0 40"]);
 });
 
-test("a volatile function waits without the locks of later rows", async () => {
-  const { server, sessions } = await evenRows();
-  const [session, holder] = sessions as [TestSession, TestSession];
-  await holder.run("create function f() returns int language sql as 'select n from t where id = 40 for update'");
-  await holder.run("begin; select f()");
-  const waiting = session.start(upsert("(id) do update set n = f()", 1, 9));
-  await server.until(firstWait(server));
-  expect(await holder.run("update t set n = 1 where id = 8; commit")).toEqual(["UPDATE 1", "COMMIT"]);
-  expect(await server.until(waiting)).toEqual(["INSERT 0 9"]);
-});
+test.each(["f()", "default", "(select n from t where id = 40 for update)", "length(pg_advisory_xact_lock(40)::text)"])(
+  "SET n = %s waits without the locks of later rows",
+  async (value) => {
+    const { server, sessions } = await evenRows();
+    const [session, holder] = sessions as [TestSession, TestSession];
+    await holder.run("create function f() returns int language sql as 'select n from t where id = 40 for update'");
+    await holder.run("alter table t alter n set default f()");
+    await holder.run("begin; select f(), pg_advisory_xact_lock(40)");
+    const waiting = session.start(upsert(`(id) do update set n = ${value}`, 1, 9));
+    await server.until(firstWait(server));
+    expect(await holder.run("update t set n = 1 where id = 8; commit")).toEqual(["UPDATE 1", "COMMIT"]);
+    expect(await server.until(waiting)).toEqual(["INSERT 0 9"]);
+  },
+);
 
 test.each([
   [

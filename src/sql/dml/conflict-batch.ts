@@ -4,7 +4,7 @@
  * conflict-batch/same-locks. A batch keeps only the keys that its rows would lock one by one (`on-conflict.ts`).
  * conflict-batch/all-or-none. It never waits, and takes the locks that it keeps in one call. If a key is busy or has
  *     changed, it keeps none, and its rows are locked one by one. So statements that list their rows in the same order
- *     do not deadlock.
+ *     do not deadlock on their arbiter keys.
  * conflict-batch/current. The values do not include the statement's buffered writes. They are not used after it has
  *     sent those, or after a nested statement.
  */

@@ -27,7 +27,7 @@ import { ConflictBatch, type ConflictKeys } from "./conflict-batch.ts";
 import { isExclusion, wouldConflict } from "./exclusion-checks.ts";
 import { flushWrites, sendWrites } from "./large-writes.ts";
 import { checkNotNested } from "./nested-changes.ts";
-import { assignedKeys, assignments } from "./plan-update.ts";
+import { assignedKeys, assignments, assignmentsRunSql, defaultsOf } from "./plan-update.ts";
 import { isKey, type TableEntry, type TableWriter } from "./table-writer.ts";
 
 /** Writes the rows, and returns those that were inserted or updated. Each has its `xmax` and its key appended. */
@@ -63,12 +63,14 @@ export function planConflict(
   if (arbiters.some(isExclusion))
     throw new SqlError("42809", "ON CONFLICT DO UPDATE not supported with exclusion constraints");
   const update = change.conflict(clause, relation, table);
+  const defaults = defaultsOf(writer, update.assigned, context);
   const assign = withPolicyCheck(
     change.policyCheck(table, "update"),
-    assignments(writer, update.assigned, context, { mayMove: false }),
+    assignments(writer, update.assigned, context, { mayMove: false, defaults }),
   );
   const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
-  const batches: BatchPlan = { siteOf, strength, isRowByRow: change.binding.callsVolatile };
+  const isRowByRow = change.binding.hasSideEffects || assignmentsRunSql(change, writer, defaults, context);
+  const batches: BatchPlan = { siteOf, strength, isRowByRow };
   return async (rows, execution) => {
     const written: SqlRow[] = [];
     const affected = (execution.work.affected ??= new AffectedRows());
@@ -144,7 +146,7 @@ interface BatchPlan {
   readonly siteOf: SiteOf;
   /** As for `ConflictBatch.lock`. */
   readonly strength: LockStrength | undefined;
-  /** A function may wait for other locks between two rows. */
+  /** A function or a subquery may wait for other locks between two rows. */
   readonly isRowByRow: boolean;
 }
 
@@ -189,7 +191,8 @@ async function* proposedRows(
     const batch = members.length > 1 ? await ConflictBatch.lock(statement, members, strength) : undefined;
     do {
       yield { ...(await proposedAt(at++)), batch };
-      if (at < end) await flushWrites(execution);
+      // A flush may wait, with the locks of later rows. But updated rows may be much larger than the proposed ones.
+      if (at < end && (batch === undefined || strength !== undefined)) await flushWrites(execution);
     } while (at < end && batch?.isCurrent !== false);
     // Large rows are sent often, and each time the rest of the batch has been read in vain.
     size = Math.min(2 * (at < end ? at - from : size), session.batchSizes.keys);

@@ -31,12 +31,7 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
     change.policyCheck(table, "update"),
     assignments(writer, assigned, context, { defaults }),
   );
-  // `locksRows` now also covers the functions in the policies for new rows.
-  const assignRunsSql =
-    change.binding.locksRows ||
-    [...defaults.volatileRoutines, ...writer.volatileRoutines].some((routine) =>
-      mayRunSql(context.catalog, { routine }),
-    );
+  const assignRunsSql = assignmentsRunSql(change, writer, defaults, context);
   // As in PostgreSQL, the lock strength depends on the values, because many applications assign every column.
   const keys = assignedKeys(writer, assigned);
   const strengthOf = (row: SqlRow): LockStrength =>
@@ -84,7 +79,21 @@ export function assignedKeys(
 }
 
 /** The defaults of the columns that are SET to DEFAULT. */
-function defaultsOf({ table }: TableWriter, assigned: readonly Assigned[], context: PlanContext): ColumnDefaults {
+/** Whether computing a new row may write or lock. Call it after binding the policies for new rows. */
+export const assignmentsRunSql = (
+  { binding }: ChangeBinding,
+  writer: TableWriter,
+  defaults: ColumnDefaults,
+  { catalog }: PlanContext,
+): boolean =>
+  binding.locksRows ||
+  [...defaults.volatileRoutines, ...writer.volatileRoutines].some((routine) => mayRunSql(catalog, { routine }));
+
+export function defaultsOf(
+  { table }: TableWriter,
+  assigned: readonly Assigned[],
+  context: PlanContext,
+): ColumnDefaults {
   const positions = assigned
     .filter(({ isDefault }) => isDefault)
     .map(({ column }) => table.columns.findIndex(({ number }) => number === column));
