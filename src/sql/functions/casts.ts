@@ -161,7 +161,7 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
     );
   }
   if (from.element !== undefined && to.element !== undefined) return arrayCast(from.element, to.element, cast, context);
-  if (from.kind === "pseudo" && builtinNameOf(from) !== "record") return undefined;
+  if (from.kind === "pseudo" && !["record", "void"].includes(builtinNameOf(from))) return undefined;
   // I/O conversion: every type converts to and from text.
   const viaText: Convert = (environment, value, typmod, isExplicit) => {
     const parsed = to.parse(from.textOf(value, environment), -1, environment);
