@@ -21,14 +21,26 @@ export function float4Text(value: number, extraDigits = 1): string {
   if (!Number.isFinite(value)) return special(value);
   if (value === 0) return Object.is(value, -0) ? "-0" : "0";
   if (extraDigits <= 0) return withDigits(value, Math.max(1, 6 + extraDigits));
+  // The gap above a power of two is twice that below it, so the nearest decimal may miss where the next one fits.
+  const middle = Number.isInteger(Math.log2(Math.abs(value))) ? value * (1 + 2 ** -26) : undefined;
   for (let digits = 1; digits < 9; digits++) {
-    const text = roundedToEven(value, digits);
-    const decimal = Number(text);
-    const mirrored = 2 * decimal - value;
-    const isHalfway = decimal !== value && Math.fround(mirrored) === mirrored;
-    if (Math.fround(decimal) === value && !isHalfway) return formatDecimal(text, 6);
+    const nearest = roundedToEven(value, digits);
+    if (identifies4(nearest, value)) return formatDecimal(nearest, 6);
+    const other = middle?.toExponential(digits - 1);
+    if (other !== undefined && identifies4(other, value)) return formatDecimal(other, 6);
   }
   return formatDecimal(value.toExponential(8), 6);
+}
+
+/** Whether the decimal is strictly closer to `value` than to any other float4. */
+function identifies4(text: string, value: number): boolean {
+  const decimal = Number(text);
+  const mirrored = 2 * decimal - value;
+  if (decimal === value || Math.fround(mirrored) !== mirrored) return Math.fround(decimal) === value;
+  const isHalfway = Math.fround(decimal) === value || Math.fround(decimal) === mirrored;
+  // 7.038531e-26 is halfway only after it has been rounded to float8.
+  const exact = isHalfway ? parseNumeric(text) : undefined;
+  return exact !== undefined && sideOf(exact, decimal) === Math.sign(value - decimal);
 }
 
 /** Like toExponential, but rounds ties to even instead of up. */
@@ -126,7 +138,13 @@ export function nearestFloat4(double: number, original: () => Numeric | undefine
   const other = 2 * double - near;
   const exact = near !== double && Number.isFinite(other) && Math.fround(other) === other ? original() : undefined;
   if (exact === undefined) return near;
+  const side = sideOf(exact, double);
+  return side === 0 ? near : side > 0 ? Math.max(near, other) : Math.min(near, other);
+}
+
+/** The sign of `exact - double`. */
+function sideOf(exact: Numeric, double: number): number {
   const middle = exactNumeric(double);
   const difference = exact.coefficient * pow10(middle.scale) - middle.coefficient * pow10(exact.scale);
-  return difference === 0n ? near : difference > 0n ? Math.max(near, other) : Math.min(near, other);
+  return difference === 0n ? 0 : difference > 0n ? 1 : -1;
 }
