@@ -25,7 +25,7 @@ export interface TableCapture {
   /** The logs of slots, and those of the subscribers of this table or its ancestors. */
   readonly slotLogs: readonly string[];
   readonly tableLogs: readonly string[];
-  /** The numbers of the columns of the replica identity. Empty: it has none. */
+  /** The numbers of the columns of the replica identity. Empty: it has none, or the table has no columns. */
   readonly identity: readonly number[];
   /** The actions that are published, although subscribers could not identify the row. */
   readonly unidentified: readonly PublicationAction[];
@@ -104,8 +104,9 @@ function newCapture(catalog: Catalog, table: Table): TableCapture | undefined {
     table.replicaIdentity === "full"
       ? table.columns.map(({ number }) => number)
       : (identityIndex(table)?.key.flatMap(({ column }) => column ?? []) ?? []);
+  const hasIdentity = table.replicaIdentity === "full" || identity.length > 0;
   const lacksIdentity = ({ columns }: Membership): boolean =>
-    identity.length === 0 || (columns !== undefined && !identity.every((number) => columns.includes(number)));
+    !hasIdentity || (columns !== undefined && !identity.every((number) => columns.includes(number)));
   const unidentified = memberships
     .filter(lacksIdentity)
     .flatMap(({ publication }) => publication.actions.filter((it) => it === "update" || it === "delete"));

@@ -247,6 +247,16 @@ describe("the change feed", () => {
     expect(await storedRows()).toBe(0);
   });
 
+  it("publishes the deletions of a table without columns if its replica identity is full", async () => {
+    const { ok, last } = await setUp("create table t (); create publication p for table t");
+    await ok(createSlot("s"));
+    await ok("insert into t default values");
+    expect(await last("delete from t")).toMatch(/^55000 cannot delete from table "t"/);
+    await ok("alter table t replica identity full");
+    await ok("delete from t");
+    expect(await ok(peek("p"))).toBe("BRICBRDC");
+  });
+
   it("follows the actions, the column lists and the replica identity", async () => {
     const { ok, last, replica } =
       await setUp(`create table t (id int primary key, a int, secret int); create table bare (a int);
