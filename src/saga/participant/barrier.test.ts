@@ -244,6 +244,17 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
       await expect(passing).rejects.toThrow("a transient failure");
       expect(await service.pass("j", "action")).toMatchObject({ type: "done" });
     });
+    it.each([{ rowsAsArray: true }, { nestTables: true }, { nestTables: "_" }, { typeCast: false }])(
+      "barrier/action-once: gives the first response again with the pool options %j",
+      async (options) => {
+        const other = createPool({ uri: server.url, ...options });
+        const branch = { run: "k", branch: JSON.stringify(options), op: "action" } as const;
+        const pass = (): Promise<Passed> => mysqlBarrier(other).pass(branch, () => "Zoë 😀");
+        const passed = [await pass(), await pass()];
+        await other.end();
+        expect(passed).toEqual(["done", "repeated"].map((type) => ({ type, value: "Zoë 😀" })));
+      },
+    );
     it.each([0, 1])("mysql-barrier/no-autocommit: restores autocommit = %i", async (value) => {
       const single = createPool({ uri: server.url, connectionLimit: 1 });
       await single.query(`set autocommit = ${value}`);

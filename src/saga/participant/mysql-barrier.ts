@@ -14,7 +14,10 @@ import { type Barrier, type BarrierRows, barrierId, checkedTable, passBarrier } 
 
 /** The part of a `mysql2/promise` connection that the barrier uses. */
 export interface MysqlConnection {
-  query(text: string, values?: unknown): Promise<readonly [result: unknown, fields: unknown]>;
+  query(
+    statement: string | { readonly sql: string },
+    values?: unknown,
+  ): Promise<readonly [result: unknown, fields: unknown]>;
   release(): void;
   destroy(): void;
 }
@@ -147,6 +150,13 @@ interface WriteResult {
   readonly insertId: unknown;
 }
 
+/** Overrides the pool's options. A row in another format would make a duplicate request look like a late one. */
+const ROW_FORMAT = {
+  rowsAsArray: false,
+  nestTables: false,
+  typeCast: (field: { string(encoding: string): string | null }): string | null => field.string("utf8"),
+} as const;
+
 function rowsIn(connection: MysqlConnection, table: string, ids: readonly string[]): BarrierRows {
   const one = "gid = ? and branch_id = ? and op = ? and barrier_id = '01'";
   const write = async (text: string, values: readonly unknown[]): Promise<WriteResult> =>
@@ -162,7 +172,8 @@ function rowsIn(connection: MysqlConnection, table: string, ids: readonly string
       return affectedRows === 1;
     },
     find: async (op) => {
-      const [rows] = await connection.query(`select reason as \`by\`, result from ${table} where ${one}`, [...ids, op]);
+      const sql = `select reason as \`by\`, result from ${table} where ${one}`;
+      const [rows] = await connection.query({ sql, ...ROW_FORMAT }, [...ids, op]);
       // The columns of the line above
       return (rows as readonly { readonly by: string; readonly result: string | null }[])[0];
     },
