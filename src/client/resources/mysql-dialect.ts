@@ -34,6 +34,7 @@ export const errno = {
   unknownXid: 1397,
   wrongXaState: 1399,
   outsideXa: 1400,
+  resourceManagerError: 1401,
   rolledBack: 1402,
 } as const;
 
@@ -93,7 +94,11 @@ export class MysqlDialect implements Dialect {
           connection_id bigint unsigned) ENGINE = InnoDB`,
       );
     });
-    await this.list(connection); // MySQL requires the privilege XA_RECOVER_ADMIN
+    await this.list(connection).catch((error: unknown) => {
+      // MySQL 8 reports the missing privilege as "XAER_RMERR: Fatal error occurred in the transaction branch".
+      if (fieldOf(error, "errno") !== errno.resourceManagerError) throw error;
+      throw unusable("XA RECOVER has failed; grant XA_RECOVER_ADMIN to the pool's user", error);
+    });
     return `${database}/${await this.#insertOnce(connection, IDENTITY, `'${randomUUID()}'`)}`;
   }
 
@@ -222,7 +227,8 @@ export class MysqlDialect implements Dialect {
     );
     const last = rows.at(-1)?.[0] ?? undefined;
     const conditions = last === undefined ? [] : [inRange({ from: range.from, to: last }), `xid = ${literal(last)}`];
-    const deletes = conditions.map((condition) => `DELETE FROM ${this.#table} WHERE ${condition}`);
+    // Without the hint, MySQL 8 scans and locks the whole table once most of its rows are deleted.
+    const deletes = conditions.map((it) => `DELETE w FROM ${this.#table} AS w FORCE INDEX (PRIMARY) WHERE ${it}`);
     await connection.run(...deletes, "COMMIT"); // the pool may have autocommit off
     return rows.length === PRUNE_ROWS;
   }
