@@ -51,7 +51,10 @@ const REMOVALS = 16;
 const CHUNK_BYTES = 256 * 1024;
 
 type Handlers = {
-  readonly [Name in FileCallName]: (request: FileCalls[Name]["request"]) => Promise<FileCalls[Name]["response"]>;
+  readonly [Name in FileCallName]: (
+    request: FileCalls[Name]["request"],
+    options: FileCallOptions,
+  ) => Promise<FileCalls[Name]["response"]>;
 };
 
 export interface VersionRequest extends ReadRequest {
@@ -95,8 +98,9 @@ export class StoredFiles implements FileService {
   call<Name extends FileCallName>(
     name: Name,
     request: FileCalls[Name]["request"],
+    options: FileCallOptions = {},
   ): Promise<FileCalls[Name]["response"]> {
-    return this.#handlers[name](request);
+    return this.#handlers[name](request, options);
   }
 
   /** For writers in this process. The digest is not verified, because the bytes cannot have changed in transit. */
@@ -253,9 +257,9 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Ha
       }
       return {};
     },
-    usage: async ({ path }) => {
+    usage: async ({ path }, options) => {
       const { bucket, key: prefix } = bucketAndPrefix("measure", path);
-      const { bytes, objects, ...pending } = await store.usage(bucket, prefix);
+      const { bytes, objects, ...pending } = await store.usage(bucket, prefix, options);
       return { bytes, files: objects, ...pending };
     },
     health: () => store.contents.health(),

@@ -608,7 +608,11 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   /** Includes all versions. A bucket or a folder with a quota takes a few row reads; other folders are scanned. */
-  async usage(bucket: string, prefix = ""): ReturnType<ObjectStore["usage"]> {
+  async usage(
+    bucket: string,
+    prefix = "",
+    options: { readonly signal?: AbortSignal } = {},
+  ): ReturnType<ObjectStore["usage"]> {
     const { quotas } = this.#parts;
     return await this.#longReads.snapshot(async (snapshot) => {
       const row = await bucketIn(snapshot, bucket);
@@ -622,7 +626,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         return await quotas.usage(rowsOf(snapshot, source), of.roots[0] ?? row.id, source.key);
       }
       return (await quotas.counted(snapshot, row, prefix)) ?? (await quotas.usage(snapshot, row.id, prefix));
-    });
+    }, options);
   }
 
   /**

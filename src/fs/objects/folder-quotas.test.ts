@@ -169,7 +169,7 @@ test("a quota ends when its limits are removed, and leaves no rows when its buck
   expect(await world.cluster.collect(world.cluster.db.scan({ prefix: ["fs"] }))).toEqual([]);
 });
 
-test.each(["usage", "quota"])("a slow sum for the %s of a folder holds the GC horizon until it ends", async (use) => {
+test.each(["usage", "quota", "canceled usage"])("a slow sum (%s) holds the GC horizon until it ends", async (use) => {
   const world = await withBucket();
   const { cluster } = world;
   const { clock } = cluster.link;
@@ -184,11 +184,17 @@ test.each(["usage", "quota"])("a slow sum for the %s of a folder holds the GC ho
   };
   const store = world.open({ clock: slow });
   const holds = new SnapshotHolds(cluster.db, { clock, observer: world.observer });
+  const caller = new AbortController();
   const summing: Promise<unknown> =
-    use === "usage" ? store.usage("photos", "a/") : store.changeFolderQuota("photos", "a/", () => ({ objects: 999 }));
+    use === "quota"
+      ? store.changeFolderQuota("photos", "a/", () => ({ objects: 999 }))
+      : store.usage("photos", "a/", { signal: caller.signal });
   await cluster.pass(150_000);
   expect(await world.until(holds.oldest())).toBeDefined();
-  await world.until(summing, 600_000);
+  if (use === "canceled usage") {
+    caller.abort();
+    await expect(world.until(summing, 1_000)).rejects.toMatchObject({ code: "ABORTED" });
+  } else await world.until(summing, 600_000);
   await cluster.pass(1_000);
   expect(await world.until(holds.oldest())).toBeUndefined();
 });

@@ -504,6 +504,7 @@ export interface ObjectStore {
   usage(
     bucket: string,
     prefix?: string,
+    options?: { readonly signal?: AbortSignal },
   ): Promise<{ readonly bytes: number; readonly objects: number; readonly pendingBytes?: number }>;
 }
 

@@ -85,10 +85,10 @@ export function fileRoutes(files: StoredFiles, guard: FileGuard): readonly ApiRo
     path: `files/${name}`,
     rule: name === "health" ? MONITOR : "handler",
     carriesData: name === "remove" || name === "complete-upload",
-    handle: async ({ input, request, principal }) => {
+    handle: async ({ input, request, principal, signal }) => {
       const parsed = parseRequest(requests[name], input, `serve files/${name}`);
       const admitting = await guard.check(request, principal, accessesOf[name](parsed));
-      const result = await files.pinnedTo(admitting).call(name, parsed);
+      const result = await files.pinnedTo(admitting).call(name, parsed, { signal });
       return "buckets" in result ? { buckets: guard.visibleBuckets(principal, result.buckets) } : result;
     },
   });
