@@ -33,6 +33,16 @@ whenInstalled(postgresBinDirectory !== undefined, "a step in PostgreSQL (Postgre
       expect(await sold()).toHaveLength(1);
     });
 
+    it("saga-tx/undo-once: is repeated and undone through a pool that does not parse values", async () => {
+      const raw = new Pool({ connectionString: (await sharedPostgres()).url, types: { getTypeParser: () => String } });
+      const own = { ...step("vase"), pool: raw };
+      const undone: unknown[] = [];
+      for (const _ of [1, 2]) expect(await doOnce(own, signal, () => Promise.resolve("1"))).toBe("1");
+      for (const _ of [1, 2]) await undoOnce(own, signal, (_client, result) => undone.push(result));
+      await raw.end();
+      expect(undone).toEqual(["1"]);
+    });
+
     it("saga-tx/result-row: leaves nothing behind when it fails, or when a failed statement was swallowed", async () => {
       const before = await sold();
       const failing = doOnce(step("table"), signal, async (client) => {

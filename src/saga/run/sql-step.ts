@@ -84,11 +84,12 @@ async function resultOf(
   client: Querier,
   key: string[],
 ): Promise<{ readonly result: JsonValue; readonly isUndone: boolean }> {
-  const found = `select result, is_undone from althing_saga.step where ${ROW} for update`;
+  // As text, because the application may have replaced the driver's parser of booleans.
+  const found = `select result, is_undone::text from althing_saga.step where ${ROW} for update`;
   const { rows } = await client.query(found, key);
-  const [row] = rows as readonly { readonly result: string | null; readonly is_undone: boolean }[]; // our own table
+  const [row] = rows as readonly { readonly result: string | null; readonly is_undone: string }[]; // our own table
   if (row === undefined) throw new Error("the row of the step was deleted meanwhile");
-  return { result: row.result ?? undefined, isUndone: row.is_undone };
+  return { result: row.result ?? undefined, isUndone: row.is_undone === "true" };
 }
 
 /** Pools whose database has the table. */
