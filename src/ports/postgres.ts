@@ -6,6 +6,7 @@ export interface SqlStatement {
   readonly text: string;
 }
 
+/** Values are null, booleans, numbers for `smallint`, `integer` and `double precision`, and otherwise text. */
 export type SqlRow = Readonly<Record<string, unknown>>;
 
 export interface PostgresLink {

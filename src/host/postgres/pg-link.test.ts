@@ -1,4 +1,5 @@
-import { describe, expect, it } from "vitest";
+import { types } from "pg";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { PgLink } from "./pg-link.ts";
 import { classifyError } from "./postgres-error.ts";
 import { postgresBinDirectory, sharedPostgres } from "./testing/postgres-server.ts";
@@ -38,6 +39,19 @@ whenInstalled(postgresBinDirectory !== undefined, "PgLink (PostgreSQL, Debian: p
       expect(await admin.query({ name: "rows", text: "select n from lost_rows" }, [])).toEqual([{ n: 1 }]);
       await Promise.all([link.close(), admin.close()]);
       expect(failure).toMatchObject({ code: "OUTCOME_UNKNOWN", cause: { code: "ACCESS_DENIED" } });
+    });
+
+    it("does not use the parsers that the application has set for the process", async () => {
+      for (const type of [types.builtins.BOOL, types.builtins.INT4, types.builtins.INT8, types.builtins.FLOAT8]) {
+        const original = types.getTypeParser(type) as (text: string) => unknown;
+        onTestFinished(() => types.setTypeParser(type, original));
+        types.setTypeParser(type, () => "replaced");
+      }
+      const link = await PgLink.open((await sharedPostgres()).url);
+      const text = "select true a, false b, 1 c, 2::bigint d, 0.5::float8 e, 'é' f, null::int g";
+      const rows = await link.query({ name: "types", text }, []);
+      await link.close();
+      expect(rows).toEqual([{ a: true, b: false, c: 1, d: "2", e: 0.5, f: "é", g: null }]);
     });
 
     it("says what is wrong with the URL", async () => {

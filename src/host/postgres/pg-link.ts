@@ -40,6 +40,14 @@ const OWN_BACKEND = `select ${BACKEND} as name from pg_stat_activity where pid =
 /** Returns a row for each backend that still existed. */
 const TERMINATE_BACKENDS = `select pg_terminate_backend(pid) from pg_stat_activity where ${BACKEND} = any($1) and pid <> pg_backend_pid()`;
 
+const [BOOL, INT2, INT4, FLOAT8] = [16, 21, 23, 701];
+
+/** Replaces the driver's parsers, which the application may have changed for the whole process. */
+function parserOf(type: number): (text: string) => unknown {
+  if (type === BOOL) return (text) => text === "t";
+  return type === INT2 || type === INT4 || type === FLOAT8 ? Number : String;
+}
+
 type Driver = Pick<typeof import("pg"), "Client" | "Pool">;
 
 export interface PgLinkOptions {
@@ -69,6 +77,7 @@ export class PgLink implements PostgresLink {
       query_timeout: RESPONSE_TIMEOUT_MS,
       keepAlive: true,
       keepAliveInitialDelayMillis: 10_000,
+      types: { getTypeParser: parserOf },
     };
     // Listeners and timers keep the process alive.
     this.#pool = new driver.Pool({

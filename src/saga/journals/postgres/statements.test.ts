@@ -29,7 +29,7 @@ async function scansOf(link: PgLink): Promise<readonly string[]> {
     const given = values.length === 0 ? "" : `(${values.join()})`;
     const [row] = await link.query({ name: "", text: `explain (format json) execute tried ${given}` }, []);
     await link.script("deallocate tried");
-    const plans = row?.["QUERY PLAN"] as readonly { readonly Plan: Plan }[];
+    const plans = JSON.parse(String(row?.["QUERY PLAN"])) as readonly { readonly Plan: Plan }[];
     scans.push(...plans.flatMap(({ Plan }) => scannedBy(Plan)).map((table) => `${name} reads ${table}`));
   }
   return scans;
