@@ -218,6 +218,27 @@ whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, 
       await store.update(xid, () => Promise.resolve(undefined));
     });
 
+    it.each([{ binary: true }, { types: { getTypeParser: () => String } }])(
+      "reads the time of a branch with the pool options %j",
+      async (options) => {
+        const own = new Pool({ connectionString: (await sharedPostgres()).url, ...options });
+        const [store, xid] = [postgresStore(own, { table }), newXid()];
+        const branch = { state: "prepared", atMs: 1_798_761_599_999, calls: "[]" } as const;
+        const seen: unknown[] = [];
+        for (const _ of [1, 2]) {
+          await store.update(xid, (before) => {
+            seen.push(before);
+            return Promise.resolve(branch);
+          });
+        }
+        const listed = await store.list("prepared", "", 1_000);
+        await own.query(`delete from ${table} where xid = $1`, [xid]);
+        await own.end();
+        expect(seen).toEqual([undefined, branch]);
+        expect(listed).toContainEqual({ xid, atMs: branch.atMs });
+      },
+    );
+
     it("survives the loss of an idle connection", async () => {
       const own = new Pool({ connectionString: (await sharedPostgres()).url });
       const store = postgresStore(own, { table });

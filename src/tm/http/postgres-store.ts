@@ -66,12 +66,12 @@ export function postgresStore<P extends Pool>(
   pool.off?.("error", ignore);
   pool.on?.("error", ignore);
   const upsert = `insert into ${table} values ($1, $2, 0, $3) on conflict (xid) do update set xid = excluded.xid
-    returning state, at_ms as "atMs", calls`;
+    returning state, ${AT_MS}, calls`;
   const save = `update ${table} set state = $2, at_ms = $3, calls = $4 where xid = $1 returning 1`;
   return {
     update: (xid, change) =>
       inTransaction(pool, async (connection, cursors) => {
-        const [row] = (await connection.query(upsert, [xid, "absent", ""])).rows as readonly StoredBranch[];
+        const [row] = withTimes<StoredBranch>(await connection.query(upsert, [xid, "absent", ""]));
         const before = row?.calls === "" ? undefined : row;
         const handle = (db: Connection): ReturnType<typeof change> => change(before, db as ConnectionOf<P>);
         const after = await withGuardedClient(connection, guard, handle, cursors);
@@ -82,8 +82,8 @@ export function postgresStore<P extends Pool>(
         return "commit";
       }),
     list: async (state, after, limit) => {
-      const text = `select xid, at_ms as "atMs" from ${table} where state = $1 and xid > $2 order by xid limit $3`;
-      return (await pool.query(text, [state, after, limit])).rows as readonly { xid: string; atMs: number }[];
+      const text = `select xid, ${AT_MS} from ${table} where state = $1 and xid > $2 order by xid limit $3`;
+      return withTimes<{ xid: string; atMs: number }>(await pool.query(text, [state, after, limit]));
     },
     purge: async (beforeMs, limit) => {
       const old = `select xid from ${table} where ${ENDED} and at_ms < $1 limit $2`;
@@ -91,11 +91,17 @@ export function postgresStore<P extends Pool>(
       return (await pool.query(text, [beforeMs, limit])).rows.length;
     },
     identity: async (proposed) => {
-      const [row] = (await pool.query(upsert, ["identity", "identity", proposed])).rows as readonly StoredBranch[];
+      const [row] = withTimes<StoredBranch>(await pool.query(upsert, ["identity", "identity", proposed]));
       return row?.calls ?? proposed;
     },
   };
 }
+
+/** As text, so that the pool's parsers and its option `binary` do not affect it. */
+const AT_MS = 'at_ms::text as "atMs"';
+
+const withTimes = <Row extends { readonly atMs: number }>({ rows }: { readonly rows: readonly unknown[] }): Row[] =>
+  (rows as readonly Row[]).map((row) => ({ ...row, atMs: Number(row.atMs) })); // rows of our own table
 
 async function inTransaction(
   pool: Pool,
