@@ -255,6 +255,14 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
         expect(passed).toEqual(["done", "repeated"].map((type) => ({ type, value: "Zoë 😀" })));
       },
     );
+    it("barrier/action-once: gives the first response again in the pool's character set", async () => {
+      const other = createPool({ uri: server.url, charset: "latin1_swedish_ci" });
+      const pass = (): Promise<Passed> =>
+        mysqlBarrier(other).pass({ run: "k", branch: "l", op: "action" }, () => "Zoë");
+      const passed = [await pass(), await pass()];
+      await other.end();
+      expect(passed).toEqual(["done", "repeated"].map((type) => ({ type, value: "Zoë" })));
+    });
     it.each([0, 1])("mysql-barrier/no-autocommit: restores autocommit = %i", async (value) => {
       const single = createPool({ uri: server.url, connectionLimit: 1 });
       await single.query(`set autocommit = ${value}`);

@@ -154,7 +154,7 @@ interface WriteResult {
 const ROW_FORMAT = {
   rowsAsArray: false,
   nestTables: false,
-  typeCast: (field: { string(encoding: string): string | null }): string | null => field.string("utf8"),
+  typeCast: (field: { string(): string | null }): string | null => field.string(),
 } as const;
 
 function rowsIn(connection: MysqlConnection, table: string, ids: readonly string[]): BarrierRows {
