@@ -78,7 +78,6 @@ export function assignedKeys(
     .filter(({ position }) => referablePositions.includes(position));
 }
 
-/** The defaults of the columns that are SET to DEFAULT. */
 /** Whether computing a new row may write or lock. Call it after binding the policies for new rows. */
 export const assignmentsRunSql = (
   { binding }: ChangeBinding,
@@ -89,6 +88,7 @@ export const assignmentsRunSql = (
   binding.locksRows ||
   [...defaults.volatileRoutines, ...writer.volatileRoutines].some((routine) => mayRunSql(catalog, { routine }));
 
+/** The defaults of the columns that are SET to DEFAULT. */
 export function defaultsOf(
   { table }: TableWriter,
   assigned: readonly Assigned[],
