@@ -17,6 +17,8 @@ export class Control {
   readonly #folder: string;
   #child: ChildProcess | undefined;
   #last: Promise<unknown> = Promise.resolve();
+  /** The copy does not change, and many mutants name the same test. */
+  readonly #passed = new Set<string>();
 
   constructor(folder: string) {
     this.#folder = folder;
@@ -24,7 +26,12 @@ export class Control {
 
   /** What the attempt finds in the whole copy; undefined is good. */
   attempt(name: string): Promise<string | undefined> {
-    const found = this.#last.then(() => this.#ask(name));
+    if (this.#passed.has(name)) return Promise.resolve(undefined);
+    const found = this.#last.then(async () => {
+      const caught = this.#passed.has(name) ? undefined : await this.#ask(name);
+      if (caught === undefined) this.#passed.add(name);
+      return caught;
+    });
     this.#last = found;
     return found;
   }

@@ -9,6 +9,7 @@ export async function runUnitTest(file: string): Promise<void> {
   const vitest = await startVitest([file], {
     project: file.startsWith("test/sim/") ? "sim" : "unit",
     watch: false,
+    bail: 1,
     reporters: [{}],
     pool: "threads",
   });
