@@ -7,7 +7,7 @@ import { connect as connectHttp2 } from "node:http2";
 import { createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type EmbeddedNode, type StartOptions, start } from "./althing.ts";
 import { type PaxosOptions, replicate as replicateOnPaxos } from "./paxos.ts";
 import { type ReplicateOptions, replicate as replicateOnRaft } from "./raft.ts";
@@ -213,3 +213,32 @@ test("start() rejects a directory with other files, such as that of a local clus
   writeFileSync(join(volume, "drain"), "");
   await (await start({ dir: volume, thread: false, listen: false })).close();
 });
+
+test("a relative dir keeps its place when the application changes its working directory", async () => {
+  const [home, elsewhere, before] = [join(folder, "home"), join(folder, "elsewhere"), process.cwd()];
+  for (const path of [home, elsewhere]) mkdirSync(path);
+  onTestFinished(() => process.chdir(before));
+  const value = "é".repeat(200_000);
+  process.chdir(home);
+  {
+    await using node = await start({ dir: "data", blobDirs: ["blobs"], listen: false });
+    process.chdir(elsewhere);
+    for (let i = 0; i < 15; i++) await node.db.put(["k", i], value); // more than one checkpoint
+  }
+  expect(readdirSync(elsewhere)).toEqual([]);
+  await using node = await start({ dir: join(home, "data"), blobDirs: [join(home, "blobs")], listen: false });
+  expect(
+    await node.db.getMany([
+      ["k", 0],
+      ["k", 14],
+    ]),
+  ).toEqual([value, value]);
+}, 60_000);
+
+test("a reader may overwrite the chunks of a small file", async () => {
+  await using node = await start({ memory: true, listen: false });
+  await node.files.createBucket("notes");
+  await node.files.write("notes/a", "größe");
+  for await (const chunk of node.files.stream("notes/a")) chunk.fill(0);
+  expect(await node.files.text("notes/a")).toBe("größe");
+}, 60_000);

@@ -179,7 +179,8 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   }
   const { cluster } = options;
   const quorums = typeof options.quorums === "string" ? parseQuorums(options.quorums) : options.quorums;
-  const { insecure = false, certsDir, publicCertFile, publicKeyFile, clientCaFile } = options;
+  const { insecure = false } = options;
+  const paths = absolutePaths(options);
   const id = cluster?.id ?? 1;
   const peerListen = cluster?.peerListen ?? "127.0.0.1:0";
   const name = cluster?.name ?? `node-${id}`;
@@ -200,12 +201,10 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   checkNodeConfig(node); // before a directory is created
   const server = {
     node,
-    dir: options.dir,
-    blobDirs: options.blobDirs,
+    ...paths,
     listen: options.listen ?? "127.0.0.1:0",
     listensForPeers: options.listen !== false || cluster !== undefined,
-    ...{ insecure, certsDir, publicCertFile, publicKeyFile, clientCaFile },
-    masterKeyFile: options.masterKeyFile,
+    insecure,
     domains: options.domains,
     trustedProxies: options.trustedProxies,
     guestAccess: options.guestAccess,
@@ -216,36 +215,51 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     expectsRows: true,
   };
   const deadline = new Deadline(clock, "start the node", options);
-  const opened = await checkDirectory(options)
+  const opened = await checkDirectory(paths)
     .then(() => openNode(server, options))
     .finally(() => deadline.close());
-  if (options.dir !== undefined) {
+  const { dir, certsDir, publicCertFile } = paths;
+  if (dir !== undefined) {
     const caFile = certsDir === undefined || publicCertFile !== undefined ? undefined : resolve(certsDir, "ca.crt");
-    ownerFilesByEndpoints.set(opened.endpoints, { tokenFile: resolve(options.dir, "admin.token"), caFile });
+    ownerFilesByEndpoints.set(opened.endpoints, { tokenFile: resolve(dir, "admin.token"), caFile });
   }
   if (!deadline.signal.aborted) return opened;
   await opened.close();
   throw deadline.signal.reason;
 }
 
+/** A node opens some files much later, when the application may have changed its working directory. */
+function absolutePaths(options: StartOptions) {
+  const absolute = (path: string | undefined): string | undefined => (path === undefined ? undefined : resolve(path));
+  return {
+    dir: absolute(options.dir),
+    blobDirs: options.blobDirs?.map((path) => resolve(path)),
+    certsDir: absolute(options.certsDir),
+    publicCertFile: absolute(options.publicCertFile),
+    publicKeyFile: absolute(options.publicKeyFile),
+    clientCaFile: absolute(options.clientCaFile),
+    masterKeyFile: absolute(options.masterKeyFile),
+  };
+}
+
 /** An operator creates `drain` before the first start to keep all blobs off this disk. */
 const HARMLESS_NAMES: ReadonlySet<string> = new Set(["lost+found", "drain"]);
 
 /** A node must not mix its files, which include a token, with those of a project or of another database. */
-async function checkDirectory(options: StartOptions): Promise<void> {
-  const { dir, certsDir, masterKeyFile, publicCertFile, publicKeyFile, clientCaFile, blobDirs = [] } = options;
+async function checkDirectory(paths: ReturnType<typeof absolutePaths>): Promise<void> {
+  const { dir, certsDir, masterKeyFile, publicCertFile, publicKeyFile, clientCaFile, blobDirs = [] } = paths;
   if (dir === undefined) return;
   const names = await readdir(dir).catch((): string[] => []); // the node creates it, or reports the error
   if (names.includes("identity") || names.includes("lock")) return; // the lock is the first file of a node
   const given = [certsDir, masterKeyFile, publicCertFile, publicKeyFile, clientCaFile, ...blobDirs];
-  const own = given.flatMap((path) => (path === undefined ? [] : [resolve(path) + sep]));
-  if (own.includes(resolve(dir) + sep)) return;
+  const own = given.flatMap((path) => (path === undefined ? [] : [path + sep]));
+  if (own.includes(dir + sep)) return;
   const isExpected = (name: string): boolean =>
     name.startsWith(".") || HARMLESS_NAMES.has(name) || own.some((path) => path.startsWith(resolve(dir, name) + sep));
   const foreign = names.find((name) => !isExpected(name));
   if (foreign === undefined) return;
   const why = `it contains ${foreign}, and no data of a node; nothing was changed; choose a new or empty directory`;
-  throw new AlthingError("DATA_FOREIGN", `Cannot use the data directory ${resolve(dir)}: ${why}`);
+  throw new AlthingError("DATA_FOREIGN", `Cannot use the data directory ${dir}: ${why}`);
 }
 
 async function openNode(server: ThreadOptions["server"], options: StartOptions): Promise<EmbeddedNode> {

@@ -1,4 +1,5 @@
 /** The ports of a node that `replicate()` starts. */
+import { resolve } from "node:path";
 import { nodeDefaults } from "../config/node-config.ts";
 import { type NodePorts, openNodePorts } from "../host/node-ports.ts";
 import type { ReplicateOptions } from "../node/replicated-node.ts";
@@ -7,7 +8,9 @@ import { openCertificates } from "./certificates.ts";
 
 /** Fails as `openCertificates` and `openNodePorts` do. */
 export function openReplicaPorts(options: Omit<ReplicateOptions<never, never, never>, "machine">): Promise<NodePorts> {
-  const { id: nodeId, cluster = nodeDefaults.cluster, dir, certsDir, observer = noopObserver } = options;
+  const { id: nodeId, cluster = nodeDefaults.cluster, observer = noopObserver } = options;
+  // Certificates are reloaded later, when the working directory may be another.
+  const [dir, certsDir] = [resolve(options.dir), options.certsDir && resolve(options.certsDir)];
   const peerListen = options.listen ?? options.peers?.find(({ id }) => id === nodeId)?.address ?? "127.0.0.1:0";
   const settings = { dir, certsDir, peerListen, listen: false, insecure: false } as const;
   return openNodePorts({
