@@ -43,7 +43,7 @@ export class ContentReader {
   async *read(content: Content, from: number, to: number): AsyncGenerator<Uint8Array, void, undefined> {
     if (content.type === "inline") {
       const bytes = content.bytes.subarray(from, to);
-      if (bytes.length > 0) yield bytes;
+      if (bytes.length > 0) yield new Uint8Array(bytes); // the row may be the store's memory, and readers may write
       return;
     }
     const { clock, openReads, blobBytes } = this.#options;
