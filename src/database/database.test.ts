@@ -715,3 +715,35 @@ describe("signal and timeoutMs of single calls", () => {
     expect(await cluster.failureOf(blocked)).toMatchObject({ code: "TXN_TIMEOUT" });
   });
 });
+
+describe.each([undefined, { timeoutMs: 60_000 }])(
+  "a caller that reuses its arguments, with the options %j",
+  (options) => {
+    it("changes the keys that it has passed, with the values that it has passed", async () => {
+      const cluster = new MemoryCluster();
+      const db = cluster.db.withValues(jsonOf<{ n: number }>());
+      const [bytes, row] = [Uint8Array.of(0), { n: 0 }];
+      const key: [number, Uint8Array] = [0, bytes];
+      const each = <R>(call: (i: number) => Promise<R>): Promise<R[]> =>
+        cluster.until(
+          Promise.all(
+            [1, 2, 3].map((i) => {
+              key[0] = bytes[0] = row.n = i;
+              return call(i);
+            }),
+          ),
+        );
+      // The first attempts fail, so that they are repeated after the loop.
+      let failures = 3;
+      const rejection = { type: "forbidden" } as const;
+      cluster.link.onSend = ({ type }) =>
+        type === "one-phase-commit" && failures-- > 0 ? { type: "no", rejection } : undefined;
+      await each(() => db.put(key, row, options));
+      await each(() => db.update(key, (before) => ({ n: 10 * (before?.n ?? 0) }), options));
+      expect(await each(() => db.get(key, options))).toEqual([{ n: 10 }, { n: 20 }, { n: 30 }]);
+      failures = 2;
+      await each((i) => (i < 3 ? db.delete(key, options) : Promise.resolve()));
+      expect(await each(() => db.get(key, options))).toEqual([undefined, undefined, { n: 30 }]);
+    });
+  },
+);

@@ -11,7 +11,7 @@ import type { TransactionService } from "../txn/transaction-service.ts";
 import { CallerDeadline } from "./caller-deadline.ts";
 import type * as api from "./database-api.ts";
 import { invalid, kindOf } from "./database-errors.ts";
-import { encodeSpan, type Key } from "./database-key.ts";
+import { copyOfKey, encodeSpan, type Key } from "./database-key.ts";
 import {
   DatabaseTransaction,
   type Entry,
@@ -137,11 +137,13 @@ class RunnerDatabase<V> implements Database<V> {
   }
 
   get<T extends V = V>(key: Key, options?: WaitOptions): Promise<T | undefined> {
-    return this.#read((snapshot) => snapshot.get<T>(key), options);
+    const own = copyOfKey(key);
+    return this.#read((snapshot) => snapshot.get<T>(own), options);
   }
 
   getMany<T extends V = V>(keys: readonly Key[], options?: WaitOptions): Promise<readonly (T | undefined)[]> {
-    return this.#read((snapshot) => snapshot.getMany<T>(keys), options);
+    const own = copyOfKey(keys);
+    return this.#read((snapshot) => snapshot.getMany<T>(own), options);
   }
 
   async #read<R>(read: (snapshot: Reader<V>) => Promise<R>, options: WaitOptions | undefined): Promise<R> {
@@ -174,13 +176,16 @@ class RunnerDatabase<V> implements Database<V> {
   }
 
   async put(key: Key, value: V, options?: WaitOptions): Promise<void> {
-    if (options !== undefined) return await this.#writeWithin("put", options, (tx) => tx.put(key, value));
-    await this.#write("put", key, encodeValue("put", this.#codec, value));
+    const bytes = encodeValue("put", this.#codec, value);
+    if (options === undefined) return await this.#write("put", key, bytes);
+    const own = copyOfKey(key);
+    await this.#writeWithin("put", options, (tx) => tx.withValues(byteValues).put(own, bytes));
   }
 
   async delete(key: Key, options?: WaitOptions): Promise<void> {
-    if (options !== undefined) return await this.#writeWithin("delete", options, (tx) => tx.delete(key));
-    await this.#write("delete", key, undefined);
+    if (options === undefined) return await this.#write("delete", key, undefined);
+    const own = copyOfKey(key);
+    await this.#writeWithin("delete", options, (tx) => tx.delete(own));
   }
 
   async update<T extends V = V>(
@@ -205,12 +210,13 @@ class RunnerDatabase<V> implements Database<V> {
     if (options === undefined) {
       return decoded(await this.#updates.update(keyIn(this.#access, "update", key, limits.keyBytesMax), apply));
     }
+    const own = copyOfKey(key);
     // One caller's deadline must not end a commit that other callers share.
     const stored = await this.#writeWithin("update", options, async (tx) => {
       const rows = tx.withValues(byteValues);
-      const after = apply(await rows.get(key, { lock: "update" }));
-      if (after === undefined) rows.delete(key);
-      else rows.put(key, after);
+      const after = apply(await rows.get(own, { lock: "update" }));
+      if (after === undefined) rows.delete(own);
+      else rows.put(own, after);
       return after;
     });
     return decoded(stored);
