@@ -1,6 +1,6 @@
 /** The order and the round trip of keys, against plain comparisons of the values. */
 import fc from "fast-check";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { compareBytes } from "../base/bytes.ts";
 import { bytes, type Codec, desc, f64, json, type KeyCodec, prefixEnd, str, tuple, u32 } from "./codecs.ts";
 import { Arena, ArenaCursor } from "./engine/arena.ts";
@@ -50,6 +50,15 @@ test.each([
 
 test("job-codec/canonical-keys −0 and 0 are one key", () => {
   expect(encode(f64, -0)).toEqual(encode(f64, 0));
+});
+
+test("json() preserves bigints if the application has given them a toJSON", () => {
+  Reflect.set(BigInt.prototype, "toJSON", function (this: bigint) {
+    return String(this);
+  });
+  onTestFinished(() => void Reflect.deleteProperty(BigInt.prototype, "toJSON"));
+  for (const value of [1n, { sum: [2n, "3"] }, { sum: "4" }])
+    expect(decode(json(), encode(json(), value))).toEqual(value);
 });
 
 test("a tuple is cut behind its first elements", () => {

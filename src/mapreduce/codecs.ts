@@ -159,7 +159,7 @@ function stringify(value: unknown): string {
 
 /** Whether JSON would change the value. It is faster than a replacer. `JSON.stringify` has rejected cycles before. */
 function isLossy(value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return isNonFinite(value);
+  if (typeof value !== "object" || value === null) return typeof value === "bigint" || isNonFinite(value);
   if (value instanceof Uint8Array || isEmptied(value) || "toJSON" in value) return true;
   return (Array.isArray(value) ? value : Object.values(value)).some(isLossy);
 }
@@ -227,7 +227,8 @@ function fromTyped(_name: string, value: unknown): unknown {
 export function losslessJson(value: unknown): string {
   try {
     const text = stringify(value);
-    if (!MAYBE_LOSSY.test(text) || !isLossy(value)) return text;
+    // Many applications give bigints a `toJSON`. Then they cause no error, and look like strings or numbers.
+    if (!(MAYBE_LOSSY.test(text) || "toJSON" in BigInt.prototype) || !isLossy(value)) return text;
   } catch (error) {
     // JSON has no bigint. Any other error of an object occurs again below.
     if (typeof value !== "object" && typeof value !== "bigint") throw error;
