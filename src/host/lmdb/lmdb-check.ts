@@ -18,3 +18,5 @@ try {
   process.stdout.write(`${failure.message}\n`);
   process.exitCode = hasCode(failure, "DATA_CORRUPT") ? 3 : 1;
 }
+// A module that NODE_OPTIONS has preloaded may keep the process alive, and the node waits for its end.
+setTimeout(() => process.exit(), 1_000).unref();
