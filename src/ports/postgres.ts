@@ -1,5 +1,13 @@
 /** The interface to a user's PostgreSQL server that the saga journal needs. */
 
+/**
+ * Makes commits wait for the server's disk, also if `synchronous_commit` is off. Otherwise a crash of the server could
+ * undo a commit that has already been recorded elsewhere. A stronger setting stays.
+ */
+export const durableCommits = (scope: "session" | "transaction"): string =>
+  `select set_config('synchronous_commit', 'on', ${scope === "transaction"})
+    where current_setting('synchronous_commit') = 'off'`;
+
 export interface SqlStatement {
   /** The server plans a statement once for each connection and name. */
   readonly name: string;

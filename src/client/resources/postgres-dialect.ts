@@ -7,6 +7,7 @@
  */
 import { randomUUID } from "node:crypto";
 import { AlthingError, messageOf } from "../../base/errors.ts";
+import { durableCommits } from "../../ports/postgres.ts";
 import type { Decision } from "../../tm/log/records.ts";
 import type { PreparedBranch, XidRange } from "../../tm/resource.ts";
 import type { Xid } from "../../tm/xid.ts";
@@ -32,6 +33,7 @@ const BEGIN_OWN = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout 
 /** COMMIT runs the query of a new holdable cursor, which may write. PREPARE TRANSACTION rejects such a cursor. */
 const IS_READ_ONLY = `SELECT pg_current_xact_id_if_assigned() IS NULL
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE is_holdable AND creation_time >= now())`;
+const DURABLE = durableCommits("transaction");
 const ENABLE = "set it to at least max_connections, and restart the server";
 
 export class PostgresDialect implements Dialect {
@@ -102,6 +104,7 @@ export class PostgresDialect implements Dialect {
   async end(connection: Connection, xid: Xid, witness: "done" | "one-phase" | undefined): Promise<void> {
     const last = witness === "done" ? `PREPARE TRANSACTION ${literal(xid)}` : "COMMIT";
     const first = witness === undefined ? [] : [`${this.#insertPrefix(xid)}, '${witness}')`];
+    if (witness === "one-phase") first.push(DURABLE); // PREPARE TRANSACTION always is
     try {
       checkTag(await connection.run(...first, last), last);
     } catch (error) {
@@ -178,7 +181,7 @@ export class PostgresDialect implements Dialect {
   /** Returns the state that the row has afterwards. */
   async #insertOnce(connection: Connection, key: string, state: string): Promise<string> {
     const insert = `INSERT INTO ${this.#table} VALUES (${key}, ${state}) ON CONFLICT DO NOTHING`;
-    checkTag(await connection.run(BEGIN_OWN, insert, "COMMIT"), "COMMIT");
+    checkTag(await connection.run(BEGIN_OWN, insert, DURABLE, "COMMIT"), "COMMIT");
     const { rows } = await connection.run(`SELECT state FROM ${this.#table} WHERE xid = ${key}`);
     const found = rows[0]?.[0];
     if (typeof found === "string") return found;

@@ -1,4 +1,4 @@
-import { types } from "pg";
+import { defaults, types } from "pg";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { PgLink } from "./pg-link.ts";
 import { classifyError } from "./postgres-error.ts";
@@ -47,11 +47,25 @@ whenInstalled(postgresBinDirectory !== undefined, "PgLink (PostgreSQL, Debian: p
         onTestFinished(() => types.setTypeParser(type, original));
         types.setTypeParser(type, () => "replaced");
       }
+      defaults.binary = true;
+      onTestFinished(() => void (defaults.binary = false));
       const link = await PgLink.open((await sharedPostgres()).url);
       const text = "select true a, false b, 1 c, 2::bigint d, 0.5::float8 e, 'é' f, null::int g";
       const rows = await link.query({ name: "types", text }, []);
       await link.close();
       expect(rows).toEqual([{ a: true, b: false, c: 1, d: "2", e: 0.5, f: "é", g: null }]);
+    });
+
+    it.each([
+      ["off", "on"],
+      ["remote_apply", "remote_apply"],
+    ])("commits durably and reads exact times if the defaults are lossy (%s)", async (given, used) => {
+      const options = encodeURIComponent(`-c synchronous_commit=${given} -c extra_float_digits=0`);
+      const link = await PgLink.open(`${(await sharedPostgres()).url}?options=${options}`);
+      const text = "select current_setting('synchronous_commit') as level, 1798761599999.0625::float8 as ms";
+      const rows = await link.query({ name: "defaults", text }, []);
+      await link.close();
+      expect(rows).toEqual([{ level: used, ms: 1_798_761_599_999.0625 }]);
     });
 
     it("says what is wrong with the URL", async () => {

@@ -13,7 +13,7 @@
 import type { Client, ClientConfig, Pool, PoolClient } from "pg";
 import { type Backoff } from "../../base/backoff.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { PostgresLink, SqlRow, SqlStatement } from "../../ports/postgres.ts";
+import { durableCommits, type PostgresLink, type SqlRow, type SqlStatement } from "../../ports/postgres.ts";
 import { Retries } from "../../ports/retry.ts";
 import { NodeClock } from "../node-clock.ts";
 import { classifyError } from "./postgres-error.ts";
@@ -29,10 +29,11 @@ const CONNECTIONS = 4;
 /**
  * The journal's statements find each row by its key. A sequential-scan plan that was chosen while a table was small
  * would stay cached after it has grown. The statements rely on row locks, so a database with another default isolation
- * level must not change theirs.
+ * level must not change theirs. Times have fractions, which must not be rounded, because they become parts of keys.
  */
-const SETTINGS =
-  "set default_transaction_isolation = 'read committed'; set enable_seqscan = off; set enable_hashjoin = off; set enable_mergejoin = off; set jit = off; set plan_cache_mode = force_generic_plan";
+const SETTINGS = `set default_transaction_isolation = 'read committed'; set enable_seqscan = off;
+  set enable_hashjoin = off; set enable_mergejoin = off; set jit = off; set plan_cache_mode = force_generic_plan;
+  set extra_float_digits = 3; ${durableCommits("session")}`;
 
 /** Identifies a backend. Its pid alone may be reused later, and behind a pooler it may serve another application. */
 const BACKEND = "concat_ws(' ', pid, extract(epoch from backend_start), application_name)";
@@ -163,6 +164,7 @@ export class PgLink implements PostgresLink {
     const known = this.#backends.get(client);
     if (known !== undefined) return known;
     client.on("error", () => undefined); // pg-link/no-crash: the query fails too, and that is enough
+    Reflect.set(client, "binary", false); // no option overrides `pg.defaults.binary`
     await client.query(SETTINGS);
     const { rows } = await client.query<SqlRow>(OWN_BACKEND);
     const backend = String(rows[0]?.["name"]);

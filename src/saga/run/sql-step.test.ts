@@ -43,6 +43,16 @@ whenInstalled(postgresBinDirectory !== undefined, "a step in PostgreSQL (Postgre
       expect(undone).toEqual(["1"]);
     });
 
+    it("commits durably, and leaves the pool's synchronous_commit as it is", async () => {
+      const options = "-c synchronous_commit=off";
+      const lossy = new Pool({ connectionString: (await sharedPostgres()).url, options, max: 1 });
+      const levelOf = async (client: Pick<SqlClient, "query">): Promise<string> =>
+        JSON.stringify((await client.query("show synchronous_commit")).rows[0]);
+      const levels = [await doOnce({ ...step("durable"), pool: lossy }, signal, levelOf), await levelOf(lossy)];
+      await lossy.end();
+      expect(levels).toEqual(["on", "off"].map((level) => `{"synchronous_commit":"${level}"}`));
+    });
+
     it("saga-tx/result-row: leaves nothing behind when it fails, or when a failed statement was swallowed", async () => {
       const before = await sold();
       const failing = doOnce(step("table"), signal, async (client) => {

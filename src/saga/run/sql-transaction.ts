@@ -9,6 +9,7 @@
  *     would wait forever behind the cursor, and every retry would wait for this transaction's locks.
  */
 import { Cursors, type Guard, withGuardedClient } from "../../database/guarded-pg-client.ts";
+import { durableCommits } from "../../ports/postgres.ts";
 import type { SqlClient, SqlPool } from "../context.ts";
 import { UsageError } from "../failure.ts";
 
@@ -47,6 +48,7 @@ export async function inTransaction<T>(
   try {
     await prepare?.(client);
     await client.query("begin");
+    await client.query(durableCommits("transaction"));
     signal?.throwIfAborted();
     signal?.addEventListener("abort", discard, { once: true });
     const result = await work(client, lend).finally(() => signal?.removeEventListener("abort", discard));

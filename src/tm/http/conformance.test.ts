@@ -239,6 +239,17 @@ whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, 
       },
     );
 
+    it("commits durably if synchronous_commit is off", async () => {
+      const own = new Pool({ connectionString: (await sharedPostgres()).url, options: "-c synchronous_commit=off" });
+      let rows: unknown;
+      await postgresStore(own, { table }).update(newXid(), async (_, db) => {
+        ({ rows } = await db.query("show synchronous_commit"));
+        return undefined;
+      });
+      await own.end();
+      expect(rows).toEqual([{ synchronous_commit: "on" }]);
+    });
+
     it("survives the loss of an idle connection", async () => {
       const own = new Pool({ connectionString: (await sharedPostgres()).url });
       const store = postgresStore(own, { table });

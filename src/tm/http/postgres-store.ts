@@ -8,6 +8,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { Cursors, type Guard, withGuardedClient } from "../../database/guarded-pg-client.ts";
+import { durableCommits } from "../../ports/postgres.ts";
 import type { BranchStore, StoredBranch } from "./branch-store.ts";
 
 interface Result {
@@ -114,6 +115,7 @@ async function inTransaction(
   const cursors = new Cursors();
   try {
     await connection.query("begin");
+    await connection.query(durableCommits("transaction"));
     await connection.query(await work(connection, cursors));
   } catch (error) {
     // ROLLBACK could wait behind a statement that has timed out, or an open cursor. Closing rolls back too.
