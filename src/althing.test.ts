@@ -140,6 +140,21 @@ describe("replicate()", () => {
     restore: () => Promise.resolve(),
   };
   const peers = [{ id: 1, address: "127.0.0.1:0" }];
+
+  test("the members change only through the log, whatever the application does with them", async () => {
+    const options = { id: 1, dir: join(folder, "members"), peers, machine };
+    await using node = await replicateOnRaft(options as unknown as ReplicateOptions<unknown, unknown, unknown>);
+    const before = structuredClone(node.group.members);
+    const spoil = (members: readonly object[]): void => void Object.assign(members[0] ?? {}, { address: "other:1" });
+    spoil(node.group.members);
+    const failing = node.group.changeMembers((members) => {
+      spoil(members);
+      throw new Error("never mind");
+    });
+    await expect(failing).rejects.toThrow("never mind");
+    expect(node.group.members).toEqual(before);
+  }, 60_000);
+
   const wrong: readonly [change: object, field: string][] = [
     [{ dir: "" }, "dir"],
     [{ id: "1" }, "id"],

@@ -46,15 +46,6 @@ export function encodeKey(action: string, key: Key, bytesMax: number): Uint8Arra
   return bytes;
 }
 
-/** Deeper levels are not copied. That also ends the copy of an array that contains itself. */
-const COPY_DEPTH = 4;
-
-/** For a key, or an array of keys, that is used after the caller may have changed it. It does not validate. */
-export function copyOfKey<K>(key: K, depth: number = COPY_DEPTH): K {
-  if (key instanceof Uint8Array) return new Uint8Array(key) as K; // still a key
-  return Array.isArray(key) && depth > 0 ? (key.map((part: unknown) => copyOfKey(part, depth - 1)) as K) : key;
-}
-
 /** Throws `BytesError` for bytes that `encodeKey` did not write. */
 export function decodeKey(bytes: Uint8Array): Key {
   if (bytes[0] === STRING) return fromUtf8(bytes.subarray(1));

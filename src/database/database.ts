@@ -8,10 +8,11 @@ import { checkKnownOptions } from "../base/known-options.ts";
 import type { Clock } from "../ports/clock.ts";
 import { checkWaitOptions, type WaitOptions, waitOptionNames } from "../ports/deadline.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
+import { copyOfArgument } from "./argument-copy.ts";
 import { CallerDeadline } from "./caller-deadline.ts";
 import type * as api from "./database-api.ts";
 import { invalid, kindOf } from "./database-errors.ts";
-import { copyOfKey, encodeSpan, type Key } from "./database-key.ts";
+import { encodeSpan, type Key } from "./database-key.ts";
 import {
   DatabaseTransaction,
   type Entry,
@@ -137,12 +138,12 @@ class RunnerDatabase<V> implements Database<V> {
   }
 
   get<T extends V = V>(key: Key, options?: WaitOptions): Promise<T | undefined> {
-    const own = copyOfKey(key);
+    const own = copyOfArgument(key);
     return this.#read((snapshot) => snapshot.get<T>(own), options);
   }
 
   getMany<T extends V = V>(keys: readonly Key[], options?: WaitOptions): Promise<readonly (T | undefined)[]> {
-    const own = copyOfKey(keys);
+    const own = copyOfArgument(keys);
     return this.#read((snapshot) => snapshot.getMany<T>(own), options);
   }
 
@@ -178,13 +179,13 @@ class RunnerDatabase<V> implements Database<V> {
   async put(key: Key, value: V, options?: WaitOptions): Promise<void> {
     const bytes = encodeValue("put", this.#codec, value);
     if (options === undefined) return await this.#write("put", key, bytes);
-    const own = copyOfKey(key);
+    const own = copyOfArgument(key);
     await this.#writeWithin("put", options, (tx) => tx.withValues(byteValues).put(own, bytes));
   }
 
   async delete(key: Key, options?: WaitOptions): Promise<void> {
     if (options === undefined) return await this.#write("delete", key, undefined);
-    const own = copyOfKey(key);
+    const own = copyOfArgument(key);
     await this.#writeWithin("delete", options, (tx) => tx.delete(own));
   }
 
@@ -210,7 +211,7 @@ class RunnerDatabase<V> implements Database<V> {
     if (options === undefined) {
       return decoded(await this.#updates.update(keyIn(this.#access, "update", key, limits.keyBytesMax), apply));
     }
-    const own = copyOfKey(key);
+    const own = copyOfArgument(key);
     // One caller's deadline must not end a commit that other callers share.
     const stored = await this.#writeWithin("update", options, async (tx) => {
       const rows = tx.withValues(byteValues);

@@ -2,10 +2,12 @@
  * The group that `replicate()` gives to an application. It validates and copies the arguments, and keeps the exceptions
  * of callbacks out of the group, which calls them in the middle of its own work.
  */
+
 import { AlthingError, messageOf } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import { notify } from "../base/notify.ts";
 import { checkArgument, isIntegerFrom, isOneOf } from "../config/option-checks.ts";
+import { copyOfArgument } from "../database/argument-copy.ts";
 import { type CallOptions, callOptionNames, type ReplicatedGroup } from "../group/handle.ts";
 import type { ReadLevel } from "../group/outcome.ts";
 import { checkWaitOptions } from "../ports/deadline.ts";
@@ -69,7 +71,7 @@ export function checkedGroup<Result, Query, QueryResult>(
       return group.applied;
     },
     get members() {
-      return group.members;
+      return copyOfArgument(group.members);
     },
     status: () => group.status(),
     onChange(listener) {
@@ -79,7 +81,8 @@ export function checkedGroup<Result, Query, QueryResult>(
 
     async changeMembers(change, options) {
       check("change the members", options, ["quorums", "repeatable"]);
-      await group.changeMembers(change, options);
+      // The function must not edit the configuration that is in use, now or through its result.
+      await group.changeMembers((members) => copyOfArgument(change(copyOfArgument(members))), options);
     },
     async transferLeader(to, options) {
       check("move the leadership", options);

@@ -89,7 +89,7 @@ it("needs memory in proportion to a payload whose property names are integers", 
   const pathOf = (file: string): string => JSON.stringify(`${import.meta.dirname}/${file}`);
   const program = `
     const { decodePayload, encodePayload, isSamePayload } = require(${pathOf("payload.ts")});
-    const { copyOfArgument } = require(${pathOf("argument-copy.ts")});
+    const { copyOfArgument } = require(${pathOf("../database/argument-copy.ts")});
     const { equal } = require("node:assert");
     for (const item of ['{"1000":1}', '{"1000":1,"$type":1,"__proto__":1}']) {
       const json = '[{"$type":1}' + ("," + item).repeat(10000) + "]";

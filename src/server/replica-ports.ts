@@ -10,7 +10,8 @@ import { openCertificates } from "./certificates.ts";
 export function openReplicaPorts(options: Omit<ReplicateOptions<never, never, never>, "machine">): Promise<NodePorts> {
   const { id: nodeId, cluster = nodeDefaults.cluster, observer = noopObserver } = options;
   // Certificates are reloaded later, when the working directory may be another.
-  const [dir, certsDir] = [resolve(options.dir), options.certsDir && resolve(options.certsDir)];
+  const dir = resolve(options.dir);
+  const certsDir = options.certsDir === undefined ? undefined : resolve(options.certsDir);
   const peerListen = options.listen ?? options.peers?.find(({ id }) => id === nodeId)?.address ?? "127.0.0.1:0";
   const settings = { dir, certsDir, peerListen, listen: false, insecure: false } as const;
   return openNodePorts({

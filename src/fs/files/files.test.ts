@@ -41,6 +41,16 @@ describe("Files", () => {
     });
   });
 
+  it("uses the options as they were at the call, if the caller reuses them", async () => {
+    const [metadata, range] = [{ n: "" }, { from: 0, to: 1 }];
+    await Promise.all(
+      ["a", "b"].map((n) => files.write(`notes/${n}`, "xy", { metadata: Object.assign(metadata, { n }) })),
+    );
+    expect(await files.stat("notes/a")).toMatchObject({ metadata: { n: "a" } });
+    const streams = [0, 1].map((from) => files.stream("notes/a", Object.assign(range, { from, to: from + 1 })));
+    expect(await Promise.all(streams.map((stream) => new Response(stream).text()))).toEqual(["x", "y"]);
+  });
+
   it("takes bytes, Blobs, web streams and async iterables", async () => {
     const bytes = new TextEncoder().encode("data");
     const blob = new Blob(["da", "ta"]);

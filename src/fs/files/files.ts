@@ -3,9 +3,11 @@
  * Leaves  the requests to a `FileService`: this node, a node in another thread, or a cluster over HTTP.
  * Source  the method names follow the Fetch Standard (`text`, `json`, `bytes`) and the file APIs of Node.js and Deno.
  */
+
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { copyOfArgument } from "../../database/argument-copy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Deadline, type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -111,7 +113,7 @@ export class Files {
   // buckets
 
   async buckets(options?: WaitOptions): Promise<readonly BucketEntry[]> {
-    return (await this.#call("buckets", {}, options)).buckets;
+    return copyOfArgument((await this.#call("buckets", {}, options)).buckets); // a local node caches them
   }
 
   /** Fails with ALREADY_EXISTS. */
@@ -164,7 +166,7 @@ export class Files {
 
   /** Null: the files of the bucket are replicated. */
   async erasureCoding(bucket: string, options?: WaitOptions): Promise<ErasureLayout | null> {
-    return (await this.#call("erasure", { bucket }, options)).layout;
+    return copyOfArgument((await this.#call("erasure", { bucket }, options)).layout);
   }
 
   /**
@@ -186,7 +188,7 @@ export class Files {
   }
 
   async objectLock(bucket: string, options?: WaitOptions): Promise<ObjectLock> {
-    return await this.#call("object-lock", { bucket }, options);
+    return copyOfArgument(await this.#call("object-lock", { bucket }, options));
   }
 
   /** Enables versioning and object lock permanently, and sets the default retention. Existing files are not locked. */
@@ -223,7 +225,7 @@ export class Files {
   // reading
 
   stream(path: string, options: ReadOptions = {}): ReadableStream<Uint8Array> {
-    return ReadableStream.from(this.#chunks(path, options));
+    return ReadableStream.from(this.#chunks(path, copyOfArgument(options)));
   }
 
   async bytes(path: string, options: ReadOptions = {}): Promise<Uint8Array> {
@@ -260,7 +262,8 @@ export class Files {
   async write(path: string, data: FileData, options: WriteOptions = {}): Promise<{ readonly etag: string }> {
     const attributeNames = ["contentType", "metadata", "ifMatch", "createNew", "tx"] as const;
     checkKnownOptions(`write ${path}`, options, [...waitOptionNames, ...attributeNames]);
-    const { signal, timeoutMs, tx, ...attributes } = options;
+    const { signal, timeoutMs, tx, ...given } = options;
+    const attributes = copyOfArgument(given);
     checkGivenAttributes({ path, ...attributes });
     if ("tx" in options) {
       const checked = checkedTransaction(`write ${path}`, tx);
@@ -442,7 +445,8 @@ export class Files {
   }
 
   #send<Name extends FileCallName>(name: Name, request: FileCalls[Name]["request"], options: WaitOptions) {
-    return this.#within(`call the file operation ${name}`, options, (call) => this.#service.call(name, request, call));
+    const own = copyOfArgument(request);
+    return this.#within(`call the file operation ${name}`, options, (call) => this.#service.call(name, own, call));
   }
 
   #within<T>(action: string, options: WaitOptions, work: (call: FileCallOptions) => Promise<T>): Promise<T> {

@@ -15,8 +15,8 @@ import { hexOf, utf8 } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { sha256 } from "../../base/sha256.ts";
+import { copyOfArgument } from "../../database/argument-copy.ts";
 import type { Sql } from "../../database/sql-api.ts";
-import { copyOfArgument } from "../argument-copy.ts";
 import type { AttributeChanges } from "../attributes.ts";
 import type {
   Action,
@@ -391,7 +391,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
         (item, index): BranchWork => [String(index), (ctx) => work(ctx as BranchScope<I>, item, index)],
       );
       const values = await this.#all("map", branches, concurrency);
-      return items.map((_, index) => values.get(String(index)) as R); // `work` returned it
+      return branches.map(([name]) => values.get(name) as R); // `work` returned it
     };
     return this.#handled(map());
   }

@@ -174,3 +174,17 @@ it("rejects a wrong definition, and changes nothing", async () => {
   expect(await rig.failureOf(schedules.pause("none"))).toMatchObject({ code: "NOT_FOUND" });
   expect(await rig.until(schedules.list())).toEqual([before]);
 });
+
+it("stores the input as it was at the call, if the caller reuses it", async () => {
+  const rig = new SagaRig("memory");
+  const echo = saga("echo", (_, input: { readonly tenant: string }) => Promise.resolve(input.tenant));
+  const engine = await rig.engine([echo]);
+  const input = Object.assign(Object.create(null) as object, { tenant: "" });
+  const creating = ["a", "b"].map((tenant) =>
+    engine.schedules.create({ id: tenant, cron: every(4), saga: echo, input: Object.assign(input, { tenant }) }),
+  );
+  await rig.until(Promise.all(creating));
+  await passNext(rig, 4_000);
+  await rig.clock.advance(1_000);
+  expect(new Set(await runsOf(rig, engine, "data"))).toEqual(new Set(['"a"', '"b"']));
+});

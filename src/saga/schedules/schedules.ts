@@ -2,9 +2,11 @@
  * Creates, changes, pauses and deletes schedules at run time.
  * Leaves  their occurrences to `scheduler.ts`.
  */
+
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { copyOfArgument } from "../../database/argument-copy.ts";
 import type { Calendar } from "../../ports/calendar.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { WaitOptions } from "../../ports/deadline.ts";
@@ -110,8 +112,9 @@ export class Schedules {
     const { id, cron, timeZone = "UTC", queue, overlap = "allow", paused = false } = schedule;
     const { catchupWindowMs = CATCHUP_WINDOW_MS } = schedule;
     if (typeof paused !== "boolean") throw invalid(doing, "paused must be true or false");
+    const own = { ...schedule, input: copyOfArgument(schedule.input) };
     return await this.#call(doing, id, options, async () => {
-      const run = { ...(await this.#sagaOf(doing, schedule.saga)), input: await inputOf(doing, schedule) };
+      const run = { ...(await this.#sagaOf(doing, own.saga)), input: await inputOf(doing, own) };
       const definition = { id, cron, timeZone, queue, overlap, catchupWindowMs, ...run };
       const nextMs = checkDefinition(doing, definition, this.#ports, this.#ports.clock.wallMs());
       const created = { ...definition, paused, declared: false, missed: 0, nextMs: paused ? undefined : nextMs };
@@ -129,12 +132,13 @@ export class Schedules {
   async update(id: string, changes: ScheduleChanges, options: WaitOptions = {}): Promise<ScheduleView> {
     const doing = `update the schedule ${id}`;
     checkKnownOptions(doing, changes, definitionFields);
+    const own = { ...changes, input: copyOfArgument(changes?.input) };
     return await this.#call(doing, id, options, async () => {
-      const { saga, input: _, queue, ...plain } = changes;
+      const { saga, input, queue, ...plain } = own;
       const given = {
         ...Object.fromEntries(Object.entries(plain).filter(([, value]) => value !== undefined)),
         ...(saga === undefined ? {} : await this.#sagaOf(doing, saga)),
-        ...(changes.input === undefined ? {} : { input: await inputOf(doing, changes) }),
+        ...(input === undefined ? {} : { input: await inputOf(doing, own) }),
         ...(queue === undefined ? {} : { queue: queue ?? undefined }),
       };
       return await this.#change(id, (before) => {

@@ -1,8 +1,8 @@
 /** Copies an argument that is validated or stored after its call has returned, when the caller may have changed it. */
 import { objectFromEntries } from "../base/object-from-entries.ts";
-import { DEPTH_MAX } from "../database/value-codec.ts";
+import { DEPTH_MAX } from "./value-codec.ts";
 
-/** Copies plain objects, arrays and bytes. Other values are kept, so that a schema or the journal judges them. */
+/** Copies plain objects, arrays and bytes. Other values are kept, so that a schema or their encoding judges them. */
 export function copyOfArgument<T>(value: T): T {
   try {
     return copyOf(value, 0) as T; // of the same shape
@@ -19,6 +19,7 @@ function copyOf(value: unknown, depth: number): unknown {
   if (value instanceof Date) return new Date(value.getTime());
   // The rows of a query have further properties.
   if (Array.isArray(value)) return "command" in value ? value : value.map((item) => copyOf(item, depth + 1));
-  if (Object.getPrototypeOf(value) !== Object.prototype) return value;
+  const prototype: unknown = Object.getPrototypeOf(value); // null, or `Object.prototype` of any realm, if it is plain
+  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return value;
   return objectFromEntries(Object.entries(value).map(([name, item]) => [name, copyOf(item, depth + 1)]));
 }
