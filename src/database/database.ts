@@ -177,10 +177,10 @@ class RunnerDatabase<V> implements Database<V> {
   }
 
   async put(key: Key, value: V, options?: WaitOptions): Promise<void> {
-    const bytes = encodeValue("put", this.#codec, value);
-    if (options === undefined) return await this.#write("put", key, bytes);
-    const own = copyOfArgument(key);
-    await this.#writeWithin("put", options, (tx) => tx.withValues(byteValues).put(own, bytes));
+    if (options === undefined) return await this.#write("put", key, encodeValue("put", this.#codec, value));
+    checkKnownOptions("put", options, waitOptionNames);
+    const [own, bytes] = [copyOfArgument(key), encodeValue("put", this.#codec, value)];
+    await this.#run((tx) => tx.withValues(byteValues).put(own, bytes), options);
   }
 
   async delete(key: Key, options?: WaitOptions): Promise<void> {

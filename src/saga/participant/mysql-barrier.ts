@@ -151,7 +151,7 @@ interface WriteResult {
 }
 
 /** Overrides the pool's options. A row in another format would make a duplicate request look like a late one. */
-const ROW_FORMAT = {
+const ROW_OPTIONS = {
   rowsAsArray: false,
   nestTables: false,
   typeCast: (field: { string(): string | null }): string | null => field.string(),
@@ -173,7 +173,7 @@ function rowsIn(connection: MysqlConnection, table: string, ids: readonly string
     },
     find: async (op) => {
       const sql = `select reason as \`by\`, result from ${table} where ${one}`;
-      const [rows] = await connection.query({ sql, ...ROW_FORMAT }, [...ids, op]);
+      const [rows] = await connection.query({ sql, ...ROW_OPTIONS }, [...ids, op]);
       // The columns of the line above
       return (rows as readonly { readonly by: string; readonly result: string | null }[])[0];
     },
