@@ -3,7 +3,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Pool } from "pg";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { type EmbeddedNode, start } from "./althing.ts";
 import { type Client, connect } from "./client.ts";
 import { postgresBinDirectory, sharedPostgres } from "./host/postgres/testing/postgres-server.ts";
@@ -135,4 +135,57 @@ test("close() succeeds without its journal, so that the rest of a shutdown runs"
   await own.close();
   await engine.close();
   expect(onEvent).toHaveBeenCalledWith(expect.objectContaining({ type: "journal-failed", operation: "leave" }));
+});
+
+test("a listener that throws does not stop the engine", async () => {
+  const uncaught: unknown[] = [];
+  const original = queueMicrotask;
+  const spy = vi.spyOn(globalThis, "queueMicrotask").mockImplementation((callback) =>
+    original(() => {
+      try {
+        callback();
+      } catch (error) {
+        uncaught.push(error);
+      }
+    }),
+  );
+  onTestFinished(() => spy.mockRestore());
+  const failure = new Error("a bug in the listener");
+  const onEvent = (): never => {
+    throw failure;
+  };
+  const echo = saga("echo", (ctx, n: number) => ctx.step("echo", () => n));
+  await using engine = await openEngine({ db: memoryDatabase() }, { sagas: [echo], onEvent });
+  for (const n of [1, 2]) expect(await (await engine.start(echo, n)).result()).toBe(n);
+  expect(uncaught).toContain(failure);
+});
+
+test("a SagaAbort from another copy of the package aborts the run", async () => {
+  const path = "./saga/failure.ts?copy";
+  const other = (await import(path)) as { readonly SagaAbort: typeof SagaAbort };
+  class Declined extends SagaAbort {}
+  expect(other.SagaAbort).not.toBe(SagaAbort);
+  expect([new Declined("") instanceof SagaAbort, new SagaAbort("") instanceof Declined]).toEqual([true, false]);
+  const pay = saga("pay", (ctx) => ctx.step("charge", () => Promise.reject(new other.SagaAbort("declined"))));
+  await using engine = await openEngine({ db: memoryDatabase() }, { sagas: [pay] });
+  const run = await engine.start(pay, undefined);
+  await expect(run.result({ timeoutMs: 10_000 })).rejects.toMatchObject({ code: "SAGA_ABORTED" });
+});
+
+test("code that a step has scheduled may wait for the run once the step has ended", async () => {
+  const ended = Promise.withResolvers<void>();
+  let later: Promise<unknown> | undefined;
+  const work = saga("work", (ctx) =>
+    ctx.step("schedule", () => {
+      later = ended.promise.then(() => engine.run("own").result());
+      return 7;
+    }),
+  );
+  await using engine: Awaited<ReturnType<typeof openEngine>> = await openEngine(
+    { db: memoryDatabase() },
+    { sagas: [work] },
+  );
+  await (await engine.start(work, undefined, { id: "own" })).result();
+  ended.resolve();
+  expect(await later).toBe(7);
 });

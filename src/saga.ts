@@ -27,6 +27,7 @@
 import { AlthingError, messageOf } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
+import { notify } from "./base/notify.ts";
 import { credentialsByEndpoints } from "./client/credentials.ts";
 import { loadTracing } from "./client/sagas/open-telemetry.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
@@ -171,7 +172,9 @@ async function open(
   if (typeof source !== "string" && source?.db === undefined) {
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: pass a node, a client or a postgres:// URL");
   }
-  const { sagas = [], maxRuns = RUNS_MAX, retentionMs = RETENTION_MS, onEvent = warner() } = settings;
+  const { sagas = [], maxRuns = RUNS_MAX, retentionMs = RETENTION_MS, onEvent: listener = warner() } = settings;
+  // A listener that throws must not interrupt the engine, and belongs to no step.
+  const onEvent: typeof listener = (event) => notify(() => attemptScope.within("", () => listener(event)));
   const { queues = {}, schedules = [], http = {}, shutdownTimeoutMs = SHUTDOWN_TIMEOUT_MS } = settings;
   checkKnownOptions("open the engine: http", http, ["secrets", "allowPrivate"]);
   const names = sagas.map(({ name, version }) => `${name}, version ${version}`);

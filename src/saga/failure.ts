@@ -3,6 +3,7 @@
  * original execution, so programs always get an error that is built from its record.
  * Source  Garcia-Molina & Salem 1987 (Sagas), section 2: the failure decides whether a saga is compensated.
  */
+import { recognizeAcrossCopies } from "../base/across-copies.ts";
 import { AlthingError, type RetrySafety } from "../base/errors.ts";
 import { type JsonCompatible, jsonText } from "../database/value-codec.ts";
 import { cut, type ErrorClass, type ErrorRecord, recordOf, restored } from "./error-record.ts";
@@ -17,6 +18,10 @@ export { cut };
  * ```
  */
 export class SagaAbort extends Error {
+  static {
+    recognizeAcrossCopies(SagaAbort, "SagaAbort");
+  }
+
   readonly details: JsonCompatible | undefined;
   declare readonly code?: string | number;
 
@@ -34,6 +39,10 @@ export class SagaAbort extends Error {
 
 /** Retries the step after `afterMs` milliseconds. Such attempts do not count against `retry.maxAttempts`. */
 export class RetryLater extends Error {
+  static {
+    recognizeAcrossCopies(RetryLater, "RetryLater");
+  }
+
   readonly afterMs: number;
 
   constructor(reason: string, afterMs: number) {
@@ -51,6 +60,10 @@ export class UsageError extends Error {}
  * Unless the saga catches this error, the run is compensated.
  */
 export class StepFailed extends Error {
+  static {
+    recognizeAcrossCopies(StepFailed, "StepFailed");
+  }
+
   declare readonly code?: string | number;
 
   constructor(message: string) {
@@ -61,6 +74,10 @@ export class StepFailed extends Error {
 
 /** The branch or run was cancelled. Your `finally` blocks run; do not catch this error and continue. */
 export class Cancelled extends Error {
+  static {
+    recognizeAcrossCopies(Cancelled, "Cancelled");
+  }
+
   constructor(message: string) {
     super(message);
     this.name = "Cancelled";

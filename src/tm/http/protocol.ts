@@ -9,7 +9,9 @@
  *     GET  /branches?after={xid}                                        →  { branches: [{ xid, preparedAtMs }] }
  *     GET  /identity                                                    →  { id }
  */
+
 import { MessageSignature } from "../../access/message-signature.ts";
+import { recognizeAcrossCopies } from "../../base/across-copies.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 
@@ -36,6 +38,10 @@ export type BranchStatus = (typeof branchStatuses)[number];
 
 /** A participant has rejected a call, or voted no, for a business reason such as an item that is sold out. */
 export class BranchRejected extends AlthingError {
+  static {
+    recognizeAcrossCopies(BranchRejected, "BranchRejected");
+  }
+
   /** The manager's side receives `details` as `error.details.details`. */
   constructor(reason: string, details?: JsonCompatible) {
     super("CHECK_FAILED", reason, { details: { reason: "rejected", details } });
