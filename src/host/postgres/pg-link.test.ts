@@ -1,3 +1,4 @@
+import { runInNewContext } from "node:vm";
 import { defaults, types } from "pg";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { PgLink } from "./pg-link.ts";
@@ -94,4 +95,9 @@ describe("verdictOn()", () => {
     expect(classifyError(error("53100"), true)).toMatchObject({ code: "DISK_FULL" });
     expect(classifyError(error("42601"), true)).toMatchObject({ code: "42601" });
   });
+});
+
+it("classifies a socket error from another realm", () => {
+  const error: unknown = runInNewContext("Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' })");
+  expect([classifyError(error, true), classifyError(error, false)]).toEqual(["lost", "retry"]);
 });

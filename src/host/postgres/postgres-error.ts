@@ -18,9 +18,13 @@ const transientStates: ReadonlySet<string> = new Set(["57P03", "53300", "25006",
 const terminationStates: ReadonlySet<string> = new Set(["57P01", "57P02", "57P05"]);
 const accessDeniedStates: ReadonlySet<string> = new Set(["28000", "28P01", "42501"]);
 
+/** Under Jest, the errors of sockets come from another realm. */
+const isError = (value: unknown): value is Error =>
+  value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
+
 /** `isSent`: the statement may have reached the server. */
 export function classifyError(error: unknown, isSent: boolean): ErrorClassification {
-  if (!(error instanceof Error)) return new Error(String(error));
+  if (!isError(error)) return new Error(String(error));
   const { code } = error as Error & { readonly code?: unknown }; // pg and Node.js put it there
   const state = typeof code === "string" ? code : "";
   const { message } = error;
