@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { compareBytes } from "../base/bytes.ts";
-import { bytes, type Codec, desc, f64, json, type KeyCodec, prefixEnd, str, tuple, u32 } from "./codecs.ts";
+import { bytes, type Codec, desc, f64, json, jsonText, type KeyCodec, prefixEnd, str, tuple, u32 } from "./codecs.ts";
 import { Arena, ArenaCursor } from "./engine/arena.ts";
 
 function encode<T>(codec: Codec<T>, value: T, isLast = true): Uint8Array {
@@ -59,6 +59,7 @@ test("json() preserves bigints if the application has given them a toJSON", () =
   onTestFinished(() => void Reflect.deleteProperty(BigInt.prototype, "toJSON"));
   for (const value of [1n, { sum: [2n, "3"] }, { sum: "4" }])
     expect(decode(json(), encode(json(), value))).toEqual(value);
+  expect(jsonText({ sum: 2n })).toBe('{"sum":2}');
 });
 
 test("a tuple is cut behind its first elements", () => {

@@ -164,11 +164,15 @@ function isLossy(value: unknown): boolean {
   return (Array.isArray(value) ? value : Object.values(value)).some(isLossy);
 }
 
+/** Many applications give bigints a `toJSON`. Then they cause no error, and look like strings or numbers. */
+const isExact = (text: string, value: unknown): boolean =>
+  !(MAYBE_LOSSY.test(text) || "toJSON" in BigInt.prototype) || !isLossy(value);
+
 /** For output. Throws TypeError for what has no JSON, or would be written as `null` or `{}`. */
 export function jsonText(value: unknown): string {
   try {
     const text = stringify(value);
-    if (!MAYBE_LOSSY.test(text) || !isLossy(value)) return text;
+    if (isExact(text, value)) return text;
   } catch (error) {
     // As in `losslessJson`
     if (typeof value !== "object" && typeof value !== "bigint") throw error;
@@ -180,7 +184,8 @@ export function jsonText(value: unknown): string {
 export function toOutput(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   const original = this[name]; // before `toJSON`
   if (original instanceof Uint8Array) return bytesText(original);
-  return typeof value === "bigint" ? rawJSON(String(value)) : rejectLossy(value, original);
+  const number = typeof original === "bigint" ? original : value;
+  return typeof number === "bigint" ? rawJSON(String(number)) : rejectLossy(value, original);
 }
 
 /** The text of a `bytea` in SQL. */
@@ -227,8 +232,7 @@ function fromTyped(_name: string, value: unknown): unknown {
 export function losslessJson(value: unknown): string {
   try {
     const text = stringify(value);
-    // Many applications give bigints a `toJSON`. Then they cause no error, and look like strings or numbers.
-    if (!(MAYBE_LOSSY.test(text) || "toJSON" in BigInt.prototype) || !isLossy(value)) return text;
+    if (isExact(text, value)) return text;
   } catch (error) {
     // JSON has no bigint. Any other error of an object occurs again below.
     if (typeof value !== "object" && typeof value !== "bigint") throw error;
