@@ -5,8 +5,8 @@
  * undo a commit that has already been recorded elsewhere. A stronger setting stays.
  */
 export const durableCommits = (scope: "session" | "transaction"): string =>
-  `select set_config('synchronous_commit', 'on', ${scope === "transaction"})
-    where current_setting('synchronous_commit') = 'off'`;
+  `select set_config('synchronous_commit', 'on', ${scope === "transaction"}) ` +
+  "where current_setting('synchronous_commit') = 'off'";
 
 export interface SqlStatement {
   /** The server plans a statement once for each connection and name. */

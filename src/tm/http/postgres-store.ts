@@ -92,8 +92,13 @@ export function postgresStore<P extends Pool>(
       return (await pool.query(text, [beforeMs, limit])).rows.length;
     },
     identity: async (proposed) => {
-      const [row] = withTimes<StoredBranch>(await pool.query(upsert, ["identity", "identity", proposed]));
-      return row?.calls ?? proposed;
+      let identity = proposed;
+      await inTransaction(pool, async (connection) => {
+        const [row] = withTimes<StoredBranch>(await connection.query(upsert, ["identity", "identity", proposed]));
+        identity = row?.calls ?? proposed;
+        return "commit";
+      });
+      return identity;
     },
   };
 }
