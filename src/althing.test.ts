@@ -147,6 +147,7 @@ describe("replicate()", () => {
     const before = structuredClone(node.group.members);
     const spoil = (members: readonly object[]): void => void Object.assign(members[0] ?? {}, { address: "other:1" });
     spoil(node.group.members);
+    spoil(node.group.status().configuration.members);
     const failing = node.group.changeMembers((members) => {
       spoil(members);
       throw new Error("never mind");

@@ -73,7 +73,7 @@ export function checkedGroup<Result, Query, QueryResult>(
     get members() {
       return copyOfArgument(group.members);
     },
-    status: () => group.status(),
+    status: () => copyOfArgument(group.status()),
     onChange(listener) {
       checkCallback("add a listener", "listener", listener);
       return group.onChange(() => notify(listener));
