@@ -9,7 +9,7 @@
  *   --unlisted       only mutants that are not yet in docs/internals/mutants.md
  *   --list           prints the names and what each mutant breaks
  *   --workers N      concurrent processes, default 2
- *   --budget S       CPU seconds per mutant, default 60
+ *   --budget S       CPU seconds per mutant, default 120
  *   --json           prints JSON lines instead of the table
  *   --write          updates docs/internals/mutants.md
  *   --ledger FILE    records each result, and reuses results for the same code, so that a run can be resumed.
@@ -25,7 +25,7 @@ import type { Mutant } from "../test/mutants/mutant.ts";
 import { mutantsPage, mutantsPagePath, rowsOf, summary, withRows } from "../test/mutants/page.ts";
 import { root } from "./lib/repository.ts";
 
-const BUDGET_SECONDS = 60;
+const BUDGET_SECONDS = 120;
 const WORKERS = 2;
 
 class UsageError extends Error {}

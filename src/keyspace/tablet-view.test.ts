@@ -38,3 +38,22 @@ test("cached versions do not retain the blocks of the engine's rows (tablet-view
   const blocks = [...new Set(cached.map((bytes) => bytes?.buffer))];
   expect(blocks.reduce((sum, block) => sum + (block?.byteLength ?? 0), 0)).toBeLessThan(2 * 500 * value.length);
 });
+
+test("tablet-view/newer-replaces: of two memtables with the same timestamp for a key, the newer one counts", () => {
+  const [key, at] = [utf8("key"), timestamp(10)];
+  const layers = ["newer", "older"].map((value) => {
+    const layer = new Memtable(timestamp(20)); // so that a lookup does not end at the first layer
+    layer.putVersion(nodeKernels.latin1(key), key, { timestamp: at, value: utf8(value) });
+    return layer;
+  });
+  const view = new TabletView({
+    range: EVERY_KEY,
+    horizon: TIMESTAMP_ZERO,
+    layers,
+    keys: new TabletKeys(1, groupId(2)),
+    latin1: nodeKernels.latin1,
+    engine: { get: () => undefined, range: () => [], readPart: () => expect.unreachable() },
+  });
+  const scanned = [...view.scan(EVERY_KEY, { at })].map(([, { value }]) => value);
+  expect([view.get(key, at)?.value, ...scanned]).toEqual([utf8("newer"), utf8("newer")]);
+});

@@ -62,8 +62,9 @@ export const keyspaceMutants: readonly Mutant[] = [
   },
   {
     name: "older-layer-overrides",
-    engine: "txn",
+    engine: "unit",
     invariant: "tablet-view/newer-replaces",
+    test: "src/keyspace/tablet-view.test.ts",
     edits: [
       {
         file: view,
