@@ -1,9 +1,10 @@
 /** Sagas with a real node and real time. Everything else: `src/saga/`. */
+
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Pool } from "pg";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { type EmbeddedNode, start } from "./althing.ts";
 import { type Client, connect } from "./client.ts";
 import { postgresBinDirectory, sharedPostgres } from "./host/postgres/testing/postgres-server.ts";
@@ -11,6 +12,7 @@ import { whenInstalled } from "./host/postgres/testing/when-installed.ts";
 import { DatabaseJournal } from "./saga/journals/database-journal.ts";
 import { openEngine, SagaAbort, saga } from "./saga.ts";
 import { memoryDatabase } from "./saga-testing.ts";
+import { uncaughtErrors } from "./sim/testing/uncaught-errors.ts";
 
 let dir: string;
 let node: EmbeddedNode;
@@ -138,18 +140,7 @@ test("close() succeeds without its journal, so that the rest of a shutdown runs"
 });
 
 test("a listener that throws does not stop the engine", async () => {
-  const uncaught: unknown[] = [];
-  const original = queueMicrotask;
-  const spy = vi.spyOn(globalThis, "queueMicrotask").mockImplementation((callback) =>
-    original(() => {
-      try {
-        callback();
-      } catch (error) {
-        uncaught.push(error);
-      }
-    }),
-  );
-  onTestFinished(() => spy.mockRestore());
+  const uncaught = uncaughtErrors();
   const failure = new Error("a bug in the listener");
   const onEvent = (): never => {
     throw failure;
@@ -188,4 +179,17 @@ test("code that a step has scheduled may wait for the run once the step has ende
   await (await engine.start(work, undefined, { id: "own" })).result();
   ended.resolve();
   expect(await later).toBe(7);
+});
+
+test("code that a step has scheduled still cannot use the saga's context after the step has ended", async () => {
+  const ended = Promise.withResolvers<void>();
+  let late: Promise<unknown> | undefined;
+  const work = saga("work", async (ctx) => {
+    await ctx.step("schedule", () => void (late = ended.promise.then(() => ctx.uuid()).catch(String)));
+    await ctx.step("wait", () => ended.resolve());
+  });
+  await using engine = await openEngine({ db: memoryDatabase() }, { sagas: [work] });
+  await engine.start(work, undefined);
+  await ended.promise;
+  expect(await late).toContain("Cannot call ctx.uuid() inside a step");
 });

@@ -98,7 +98,7 @@ export class SagaEngine implements api.SagaEngine {
     this.#access = {
       journal,
       clock: ports.clock,
-      currentRun: () => services?.attempts?.current(),
+      currentRun: () => services?.attempts?.running(),
       ended: (run, signal) => this.#results.of(run, signal),
       changed: () => this.#worker?.wake(), // if the run is here, it need not wait for the next poll
       newId: () => hexOf(ports.random.bytes(12)),

@@ -40,5 +40,8 @@ export interface LockService {
 
 export interface AttemptScope {
   within<T>(run: string, work: () => T): T;
+  /** The run of the step from which this code descends, even if the step has ended. */
   current(): string | undefined;
+  /** The same, until the step ends. A timer or a queue that it has created may later serve other code. */
+  running(): string | undefined;
 }
