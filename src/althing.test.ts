@@ -1,6 +1,7 @@
 /**
  * What `start()` and `replicate()` take, reject, and return after `close()`. The node itself: `test/e2e`, `examples`.
  */
+
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { connect as connectHttp2 } from "node:http2";
@@ -11,6 +12,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { type EmbeddedNode, type StartOptions, start } from "./althing.ts";
 import { type PaxosOptions, replicate as replicateOnPaxos } from "./paxos.ts";
 import { type ReplicateOptions, replicate as replicateOnRaft } from "./raft.ts";
+import { uncaughtErrors } from "./sim/testing/uncaught-errors.ts";
 
 let folder = "";
 const dir = (): string => join(folder, "data");
@@ -257,4 +259,17 @@ test("a reader may overwrite the chunks of a small file", async () => {
   await node.files.write("notes/a", "größe");
   for await (const chunk of node.files.stream("notes/a")) chunk.fill(0);
   expect(await node.files.text("notes/a")).toBe("größe");
+}, 60_000);
+
+test("an observer that throws does not affect the node", async () => {
+  const uncaught = uncaughtErrors();
+  let isFaulty = true;
+  onTestFinished(() => void (isFaulty = false)); // an event may follow the close
+  const observe = (): void => {
+    if (isFaulty) throw new Error("a bug in the observer");
+  };
+  await using node = await start({ memory: true, listen: false, observer: { observe } });
+  await node.db.put("k", 1);
+  expect(await node.db.get("k")).toBe(1);
+  expect(new Set(uncaught.map(String))).toEqual(new Set(["Error: a bug in the observer"]));
 }, 60_000);

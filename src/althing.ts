@@ -34,7 +34,7 @@ import type { ThreadOptions } from "./embedded/served-node.ts";
 import type { NodeServices } from "./embedded/services.ts";
 import { closeWriteGate } from "./host/lmdb/write-gate.ts";
 import { Deadline, type WaitOptions } from "./ports/deadline.ts";
-import { noopObserver, type Observer } from "./ports/observer.ts";
+import { isolated, noopObserver, type Observer } from "./ports/observer.ts";
 import { clientUrlOf } from "./protocols/address.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
@@ -263,7 +263,8 @@ async function checkDirectory(paths: ReturnType<typeof absolutePaths>): Promise<
 }
 
 async function openNode(server: ThreadOptions["server"], options: StartOptions): Promise<EmbeddedNode> {
-  const { observer, memory = false, thread = !memory } = options;
+  const { memory = false, thread = !memory } = options;
+  const observer = options.observer && isolated(options.observer);
   const opening = thread
     ? openInThread(server, observer)
     : import("./embedded/local-node.ts").then(({ openLocalNode }) =>

@@ -35,7 +35,7 @@ import type { SimHost } from "./sim/world.ts";
 export { ByteReader, ByteWriter, fromUtf8, utf8 } from "./base/bytes.ts";
 export type { Codec, MachineSnapshot, StateMachine } from "./group/state-machine.ts";
 export type { Ports } from "./ports/ports.ts";
-export { type AnomalyName, anomalyNames, forbids, type Level, levels, anomalyText } from "./sim/checkers/anomalies.ts";
+export { type AnomalyName, anomalyNames, anomalyText, forbids, type Level, levels } from "./sim/checkers/anomalies.ts";
 export {
   type QueueInput,
   type QueueOutput,
@@ -106,8 +106,8 @@ export type { SimHost } from "./sim/world.ts";
 export const nodeHost: SimHost = macrotaskHost({
   macrotask: setImmediate,
   watchRejections(report) {
-    process.on("unhandledRejection", report);
-    return () => void process.off("unhandledRejection", report);
+    process.on("unhandledRejection", report).on("uncaughtException", report); // as from `base/notify.ts`
+    return () => void process.off("unhandledRejection", report).off("uncaughtException", report);
   },
   realMs: () => performance.now(),
 });

@@ -1,6 +1,8 @@
 /** Watches over real leaders of tablets in memory: transactions over several of them, and messages that are lost. */
+
 import { describe, expect, it } from "vitest";
 import { Prng } from "../base/prng.ts";
+import { uncaughtErrors } from "../sim/testing/uncaught-errors.ts";
 import type { KeyChange, KeyWatch } from "./key-watch.ts";
 import { LOST_PAUSE_MS, WATCHED_KEYS_MAX } from "./key-watch.ts";
 import { MemoryCluster } from "./testing/memory-database.ts";
@@ -128,4 +130,19 @@ describe("KeyWatch", () => {
     expect(news.at(-1)).toEqual({ type: "changed", key: "a" });
     watch.close();
   });
+});
+
+it("a listener that throws is still told of the other keys", async () => {
+  const uncaught = uncaughtErrors();
+  const cluster = new MemoryCluster();
+  const watch = cluster.db.watch((change) => {
+    throw new Error(change.type === "changed" ? JSON.stringify(change.key) : change.type);
+  });
+  await cluster.until(watch.add(["a", "b"]));
+  for (const key of ["a", "b"]) {
+    await cluster.until(cluster.db.put(key, 1));
+    await cluster.pass(1_000);
+  }
+  watch.close();
+  expect(uncaught.map(String)).toEqual(['Error: "a"', 'Error: "b"']);
 });

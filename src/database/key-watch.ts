@@ -20,6 +20,7 @@
 
 import { type Backoff, backoffMs } from "../base/backoff.ts";
 import { AlthingError } from "../base/errors.ts";
+import { notify } from "../base/notify.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import type { Timer } from "../ports/clock.ts";
 import { keyName } from "../txn/key-name.ts";
@@ -167,13 +168,13 @@ export class KeyWatch {
   #notify(name: string): void {
     const watched = this.#keys.get(name);
     if (!this.#keys.delete(name) || watched === undefined) return;
-    this.#listener({ type: "changed", key: watched.key });
+    notify(() => this.#listener({ type: "changed", key: watched.key }));
   }
 
   #lose(): void {
     this.#keys.clear();
     this.#failures = 0;
     this.#pausedUntilMs = this.#ports.clock.monotonicMs() + LOST_PAUSE_MS;
-    this.#listener({ type: "lost" });
+    notify(() => this.#listener({ type: "lost" }));
   }
 }

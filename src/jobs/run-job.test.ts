@@ -1,4 +1,5 @@
 /** Jobs in real processes, with functions that misbehave. The decisions of the master: `src/mapreduce/master/`. */
+
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
@@ -9,6 +10,7 @@ import { gzipSync, zstdCompressSync } from "node:zlib";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { csv } from "../mapreduce/formats/csv.ts";
 import { type AnyJob, job } from "../mapreduce/job.ts";
+import { uncaughtErrors } from "../sim/testing/uncaught-errors.ts";
 import { claimDirectory, machine } from "./abandoned-directories.ts";
 import type { JobRunEvent, RunJobOptions } from "./job-options.ts";
 import { LocalStorage } from "./local-storage.ts";
@@ -64,17 +66,17 @@ test(
   "job-stage/one-rename executor/kills-descendants a job over several splits is what a sequential run gives, although a task dies",
   async () => {
     const text = `${textOf(600_000)}DIE_ONCE\n`; // 3.6 MB
-    const retries: string[] = [];
+    const uncaught = uncaughtErrors();
     const onEvent = (event: JobRunEvent): void => {
       if (event.type === "stage") expect(event).toMatchObject({ name: "odd", reduces: 3, maps: 3 });
-      if (event.type === "retry") retries.push(event.reason);
+      if (event.type === "retry") throw new Error(event.reason); // which must not prevent the retry
     };
     const mark = join(directory, "died");
     expect(await outputOf("large", text, { params: { mark }, splitMb: 1, compress: true, onEvent })).toEqual(
       countsOf(text),
     );
     expect(existsSync(mark)).toBe(true);
-    expect(retries).toEqual([expect.stringContaining("SIGKILL")]);
+    expect(uncaught.map(String)).toEqual([expect.stringContaining("SIGKILL")]);
     expect(await readdir(join(directory, "large")), "nothing is left beside the output").toEqual(["result"]);
   },
   SLOW_MS,

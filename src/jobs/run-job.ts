@@ -12,6 +12,7 @@ import { availableParallelism, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { assert } from "../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
+import { notify } from "../base/notify.ts";
 import type { Credentials } from "../client/credentials.ts";
 import { endpointList } from "../client/endpoint-url.ts";
 import type { S3Access } from "../client/s3-client.ts";
@@ -97,7 +98,8 @@ export async function runJobFile(
   const { signal } = deadline;
   try {
     // Not `deadline.race`: the call returns only when the job has stopped and its files are removed.
-    return await runWithPool(program, { ...options, signal });
+    const onEvent: RunJobOptions["onEvent"] = (event) => notify(() => options.onEvent?.(event));
+    return await runWithPool(program, { ...options, onEvent, signal });
   } catch (error) {
     throw hasCode(error, "ABORTED") && hasCode(signal.reason, "TIMEOUT") ? signal.reason : error;
   } finally {

@@ -3,6 +3,8 @@
  * Observer, which feeds the log, the metrics, the console, the simulator's trace and the checkers. The type of an event
  * is kebab-case; the size of its fields is limited.
  */
+import { notify } from "../base/notify.ts";
+
 export type ObservedLevel = "debug" | "info" | "warn" | "error";
 
 export interface ObservedEvent {
@@ -17,3 +19,8 @@ export interface Observer {
 }
 
 export const noopObserver: Observer = { observe: () => undefined };
+
+/** For an application's observer: an error that it throws is uncaught, and does not interrupt the code that reports. */
+export const isolated = (observer: Observer): Observer => ({
+  observe: (event) => notify(() => observer.observe(event)),
+});

@@ -4,7 +4,7 @@ import { promisify } from "node:util";
 import { context, SpanStatusCode, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { start } from "../../althing.ts";
 import type { OutboundRequest } from "../../ports/outbound.ts";
 import { Participants } from "../../saga/http/participants.ts";
@@ -133,3 +133,14 @@ test("sagas work where @opentelemetry/api is not installed", async () => {
   const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program]);
   expect(stdout).toBe("halló 1\n");
 }, 120_000);
+
+test.each(["onStart", "onEnd"] as const)("a span processor whose %s throws changes no outcome", async (method) => {
+  const spy = vi.spyOn(SimpleSpanProcessor.prototype, method).mockImplementation(() => {
+    throw new Error("a bug in the processor");
+  });
+  onTestFinished(() => spy.mockRestore());
+  const once = saga("once", (ctx) => ctx.step("count", ({ number }) => number));
+  await using engine = await openEngine({ db: memoryDatabase() }, { sagas: [once] });
+  expect(await (await engine.start(once, undefined)).result({ timeoutMs: 10_000 })).toBe(1);
+  expect(spy).toHaveBeenCalled();
+});

@@ -12,7 +12,14 @@ export async function loadTracing(): Promise<Tracing | undefined> {
   }
 }
 
-function tracingOf({ context, trace, ROOT_CONTEXT, SpanStatusCode }: typeof OpenTelemetry): Tracing {
+function tracingOf({
+  context,
+  diag,
+  trace,
+  INVALID_SPAN_CONTEXT,
+  ROOT_CONTEXT,
+  SpanStatusCode,
+}: typeof OpenTelemetry): Tracing {
   const tracer = trace.getTracer("althing");
   const contextOf = (parent: SpanStart["parent"]): OpenTelemetry.Context => {
     if (parent === "active") return context.active();
@@ -21,12 +28,23 @@ function tracingOf({ context, trace, ROOT_CONTEXT, SpanStatusCode }: typeof Open
     const traceFlags = Number.parseInt(flags, 16);
     return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId, traceFlags, isRemote: true });
   };
+  /** The SDK passes on what a span processor throws. That must not change the outcome of a step. */
+  const guarded = <T>(work: () => T): T | undefined => {
+    try {
+      return work();
+    } catch (error) {
+      diag.error("althing: a span was not recorded", error);
+      return undefined;
+    }
+  };
   return {
     active: () => traceparentOf(trace.getSpanContext(context.active())),
     start: ({ name, parent, attributes, startMs }): OpenSpan => {
       const outer = contextOf(parent);
       const options = startMs === undefined ? { attributes } : { attributes, startTime: new Date(startMs) };
-      const span = tracer.startSpan(name, options, outer);
+      const span =
+        guarded(() => tracer.startSpan(name, options, outer)) ??
+        trace.wrapSpanContext(trace.getSpanContext(outer) ?? INVALID_SPAN_CONTEXT);
       let isEnded = false;
       return {
         traceparent: traceparentOf(span.spanContext()),
@@ -38,7 +56,7 @@ function tracingOf({ context, trace, ROOT_CONTEXT, SpanStatusCode }: typeof Open
             span.setAttribute("error.type", failure.name ?? "Error");
             span.setStatus({ code: SpanStatusCode.ERROR, message: failure.message });
           }
-          span.end();
+          guarded(() => span.end());
         },
       };
     },

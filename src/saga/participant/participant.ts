@@ -5,8 +5,10 @@
  * saga-service/signed-only. A request that is not signed with the service's secret reaches no handler.
  * saga-service/opaque-errors. Internal errors are not exposed: the response names no table and no file.
  */
+
 import type { SignedRequest } from "../../access/message-signature.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
+import { notify } from "../../base/notify.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { StandardSchema } from "../context.ts";
 import { failureOfAttempt, RetryLater, SagaAbort } from "../failure.ts";
@@ -85,7 +87,7 @@ export async function responseOf<C, B>(
       const response = failed(425, error.message);
       return { ...response, headers: { ...response.headers, "retry-after": String(Math.ceil(error.afterMs / 1_000)) } };
     }
-    onError?.(error);
+    notify(() => onError?.(error));
     return failed(500, "the service has failed; its log says why"); // saga-service/opaque-errors
   }
 }

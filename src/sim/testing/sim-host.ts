@@ -6,9 +6,9 @@ export const nodeSimHost: SimHost = macrotaskHost({
   macrotask: (run) => setImmediate(run),
   watchRejections(report) {
     const listener = (error: unknown): void => report(error);
-    process.on("unhandledRejection", listener);
+    process.on("unhandledRejection", listener).on("uncaughtException", listener); // as from `base/notify.ts`
     return () => {
-      process.off("unhandledRejection", listener);
+      process.off("unhandledRejection", listener).off("uncaughtException", listener);
     };
   },
 });

@@ -5,17 +5,19 @@
  * tm-participant/signed-only. A request that is not signed with the secret reaches no handler and no store.
  * tm-participant/opaque-errors. The response to an internal error names no table and no file.
  */
+
 import type { SignedRequest } from "../../access/message-signature.ts";
 import { fromUtf8, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { notify } from "../../base/notify.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Outbound } from "../../ports/outbound.ts";
 import type { Random } from "../../ports/random.ts";
 import { parseXid, type Xid } from "../xid.ts";
 import type { BranchStore } from "./branch-store.ts";
-import { Branches, type CallRequest, type Operations, HttpRejection } from "./branches.ts";
+import { Branches, type CallRequest, HttpRejection, type Operations } from "./branches.ts";
 import { Inquiry, type InquiryOptions } from "./inquiry.ts";
 import { BranchRejected, CALLS_MAX, checkSecret, type Fields, fieldsOf, transactionSignature } from "./protocol.ts";
 
@@ -77,7 +79,7 @@ export class ParticipantService<C> {
       return json(200, await this.#route(request));
     } catch (error) {
       if (error instanceof HttpRejection) return json(error.status, { reason: error.message, details: error.details });
-      onError?.(error);
+      notify(() => onError?.(error));
       return json(500, { reason: "the participant has failed" }); // tm-participant/opaque-errors
     }
   }
@@ -86,7 +88,7 @@ export class ParticipantService<C> {
   async sweep(signal: AbortSignal): Promise<void> {
     const { store, retentionMs = RETENTION_MS, onError } = this.#options;
     const nowMs = this.#ports.clock.wallMs();
-    const report = (error: unknown): void => (signal.aborted ? undefined : onError?.(error));
+    const report = (error: unknown): void => (signal.aborted ? undefined : notify(() => onError?.(error)));
     const expire = async (): Promise<void> => {
       for await (const xid of this.#older("active", nowMs, signal)) await this.#branches.expire(xid).catch(report);
     };
