@@ -1,5 +1,5 @@
 // Leases: expiry on the leader's monotonic clock, changes of the leader, pauses, and jumps of the wall clock.
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { simKernels } from "../sim/sim-kernels.ts";
@@ -138,7 +138,9 @@ describe("expiry", () => {
     await f.grant(1n, 3);
     await f.coordination.leases.revoke(LeaseRevokeRequest.make({ id: 1n }));
     await f.grant(1n, 100);
+    const submit = vi.spyOn(f.group, "submit");
     await f.clock.advance(10_000);
+    expect(submit, "lessor/same-grant would hide a revocation").not.toHaveBeenCalled();
     expect(await f.left(1n)).toBe(90);
   });
 
