@@ -97,7 +97,7 @@ export const replicationMutants: readonly Mutant[] = [
     name: "outdated-audit-trusted",
     engine: "unit",
     invariant: "survey/known-gaps",
-    test: "test/sim/repair.test.ts",
+    test: "src/fs/upkeep/upkeep.test.ts",
     edits: [{ file: "src/fs/upkeep/upkeep.ts", find: "this.#options.fetcher.hasBacklog ? 0 : ", replace: "" }],
     why: "blobs that a full disk has rejected count as copies",
   },

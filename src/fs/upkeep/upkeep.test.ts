@@ -165,6 +165,14 @@ it("counts a released blob once while a backup keeps it", async () => {
   expect((await site(1).upkeep.state()).orphanBytes).toBe(orphanBytes);
 });
 
+it("survey/known-gaps: a node that has a blob to fetch reports no audit", async () => {
+  await untilAudited();
+  const { upkeep, fetcher } = site(1);
+  expect((await upkeep.slotCopies()).auditedVersion).toBeGreaterThan(0);
+  fetcher.add([blob(5)]); // no node has it, so it stays in the backlog
+  expect((await upkeep.slotCopies()).auditedVersion).toBe(0);
+});
+
 it("blob-upkeep/disk-change: a blob that returns during an audit is no orphan, and a lost one is fetched", async () => {
   name(blob(5));
   for (const node of [1, 2, 3]) await put(node, blob(5));
