@@ -171,6 +171,11 @@ export const filesMutants: readonly Mutant[] = [
         find: "if (options.version() !== version) {",
         replace: "if (options.version() < version) {",
       },
+      {
+        file: "src/fs/upkeep/upkeep.ts",
+        find: "if (placement.version !== version) return; // blob-audit/no-partial-sweep",
+        replace: "",
+      },
     ],
     why: "copies that have just moved here are not in the audit's list, and are mistaken for garbage",
   },
