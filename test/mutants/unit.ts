@@ -211,8 +211,8 @@ export const unitMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/gateway/read-set.ts",
-        find: "if (a !== undefined) joined.push(b === undefined ? a : joinOf(a, b));",
-        replace: "if (a !== undefined && b !== undefined) joined.push(joinOf(a, b));",
+        find: "if (last !== undefined && merged.has(at)) joined[joined.length - 1] = joinOf(last, span);",
+        replace: "if (last !== undefined && merged.has(at)) continue;",
       },
     ],
     why: "a transaction with many reads does not validate all of them",

@@ -197,3 +197,20 @@ test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
     expect(await resultsWith(sizes(batch, flush))).toEqual(await resultsWith(sizes(1, flush)));
   },
 );
+
+test.each([
+  ["int", "i"],
+  ["text", "md5(i::text)"],
+  ["uuid", "md5(i::text)::uuid"],
+])(
+  "read-set/near-first: a SERIALIZABLE upsert of many %s keys does not conflict with its sequence",
+  async (type, key) => {
+    const session = await new MemoryServer().connect();
+    await session.run(`create table t (id serial, k ${type} primary key, u ${type} unique)`);
+    await session.run("begin isolation level serializable");
+    await session.run(
+      `insert into t (k, u) select ${key}, ${key} from generate_series(1, 1100) i on conflict do nothing`,
+    );
+    expect(await session.run("commit")).toEqual(["COMMIT"]);
+  },
+);

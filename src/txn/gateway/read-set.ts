@@ -7,8 +7,11 @@
  * read-set/covers-all. The ranges cover every key that was added. They may cover more: when there are too many,
  *     adjacent ones are merged.
  *     That can cause an unnecessary retry, but never hides a change.
+ * read-set/near-first. The ranges with the longest common prefix are merged first, so the keys between two tables
+ *     stay outside. Among those are sequences, which a transaction advances in other transactions: if it covered them,
+ *     every retry would fail too.
  */
-import { compareBytes } from "../../base/bytes.ts";
+import { compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { compareEnds, isEmptyRange, type KeyRange } from "../../keyspace/key-range.ts";
 
 export class ReadSet {
@@ -50,12 +53,25 @@ const joinOf = (a: KeyRange, b: KeyRange): KeyRange => ({
   to: compareEnds(a.to, b.to) >= 0 ? a.to : b.to,
 });
 
-/** read-set/covers-all: merges adjacent pairs, including the keys between them. */
+/** read-set/covers-all: merges half of the spans into their predecessors, including the keys between them. */
 function halved(spans: readonly KeyRange[]): KeyRange[] {
+  // read-set/near-first. The odd positions break ties, so equally near spans are merged in pairs.
+  const nearnessOf = ({ from }: KeyRange, at: number): number =>
+    2 * sharedLength(spans[at - 1]?.to ?? EMPTY_BYTES, from) + (at % 2);
+  const gaps = spans.map((span, at) => ({ at, nearness: nearnessOf(span, at) })).slice(1);
+  const ranked = gaps.sort((a, b) => b.nearness - a.nearness);
+  const merged = new Set(ranked.slice(0, Math.floor(spans.length / 2)).map(({ at }) => at));
   const joined: KeyRange[] = [];
-  for (let i = 0; i < spans.length; i += 2) {
-    const [a, b] = [spans[i], spans[i + 1]];
-    if (a !== undefined) joined.push(b === undefined ? a : joinOf(a, b));
+  for (const [at, span] of spans.entries()) {
+    const last = joined.at(-1);
+    if (last !== undefined && merged.has(at)) joined[joined.length - 1] = joinOf(last, span);
+    else joined.push(span);
   }
   return joined;
+}
+
+function sharedLength(a: Uint8Array, b: Uint8Array): number {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return length;
 }
