@@ -7,6 +7,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { start } from "./althing.ts";
 import { runInProcess } from "./cli/testing/run-in-process.ts";
 import { connect } from "./client.ts";
+import { memoryDatabase } from "./saga-testing.ts";
 import { openTransactionManager, type Resource } from "./two-phase-commit.ts";
 
 /** The four required methods. `tx.use` returns the xid. */
@@ -67,6 +68,29 @@ test("tm/restore-cuts-epochs: a cluster that was restored from a backup does not
   expect(warn).toHaveBeenCalledWith(expect.stringContaining(txId), "AlthingTransaction");
   await second.resolve(txId, "commit", { operator: "anna", reason: "the order was confirmed" });
   expect(state.committed).toHaveLength(1);
+}, 120_000);
+
+test("a commit that throws an object without a prototype is retried", async () => {
+  const { state, resource } = ledger();
+  const commit = vi.fn(resource.commit).mockRejectedValueOnce(Object.create(null));
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  const resources = { ledger: { ...resource, commit } };
+  await using tm = await openTransactionManager({ log: { db: memoryDatabase() }, resources });
+  const { value } = await tm.run((tx) => tx.use("ledger"));
+  expect(state.committed).toEqual([value]);
+}, 120_000);
+
+test("an async detach that rejects causes no unhandled rejection", async () => {
+  let calls = 0;
+  const detach = (): unknown => Promise.reject(new Error(`cannot detach, call ${++calls}`));
+  const { state, resource } = ledger();
+  const options = { resources: { ledger: { ...resource, detach } }, shutdownTimeoutMs: 0, onEvent: () => undefined };
+  const tm = await openTransactionManager({ log: { db: memoryDatabase() }, ...options });
+  state.isDown = true;
+  await tm.run((tx) => tx.use("ledger"), { ack: "decided" });
+  await tm.close();
+  await vi.waitFor(() => expect(calls).toBeGreaterThan(0), 10_000);
 }, 120_000);
 
 test("invalid options create no directory", async () => {

@@ -6,6 +6,8 @@
  * - `never`: it would fail again.
  * Messages read `Cannot <do what>: <why>`, without a period.
  */
+import { isError } from "./realm.ts";
+
 export const errors = {
   GROUP_NO_LEADER: { retry: "safe", text: "no leader is available; an election may be in progress" },
   GROUP_OVERLOADED: { retry: "safe", text: "a limit is reached; retry with backoff" },
@@ -119,4 +121,12 @@ export function hasCode(error: unknown, code: ErrorCode): error is CoreError {
   return isCoreError(error) && error.code === code;
 }
 
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+/** Never throws: an application's callback may throw any value, and `String` fails for one without a prototype. */
+export function messageOf(error: unknown): string {
+  try {
+    const message: unknown = isError(error) ? error.message : error;
+    return String(message);
+  } catch {
+    return "an object that is not an Error";
+  }
+}

@@ -1,8 +1,9 @@
+import { isError } from "../base/realm.ts";
 import { certificateProblem } from "../host/tls/handshake-error.ts";
 
 /** Returns a short description of a connection error. */
 export function reasonOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   if ("code" in error) {
     switch (error.code) {
       case "ECONNREFUSED":

@@ -1,5 +1,7 @@
 /** Copies an argument that is validated or stored after its call has returned, when the caller may have changed it. */
+
 import { objectFromEntries } from "../base/object-from-entries.ts";
+import { isDate } from "../base/realm.ts";
 import { DEPTH_MAX } from "./value-codec.ts";
 
 /** Copies plain objects, arrays and bytes. Other values are kept, so that a schema or their encoding judges them. */
@@ -16,7 +18,7 @@ function copyOf(value: unknown, depth: number): unknown {
   if (depth > DEPTH_MAX) throw new RangeError("the value is nested too deeply");
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value); // a Buffer's own does not copy
   // oxlint-disable-next-line no-restricted-globals -- only copies a value, and never reads the clock
-  if (value instanceof Date) return new Date(value.getTime());
+  if (isDate(value)) return new Date(value.getTime());
   // The rows of a query have further properties.
   if (Array.isArray(value)) return "command" in value ? value : value.map((item) => copyOf(item, depth + 1));
   const prototype: unknown = Object.getPrototypeOf(value); // null, or `Object.prototype` of any realm, if it is plain

@@ -202,8 +202,10 @@ class RunnerDatabase<V> implements Database<V> {
     const apply = (before: Uint8Array | undefined): Uint8Array | undefined => {
       // A copy, because a codec may return its bytes, and `change` may write into them and throw.
       const value = change(decoded(before === undefined ? undefined : new Uint8Array(before)));
-      if (value instanceof Promise)
+      if (value instanceof Promise) {
+        value.catch(() => undefined); // the caller cannot reach it, and an unhandled rejection ends the process
         throw invalid("update", "the change must be a function that is not async; use a transaction");
+      }
       const after = value === undefined ? undefined : encodeValue("update", this.#codec, value);
       checkSize("update", after, limits);
       return after;

@@ -1,5 +1,7 @@
 /** Maps operating system errors to DISK_FULL, which is transient, and DISK_FAILED, which is permanent. */
+
 import { AlthingError } from "../base/errors.ts";
+import { isError } from "../base/realm.ts";
 
 /** No space, no quota, or the file-size limit of the process: nothing is broken. */
 const FULL = new Set(["ENOSPC", "EDQUOT", "EFBIG"]);
@@ -16,7 +18,7 @@ const CAUSES: Readonly<Record<string, { readonly reason: string; readonly next: 
 
 /** The name of the errno, or the message of an error that has none. */
 export function errnoOf(error: unknown): string {
-  if (error instanceof Error) {
+  if (isError(error)) {
     return "code" in error && typeof error.code === "string" ? error.code : error.message;
   }
   return String(error);

@@ -11,10 +11,12 @@
  *     releases all record locks of the process on it. So the holder's name is in a second file, which has no influence
  *     on the lock.
  */
+
 import { accessSync, constants, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { AlthingError } from "../base/errors.ts";
+import { isError } from "../base/realm.ts";
 import type { DiskLock } from "../ports/disk.ts";
 import { errnoOf } from "./disk-error.ts";
 
@@ -84,7 +86,7 @@ function withoutExperimentalWarning<T>(action: () => T): T {
 }
 
 function sqliteCode(error: unknown): unknown {
-  return error instanceof Error && "errcode" in error ? error.errcode : undefined;
+  return isError(error) && "errcode" in error ? error.errcode : undefined;
 }
 
 /** SQLite's errors have no errno, so the directory is checked for the usual causes. */

@@ -1,9 +1,10 @@
 /** Errors of the operating system, as Node.js reports them. */
+import { isError } from "../base/realm.ts";
 
 export type SystemError = Error & { readonly code: string };
 
 export function hasErrno(error: unknown): error is SystemError {
-  return error instanceof Error && "code" in error && typeof error.code === "string" && "errno" in error;
+  return isError(error) && "code" in error && typeof error.code === "string" && "errno" in error;
 }
 
 /** The description of a system error without its code and system call, for example "permission denied". */

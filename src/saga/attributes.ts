@@ -15,8 +15,12 @@ const isText = (text: string): boolean => text.isWellFormed() && !text.includes(
 const isValue = (value: unknown): boolean =>
   typeof value === "string" ? isText(value) : typeof value === "boolean" || Number.isFinite(value);
 
-const isRecord = (value: unknown): value is object =>
-  typeof value === "object" && value !== null && [null, Object.prototype].includes(Reflect.getPrototypeOf(value));
+/** Whether this is a plain object, possibly from another realm. */
+function isRecord(value: unknown): value is object {
+  if (typeof value !== "object" || value === null) return false;
+  const prototype = Reflect.getPrototypeOf(value);
+  return prototype === null || Reflect.getPrototypeOf(prototype) === null;
+}
 
 export const isAttributes = (value: unknown): value is Attributes =>
   isRecord(value) && Object.entries(value).every(([name, one]) => name !== "" && isText(name) && isValue(one));

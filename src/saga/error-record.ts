@@ -5,7 +5,9 @@
  * saga-error/declared-classes. A class is restored only if it is built in or the saga declares it. So the class of an
  *     error does not depend on which errors this process has seen, and a replay takes the same `catch` branch.
  */
+
 import { AlthingError } from "../base/errors.ts";
+import { isError } from "../base/realm.ts";
 import { decodePayload, encodePayload } from "./payload.ts";
 import { isString } from "./stored-data.ts";
 
@@ -41,7 +43,7 @@ export const cut = (text: string): string =>
 
 /** Never throws: recording a failure must not itself fail. `omitted`: a property that the caller stores. */
 export function recordOf(error: unknown, omitted?: string, depth = 0): ErrorRecord {
-  if (!(error instanceof Error)) return { message: cut(textOf(error)) };
+  if (!isError(error)) return { message: cut(textOf(error)) };
   const name = textOf(propertyOf(error, "name")).slice(0, NAME_MAX);
   const classes = recordedClasses.get(error) ?? classesOf(error);
   const code = propertyOf(error, "code");

@@ -9,8 +9,10 @@
  * classes are rejected, because they would silently lose their methods. The rows of `node.sql` and of postgres.js keep
  * their `count` and `command`. An array may contain undefined, as `Promise.all` of functions without a result does.
  */
+
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { objectFromEntries } from "../base/object-from-entries.ts";
+import { isDate } from "../base/realm.ts";
 import { DEPTH_MAX, type JsonCompatible, jsonText } from "../database/value-codec.ts";
 
 /** A program's value as a JSON string, or undefined for undefined, which JSON cannot represent. */
@@ -112,7 +114,7 @@ function tagged(value: unknown, depth: number): unknown {
     const { count, command } = value as { readonly count?: unknown; readonly command?: unknown };
     return tag("rows", { items, count: tagged(count, depth - 1), command });
   }
-  if (value instanceof DateClass) return tag("Date", tagged(value.getTime(), depth));
+  if (isDate(value)) return tag("Date", tagged(value.getTime(), depth));
   if (value instanceof Uint8Array)
     return tag(BufferClass?.isBuffer(value) === true ? "Buffer" : "bytes", toBase64(value));
   const data = dataOf(value);

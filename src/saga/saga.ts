@@ -83,6 +83,7 @@ export function saga<I>(
   const process = isShort ? given : run;
   const doing = `define the saga ${name}`;
   checkName(doing, name);
+  if (isShort && run !== undefined) throw invalid(doing, "its options must come before the function or the steps");
   const program = isList(process) ? listed(doing, process) : process;
   if (typeof program !== "function") throw invalid(doing, "its last argument must be the function, or a list of steps");
   checkKnownOptions(doing, chosen, options);

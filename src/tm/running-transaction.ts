@@ -365,7 +365,10 @@ export class RunningTransaction {
   #detach(): void {
     for (const managed of this.#plan.resources) {
       try {
-        if (this.#clients.has(managed.name)) managed.resource.detach?.(this.#xid(managed.branch));
+        if (!this.#clients.has(managed.name)) continue;
+        // An async function also has the type of `detach`, and its unhandled rejection would end the process.
+        const result: unknown = managed.resource.detach?.(this.#xid(managed.branch));
+        if (result instanceof Promise) result.catch((error: unknown) => managed.failed("detach", error));
       } catch (error) {
         managed.failed("detach", error);
       }

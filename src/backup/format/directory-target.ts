@@ -4,9 +4,11 @@
  * directory-target/bounded-threads. All directory targets together use at most `OPERATIONS_MAX` of libuv's threads. A
  *     call to an NFS server that is gone blocks its thread and cannot be canceled, and the WAL needs the same threads.
  */
+
 import { randomBytes } from "node:crypto";
 import { mkdir, open, readdir, rename, rm, rmdir, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
+import { isError } from "../../base/realm.ts";
 import { Semaphore } from "../../base/semaphore.ts";
 import { tryMakeDirectory } from "../../host/make-directory.ts";
 import { NodeClock } from "../../host/node-clock.ts";
@@ -128,7 +130,7 @@ export class DirectoryTarget implements BackupTarget {
   async #makeParents(folders: readonly string[]): Promise<void> {
     if (folders.length === 0) {
       const failure = await tryMakeDirectory(this.url, 0o700);
-      if (failure?.cause instanceof Error) throw failure.cause; // otherwise it is a file, and the write fails
+      if (isError(failure?.cause)) throw failure.cause; // otherwise it is a file, and the write fails
       await syncDirectory(path.dirname(this.url));
     }
     let parent = this.url;

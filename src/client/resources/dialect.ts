@@ -1,6 +1,8 @@
 /** What `SqlResource` needs from a driver (`Connection`) and from a database (`Dialect`), and their options. */
+
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { isError } from "../../base/realm.ts";
 import { type IsolationOption, isolationLevelOf } from "../../database/isolation-level.ts";
 import type { Decision } from "../../tm/log/records.ts";
 import type { PreparedBranch, XidRange } from "../../tm/resource.ts";
@@ -121,7 +123,7 @@ export const PRUNE_ROWS = 1_000;
 
 /** A property of a driver's error. */
 export const fieldOf = (error: unknown, name: "code" | "errno"): unknown =>
-  error instanceof Error ? Reflect.get(error, name) : undefined;
+  isError(error) ? Reflect.get(error, name) : undefined;
 
 /** Unlike the driver's error, this one tells the caller that a retry cannot succeed. */
 export const closedPool = (): AlthingError =>

@@ -134,6 +134,17 @@ test("sagas work where @opentelemetry/api is not installed", async () => {
   expect(stdout).toBe("halló 1\n");
 }, 120_000);
 
+test("a missing @opentelemetry/api is also recognized by the error code of Jest", async () => {
+  const program = `
+    import { registerHooks } from "node:module";
+    const { loadTracing } = await import(${JSON.stringify(new URL("./open-telemetry.ts", import.meta.url).href)});
+    const missing = Object.assign(new Error("Cannot find module"), { code: "MODULE_NOT_FOUND" });
+    registerHooks({ resolve() { throw missing; } });
+    console.log(String(await loadTracing()));`;
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program]);
+  expect(stdout).toBe("undefined\n");
+}, 120_000);
+
 test.each(["onStart", "onEnd"] as const)("a span processor whose %s throws changes no outcome", async (method) => {
   const spy = vi.spyOn(SimpleSpanProcessor.prototype, method).mockImplementation(() => {
     throw new Error("a bug in the processor");

@@ -7,7 +7,9 @@ export async function loadTracing(): Promise<Tracing | undefined> {
   try {
     return tracingOf(await import("@opentelemetry/api"));
   } catch (error) {
-    if ((error as { readonly code?: unknown }).code === "ERR_MODULE_NOT_FOUND") return undefined;
+    // Jest and CommonJS bundles report the code of `require`.
+    const { code } = error as { readonly code?: unknown };
+    if (code === "ERR_MODULE_NOT_FOUND" || code === "MODULE_NOT_FOUND") return undefined;
     throw error;
   }
 }

@@ -9,7 +9,9 @@
  * pg-adapter/throws-early. A call with a callback or a cursor throws synchronously. Its caller ignores the returned
  *     promise, so it would wait forever, and a rejection would end the process.
  */
+
 import { AlthingError } from "../../base/errors.ts";
+import { isDate } from "../../base/realm.ts";
 import type { PgAdapter, PgQuery, PgResult, SqlParameter } from "../../database/sql-api.ts";
 import { foreignStatementUndone, type SqlBlock } from "./sql-block.ts";
 import type { SqlResponse } from "./sql-service.ts";
@@ -127,7 +129,7 @@ function asPgWrites(value: unknown): SqlParameter {
   const custom = value as { readonly toPostgres?: (prepare: (inner: unknown) => unknown) => unknown } | null;
   if (typeof custom?.toPostgres === "function")
     return asPgWrites(custom.toPostgres((inner) => parameterText(asPgWrites(inner))));
-  if (!(value instanceof Date) || Number.isNaN(value.getTime())) return value as SqlParameter; // as `pg`, unchecked
+  if (!isDate(value) || Number.isNaN(value.getTime())) return value as SqlParameter; // as `pg`, unchecked
   const minutes = -value.getTimezoneOffset();
   const offset = new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
   return dateText(new Date(value.getTime() + minutes * 60_000), `${minutes < 0 ? "-" : "+"}${offset}`);

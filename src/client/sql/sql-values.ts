@@ -12,8 +12,10 @@
  * | bytea | Uint8Array |
  * | arrays | arrays |
  */
+
 import { hexOf } from "../../base/bytes.ts";
 import { isOpaqueIterable } from "../../base/opaque-iterable.ts";
+import { isArrayBuffer, isDate, isPromise } from "../../base/realm.ts";
 import type { Int8Type, SqlParameter } from "../../database/sql-api.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
@@ -118,16 +120,16 @@ export function parameterText(value: SqlParameter): string | null {
   if (typeof value === "string") return value.toWellFormed(); // as UTF-8 on a socket
   checkNotLost(value);
   if (typeof value !== "object") return String(value);
-  if (value instanceof Date) {
+  if (isDate(value)) {
     if (Number.isNaN(value.getTime())) throw new SqlError("22007", "a parameter is an invalid Date");
     return dateText(value, "Z");
   }
-  if (value instanceof ArrayBuffer) return parameterText(new Uint8Array(value));
+  if (isArrayBuffer(value)) return parameterText(new Uint8Array(value));
   if (ArrayBuffer.isView(value)) return `\\x${hexOf(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))}`;
   if (Array.isArray(value)) return `{${Array.from(value, (item) => itemText(item as SqlParameter)).join(",")}}`;
   const text = JSON.stringify(value, (_, inner: unknown) => {
     if (typeof inner === "bigint") throw unsupported("a bigint inside JSON", "Convert it with String() or Number().");
-    if (inner instanceof ArrayBuffer) throw unsupported("an ArrayBuffer inside JSON", "Encode it as a string.");
+    if (isArrayBuffer(inner)) throw unsupported("an ArrayBuffer inside JSON", "Encode it as a string.");
     if (typeof inner === "object") checkNotLost(inner);
     return inner;
   }) as string | undefined; // undefined if `toJSON` returns that
@@ -136,7 +138,7 @@ export function parameterText(value: SqlParameter): string | null {
 
 /** These would be sent as their source text, or as `{}`. */
 function checkNotLost(value: unknown): void {
-  if (value instanceof Promise) {
+  if (isPromise(value)) {
     // Other libraries compose statements this way.
     const hint = "Await it first, or build the SQL text for sql.query(text, parameters).";
     throw unsupported("a promise or another statement", hint);

@@ -11,6 +11,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { isPromise } from "../../base/realm.ts";
 import { CallerDeadline } from "../../database/caller-deadline.ts";
 import { isolationLevelOf } from "../../database/isolation-level.ts";
 import type {
@@ -79,7 +80,7 @@ function sqlOf(context: Context): Sql {
   ): Promise<SqlRows<Row>> => {
     if (!Array.isArray(parameters)) throw invalid("run the statement", "the parameters must be an array");
     // A nested fragment is rejected below, but it also runs and fails, and the caller cannot handle that error.
-    for (const parameter of parameters) if (parameter instanceof Promise) parameter.catch(() => undefined);
+    for (const parameter of parameters) if (isPromise(parameter)) parameter.catch(() => undefined);
     const options = merged("run the statement", defaults, given, sqlOptionNames);
     return rowsOf(await run(text, parameters.map(parameterText), options), options.int8 ?? "number");
   };

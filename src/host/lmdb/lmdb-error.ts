@@ -1,6 +1,8 @@
 /** Maps LMDB's return codes to operating errors. Positive codes are errnos (lmdb.h, "Return Codes"). */
+
 import { constants } from "node:os";
 import { AlthingError, messageOf } from "../../base/errors.ts";
+import { isError } from "../../base/realm.ts";
 
 const CORRUPTION = new Map<number, string>([
   [-30797, "a page that is referred to is missing"],
@@ -15,7 +17,7 @@ const MAP_FULL = -30792;
 
 export function lmdbError(operation: string, error: unknown): AlthingError {
   if (error instanceof AlthingError) return error;
-  const code = error instanceof Error && "code" in error && typeof error.code === "number" ? error.code : 0;
+  const code = isError(error) && "code" in error && typeof error.code === "number" ? error.code : 0;
   const options = { details: { lmdb: code }, cause: error };
   const corruption = CORRUPTION.get(code);
   if (corruption !== undefined) return new AlthingError("DATA_CORRUPT", `Cannot ${operation}: ${corruption}`, options);

@@ -11,6 +11,7 @@ import { mkdir, open, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { isError } from "../../base/realm.ts";
 import { diskError } from "../disk-error.ts";
 import { syncDirectory } from "../sync-directory.ts";
 
@@ -23,8 +24,7 @@ export interface LargeValue {
   readonly value: Uint8Array;
 }
 
-const hasErrno = (error: unknown, code: string): boolean =>
-  error instanceof Error && "code" in error && error.code === code;
+const hasErrno = (error: unknown, code: string): boolean => isError(error) && "code" in error && error.code === code;
 
 export class ValueFileReader {
   readonly #directory: string;

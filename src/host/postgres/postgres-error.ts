@@ -3,7 +3,9 @@
  * gets.
  * Source  PostgreSQL 18, appendix A (SQLSTATE codes).
  */
+
 import { AlthingError } from "../../base/errors.ts";
+import { isError } from "../../base/realm.ts";
 
 /**
  * - `retry`: nothing was done.
@@ -17,10 +19,6 @@ const transientStates: ReadonlySet<string> = new Set(["57P03", "53300", "25006",
 /** The server ended the connection: on a shutdown, after another backend's crash, or after an idle timeout. */
 const terminationStates: ReadonlySet<string> = new Set(["57P01", "57P02", "57P05"]);
 const accessDeniedStates: ReadonlySet<string> = new Set(["28000", "28P01", "42501"]);
-
-/** Under Jest, the errors of sockets come from another realm. */
-const isError = (value: unknown): value is Error =>
-  value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
 
 /** `isSent`: the statement may have reached the server. */
 export function classifyError(error: unknown, isSent: boolean): ErrorClassification {

@@ -1,7 +1,9 @@
 /** Framing and compression of one gRPC message. Error messages match grpc-go's, which etcd users know. */
+
 import { gunzipSync } from "node:zlib";
 import { assert, unreachable } from "../../base/assert.ts";
 import { messageOf } from "../../base/errors.ts";
+import { isError } from "../../base/realm.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { Deframed } from "./deframer.ts";
 import { FRAME_HEADROOM } from "./method.ts";
@@ -48,7 +50,7 @@ export function decompressMessage(
   try {
     return { type: "bytes", bytes: gunzipSync(frame.bytes, { maxOutputLength: messageBytesMax }) };
   } catch (error) {
-    const code = error instanceof Error && "code" in error ? error.code : undefined;
+    const code = isError(error) && "code" in error ? error.code : undefined;
     if (code === "ERR_BUFFER_TOO_LARGE") {
       const text = `grpc: received message after decompression larger than max (over ${messageBytesMax})`;
       return { type: "rejected", status: grpcStatus(grpcCode.resourceExhausted, text) };
