@@ -14,7 +14,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
@@ -214,4 +214,16 @@ describe("LmdbEngine on a damaged file", () => {
     writeFileSync(join(root, "marked", "opening"), "");
     await expect(open("marked")).rejects.toMatchObject({ code: "DATA_CORRUPT" });
   });
+
+  test("the checking process ends even if a preloaded module keeps it alive", async () => {
+    await (await open("preloaded")).close();
+    const [preloaded, outlived] = [join(root, "agent.cjs"), join(root, "outlived")];
+    const write = `require("node:fs").writeFileSync(${JSON.stringify(outlived)}, "")`;
+    writeFileSync(preloaded, `if (require("node:worker_threads").isMainThread) setTimeout(() => ${write}, 30_000);`);
+    vi.stubEnv("NODE_OPTIONS", `--require ${JSON.stringify(preloaded)}`);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    writeFileSync(join(root, "preloaded", "opening"), "");
+    await (await open("preloaded")).close();
+    expect(existsSync(outlived)).toBe(false);
+  }, 60_000);
 });

@@ -7,8 +7,9 @@ import { type PoolConnection as CallbackConnection, createPool as createCallback
 import mysql from "mysql2/promise";
 import pg from "pg";
 import Cursor from "pg-cursor";
-import { afterAll, beforeAll, describe, expect, expectTypeOf, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, expectTypeOf, onTestFinished, test } from "vitest";
 import { start } from "../../../src/althing.ts";
+import { PostgresServer } from "../../../src/host/postgres/testing/postgres-server.ts";
 import { formatXid } from "../../../src/tm/xid.ts";
 import {
   mysqlResource,
@@ -463,6 +464,33 @@ async function withEveryClientApi(): Promise<void> {
   await Promise.all([pgPool.end(), promises.end(), callbacks.promise().end()]);
 }
 
+async function withAsynchronousCommits(): Promise<void> {
+  // No background process writes the WAL before the crash.
+  const idle = { wal_writer_delay: "10s", bgwriter_lru_maxpages: 0, autovacuum: "off" };
+  const server = await PostgresServer.start({
+    settings: { ...idle, max_prepared_transactions: 5, synchronous_commit: "off" },
+  });
+  onTestFinished(() => server.close());
+  const crash = (): Promise<void> => server.kill().then(() => server.start());
+  const [committed, aborted] = [newXid(), newXid()];
+  {
+    await using resource = await direct(server.url);
+    await resource.query("create table orders (id int)");
+    await (await resource.begin(committed, call)).query("insert into orders values (1)");
+    await resource.commitOnePhase(committed, call);
+    await crash();
+  }
+  {
+    await using resource = await direct(server.url);
+    expect(await resource.query("select id from orders")).toEqual([[1]]);
+    expect(await resource.rollback(aborted, call)).toBe("rolled-back");
+    await crash();
+  }
+  await using resource = await direct(server.url);
+  await (await resource.begin(aborted, call)).query("insert into orders values (2)");
+  await expect(resource.prepare(aborted, call)).rejects.toThrow("another manager has already rolled it back");
+}
+
 describeWithNeeds("SQL resources", bankNeeds, () => {
   beforeAll(async () => {
     [node, banks] = await Promise.all([start({ memory: true }), startBanks()]);
@@ -472,6 +500,7 @@ describeWithNeeds("SQL resources", bankNeeds, () => {
     await banks?.[Symbol.asyncDispose]();
   });
   test("promises, callbacks, cursors, Drizzle and Kysely all run inside the branch", withEveryClientApi);
+  test("decisions survive a crash of PostgreSQL with synchronous_commit = off", withAsynchronousCommits);
   describe.each(bankNames)("%s", eachDatabase);
   describe("mariadb", mariadbOnly);
   describe("postgres", postgresOnly); // last, because it disables prepared transactions
