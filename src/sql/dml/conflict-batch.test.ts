@@ -4,6 +4,7 @@ import { Prng } from "../../base/prng.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
 import { defaultBatchSizes } from "../storage/batch-sizes.ts";
 import { SqlStatement } from "../storage/sql-statement.ts";
+import { WriteSet } from "../storage/write-set.ts";
 
 const SEEDS = process.env["ALTHING_LONG"] === "1" ? 400 : 6;
 const COLUMNS = "(id int primary key, u text unique, n int)";
@@ -66,6 +67,16 @@ describe.each(["do nothing", "(u) do nothing", `(id) ${UPDATE}`, `(u) ${UPDATE}`
     expect(await other.run("select count(*), sum(n) filter (where id in (30, 31)), max(n) from t")).toEqual([
       `40|${10 + 2 * added}|${7 + added}`,
     ]);
+  });
+
+  test("rows that share one large value are sent before the batch ends", async () => {
+    const session = await new MemoryServer().connect();
+    await session.run(`create table t (id int primary key, u text unique, n int, body text)`);
+    const flush = vi.spyOn(WriteSet.prototype, "flush");
+    onTestFinished(() => flush.mockRestore());
+    const rows = `select i, 'é' || i, 0, '${"x".repeat(300_000)}' from generate_series(1, 24) i`;
+    expect(await session.run(`insert into t ${rows} on conflict ${clause}`)).toEqual(["INSERT 0 24"]);
+    expect(flush, "after every fourth row but the last").toHaveBeenCalledTimes(5);
   });
 
   test("the keys of new rows stay locked", async () => {

@@ -191,8 +191,8 @@ async function* proposedRows(
     const batch = members.length > 1 ? await ConflictBatch.lock(statement, members, strength) : undefined;
     do {
       yield { ...(await proposedAt(at++)), batch };
-      // A flush may wait, with the locks of later rows. But updated rows may be much larger than the proposed ones.
-      if (at < end && (batch === undefined || strength !== undefined)) await flushWrites(execution);
+      // A flush may wait, with the locks of later rows. But the rows of one batch may be too large to buffer.
+      if (at < end) await flushWrites(execution);
     } while (at < end && batch?.isCurrent !== false);
     // Large rows are sent often, and each time the rest of the batch has been read in vain.
     size = Math.min(2 * (at < end ? at - from : size), session.batchSizes.keys);
