@@ -331,6 +331,27 @@ describe("sagas", () => {
     expect(await run.timeline()).toMatchObject([{ path: "check", user: "boss" }]);
   });
 
+  test("saga-access/own-seed a starter cannot repeat the seed of another run, and a retry finds its own run", async () => {
+    const namespace = "seeded";
+    const [anna, boris] = [
+      await node.addUser("anna-starts", "start,read saga:seeded/refund"),
+      await node.addUser("boris-starts", "start saga:seeded/refund"),
+    ];
+    const start = async (account: Account, id: string, seed: string) =>
+      (await node.post(account, "sagas/start", { namespace, id, saga: "refund", version: 1, seed, createdMs: 0 })).json;
+    const seedOf = async (id: string) => (await (await engineOf(anna, { namespace })).run(id).status()).seed;
+    const given = "ab".repeat(12);
+    expect([await start(anna, "a", given), await start(anna, "a", given)]).toEqual([{ isNew: true }, { isNew: true }]);
+    expect([await start(anna, "a", "cd"), await start(boris, "a", given)]).toEqual([
+      { isNew: false },
+      { isNew: false },
+    ]);
+    const stored = await seedOf("a");
+    await start(boris, "b", stored);
+    await start(boris, "c", given);
+    expect(new Set([given, stored, await seedOf("b"), await seedOf("c")]).size).toBe(4);
+  });
+
   test("the cursor of a listing reveals no run that the principal may not read", async () => {
     const namespace = "paged";
     const start = (id: string, name: string) =>

@@ -196,7 +196,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...(jobSql?.routes() ?? []),
       ...snapshotRoutes({ keyspace, db, access, tables, jobSql, ageMsMax }),
       ...[
-        ...sagaRoutes(sagas),
+        ...sagaRoutes(sagas, ports.random),
         ...new RunRoutes(sagas, ports, services.runWaiters).routes(),
         ...sagaPageRoutes(sagas, ports),
         ...schedulePageRoutes(sagas, ports.clock),

@@ -10,6 +10,8 @@
  *     whole namespace, or `submit` on the queue `NAMESPACE/QUEUE`.
  * saga-access/schedules. Schedules belong to their namespace. Listing them needs `read` on it, and changing one `work`.
  * saga-access/recorded-user. The node, and not the client, supplies the user who has started a run or sent a message.
+ * saga-access/own-seed. A starter neither chooses nor knows the seed of its run. Otherwise it could predict the run's
+ *     random numbers, or repeat the UUIDs and idempotency keys of another run.
  * saga-access/own-namespace. A client writes journal rows only with `work` on their namespace.
  */
 import type { Authorizer } from "../../access/authorizer.ts";
@@ -23,6 +25,7 @@ import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { journalRows } from "../../saga/journals/journal-rows.ts";
 import { PAYLOAD_CHARS_MAX, unknownRunError } from "../../saga/journals/journal-rules.ts";
 import { readNewestEntries } from "../../saga/journals/run-histories.ts";
+import { ALL_WORKERS } from "../../saga/journals/work-notifier.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
 import { isSamePayload } from "../../saga/payload.ts";
 import type { StoredUpdate, UpdatesQuery } from "../../saga/updates.ts";
@@ -32,6 +35,8 @@ type SagaAction = ActionOn<"saga">;
 /** Limits how much of a journal one request reads. A journal can exceed the node's memory. */
 const READ_LIMITS = { rows: 2_000, chars: 8_000_000 };
 const JOURNALS_MAX = 100;
+/** How much of a client's seed is kept. The seed is part of every idempotency key. */
+const RETRY_TOKEN_CHARS = 16;
 const PAGE_RUNS = 100;
 /** Bounds the cost of a request with a selective filter. */
 const SCANNED_PAGES_MAX = 10;
@@ -102,6 +107,16 @@ export class PermittedRuns implements RunStore {
     await this.requireStart(header);
     // saga-access/recorded-user
     return await this.#journal.create({ ...header, startedBy: this.#options.principal.user });
+  }
+
+  /** Like `start`, for a client that sends a seed only so that a retry finds its own run. `secret` is random. */
+  async startRepeatable(header: RunHeader, secret: string): Promise<boolean> {
+    const token = header.seed.slice(0, RETRY_TOKEN_CHARS);
+    if (await this.start({ ...header, seed: secret + token })) return true; // saga-access/own-seed
+    const [other] = await this.#journal.views([header.id], true);
+    if (other?.startedBy !== this.#options.principal.user || other.seed.slice(secret.length) !== token) return false;
+    this.#journal.notify(ALL_WORKERS); // the node of the earlier attempt may have failed before this
+    return true;
   }
 
   /** Like `start`, but fails with CONFLICT if the other run has another saga or input. */

@@ -3,7 +3,9 @@
  * Leaves  permissions to `saga-access.ts`.
  */
 import * as v from "valibot";
+import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { Random } from "../../ports/random.ts";
 import { admissionOf } from "../../saga/admission/start-options.ts";
 import { byOperator, toBeUndone } from "../../saga/engine/queue-slots.ts";
 import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
@@ -54,7 +56,7 @@ const updatesFields = fields({ namespace, run: id, query: v.union([oneOf(["state
 const listFields = fields({ namespace, from: v.exactOptional(text) });
 const plainFields = fields({ namespace });
 
-export function sagaRoutes(sagas: SagaAccess): readonly ApiRoute[] {
+export function sagaRoutes(sagas: SagaAccess, random: Pick<Random, "bytes">): readonly ApiRoute[] {
   const route = <T extends { readonly namespace?: string }>(
     name: string,
     schema: Schema<T>,
@@ -75,7 +77,7 @@ export function sagaRoutes(sagas: SagaAccess): readonly ApiRoute[] {
       checkName("start a run", header.id, "its id");
       checkName("start a run", header.saga, "the name of its saga");
       admissionOf({ ...header, startAt: header.startMs }, 0);
-      return { isNew: await runs.start({ ...header, input }) };
+      return { isNew: await runs.startRepeatable({ ...header, input }, hexOf(random.bytes(12))) };
     }),
     route("send", sendFields, async (runs, { namespace: _, run, data, ...message }) => {
       await runs.send(run, { ...message, data });

@@ -1,7 +1,7 @@
 /**
  * The input of a run whose starter does not have the saga's schema, such as a SQL statement.
  *
- * saga-input/checked-first. The saga function never receives an input that its schema rejects: the run is parked
+ * saga-input/checked-first. The saga function never receives such an input if its schema rejects it: the run is parked
  *     before its first operation. The schema's output is recorded, so a replay does not depend on the schema.
  */
 import type { Entry } from "../entry.ts";
