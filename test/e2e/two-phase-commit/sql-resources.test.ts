@@ -489,6 +489,7 @@ async function withAsynchronousCommits(): Promise<void> {
   await using resource = await direct(server.url);
   await (await resource.begin(aborted, call)).query("insert into orders values (2)");
   await expect(resource.prepare(aborted, call)).rejects.toThrow("another manager has already rolled it back");
+  await resource.rollback(aborted, call);
 }
 
 describeWithNeeds("SQL resources", bankNeeds, () => {
