@@ -45,7 +45,7 @@ export type AnySaga = Saga<any, unknown>;
 
 export const NAME_MAX = 128;
 /** PostgreSQL's `integer`. */
-const VERSION_MAX = 2 ** 31 - 1;
+export const VERSION_MAX: number = 2 ** 31 - 1;
 const options = [
   "version",
   "input",

@@ -16,7 +16,7 @@ import { isTransient, RUN_POLL_BACKOFF, updatePages } from "../../saga/engine/ru
 import { LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
 import { hasEnded, unknownRunError } from "../../saga/journals/journal-rules.ts";
 import { increasingClock, newRunId } from "../../saga/run-ids.ts";
-import { checkName } from "../../saga/saga.ts";
+import { checkName, VERSION_MAX } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
 import { EventStream, type ServerEvent } from "./event-stream.ts";
@@ -38,7 +38,7 @@ const json = v.exactOptional(v.unknown());
 const number = v.exactOptional(v.number("must be a number"));
 const startFields = fields({
   ...{ namespace, saga: text, input: json, id: v.exactOptional(text) },
-  version: v.exactOptional(integer(1, 2 ** 31 - 1)),
+  version: v.exactOptional(integer(1, VERSION_MAX)),
   ...{ queue: v.exactOptional(text), key: v.exactOptional(text), priority: number, delayMs: number, startAt: number },
 });
 const signalFields = fields({ namespace, name: text, data: json, id: v.exactOptional(text) });

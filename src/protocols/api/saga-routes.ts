@@ -6,10 +6,10 @@ import * as v from "valibot";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Random } from "../../ports/random.ts";
-import { admissionOf } from "../../saga/admission/start-options.ts";
+import { admissionOf, TIME_MS_MAX } from "../../saga/admission/start-options.ts";
 import { byOperator, toBeUndone } from "../../saga/engine/queue-slots.ts";
 import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
-import { checkName } from "../../saga/saga.ts";
+import { checkName, VERSION_MAX } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
 import { fields, flag, integer, oneOf, parseRequest, type Schema, text } from "./fields.ts";
@@ -24,7 +24,11 @@ const id = v.pipe(
   text,
   v.check((value) => isId(value), "is not a valid id"),
 );
-const time = v.pipe(v.number("must be a number"), v.finite("must be finite"));
+const number = v.number("must be a number");
+const time = v.pipe(
+  number,
+  v.check((ms) => ms >= 0 && ms <= TIME_MS_MAX, "must be a time in milliseconds since 1970"),
+);
 /** It becomes one line of a journal entry. */
 const payload = v.exactOptional(
   v.pipe(
@@ -35,11 +39,11 @@ const payload = v.exactOptional(
 );
 
 const startFields = fields({
-  ...{ namespace, id: text, saga: text, version: integer(0), input: payload, createdMs: time },
+  ...{ namespace, id: text, saga: text, version: integer(0, VERSION_MAX), input: payload, createdMs: time },
   traceparent: v.exactOptional(v.custom<string>(isTraceparent, "must be a W3C traceparent")),
   seed: v.pipe(text, v.regex(/^[0-9a-f]{1,64}$/, "must be hexadecimal")),
   queue: v.exactOptional(text),
-  ...{ key: v.exactOptional(text), priority: v.exactOptional(time), startMs: v.exactOptional(time) },
+  ...{ key: v.exactOptional(text), priority: v.exactOptional(number), startMs: v.exactOptional(time) },
 });
 const sendFields = fields({
   ...{ namespace, run: id, id, data: payload, sentMs: time },
