@@ -280,6 +280,7 @@ test("a folder comes back from a snapshot, deleted files from the trash, and quo
   expect(await run("rm", "-r", "box")).toMatchObject({ stderr: expect.stringContaining("it has 1 snapshots") });
   await ok("snapshot", "box/a/", "monday", "--delete");
 
+  expect((await run("trash", "keep", "box", "36501")).stderr).toContain("at most 36500 days");
   expect(await ok("trash", "keep", "box", "1")).toBe("box: deleted files can be restored for 1 day\n");
   await ok("append", "box/a/one", "1");
   await ok("append", "box/a/two", "two");

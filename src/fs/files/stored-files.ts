@@ -398,11 +398,18 @@ async function quotaOf(store: ObjectStore, path: string, change: Partial<Quota>)
   return publicQuota((await store.bucket(bucket)).settings.quota ?? {});
 }
 
+/** 100 years, as for a default retention. */
+const TRASH_DAYS_MAX = 36_500;
+
 async function trashDaysOf(
   store: ObjectStore,
   bucket: string,
   days: number | null | undefined,
 ): Promise<{ readonly days: number | null }> {
+  if ((days ?? 0) > TRASH_DAYS_MAX) {
+    const why = `it can keep files for at most ${TRASH_DAYS_MAX} days`;
+    throw new AlthingError("REQUEST_INVALID", `Cannot enable the trash of ${bucket}: ${why}`);
+  }
   if (days !== undefined) {
     await store.changeBucket(bucket, ({ trashDays: _, ...settings }) => {
       if (settings.versioning === "never")
