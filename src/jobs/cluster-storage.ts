@@ -10,6 +10,7 @@ import {
   inputChanged,
   isHidden,
   type JobStorage,
+  type OnFile,
   patternOf,
   type StoredFile,
 } from "../mapreduce/job-storage.ts";
@@ -21,7 +22,7 @@ export class ClusterStorage implements JobStorage {
     this.#files = files;
   }
 
-  async list(path: string): Promise<readonly StoredFile[]> {
+  async list(path: string, _like?: StoredFile, onFile?: OnFile): Promise<readonly StoredFile[]> {
     const isPattern = path.includes("*");
     const file = await this.#fileAt(path);
     if (file !== undefined) return [storedFile(file)];
@@ -31,7 +32,10 @@ export class ClusterStorage implements JobStorage {
     const found: StoredFile[] = [];
     for await (const entry of this.#files.list(folder)) {
       if (entry.type !== "file" || entry.path.endsWith("/") || isHidden(entry.path.slice(folder.length))) continue;
-      if (pattern === undefined || pattern.test(entry.path)) found.push(storedFile(entry));
+      if (pattern?.test(entry.path) === false) continue;
+      const stored = storedFile(entry);
+      onFile?.(stored);
+      found.push(stored);
     }
     return found;
   }

@@ -12,6 +12,7 @@ import { addressOf, type S3Access, S3Client, textIn } from "../client/s3-client.
 import type { Files } from "../fs/files/files.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../protocols/testing/memory-keyspace.ts";
 import { S3Rig } from "../protocols/testing/s3-rig.ts";
+import { ClusterStorage } from "./cluster-storage.ts";
 import { LocalStorage } from "./local-storage.ts";
 import { runJobFile } from "./run-job.ts";
 import { S3Sink } from "./s3-sink.ts";
@@ -144,6 +145,19 @@ test("a job reads a folder of an S3 in several splits, and writes another", asyn
   await expect(runJobFile(file, toS3)).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
   await rm(directory, { recursive: true });
 }, 180_000);
+
+test("a listing reports each file that it keeps, in S3 and in the cluster", async () => {
+  for (const [storage, root] of [
+    [new S3Storage(s3), "s3://"],
+    [new ClusterStorage(files), ""],
+  ] as const) {
+    for (const path of ["logs/in/", "logs/**.txt"]) {
+      const reported: unknown[] = [];
+      expect(await storage.list(root + path, undefined, (file) => reported.push(file))).toEqual(reported);
+      expect(reported).toHaveLength(2);
+    }
+  }
+});
 
 test("job-s3/one-version a path is an object, a folder or a pattern, and an object that changes is not read", async () => {
   const storage = new S3Storage(s3);

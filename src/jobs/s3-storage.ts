@@ -12,6 +12,7 @@ import {
   inputChanged,
   isHidden,
   type JobStorage,
+  type OnFile,
   patternOf,
   type StoredFile,
 } from "../mapreduce/job-storage.ts";
@@ -26,11 +27,8 @@ export class S3Storage implements JobStorage {
     this.#client = new S3Client(access);
   }
 
-  async list(path: string): Promise<readonly StoredFile[]> {
-    if (path.includes("*")) {
-      const [folder, pattern] = [fixedPart(path), patternOf(path)];
-      return (await this.#below(folder)).filter((file) => pattern.test(file.path));
-    }
+  async list(path: string, _like?: StoredFile, onFile?: OnFile): Promise<readonly StoredFile[]> {
+    if (path.includes("*")) return await this.#below(fixedPart(path), onFile, patternOf(path));
     if (!path.endsWith("/") && partsOf(path).key !== "") {
       // An object sorts first among all that have its name as a prefix.
       for await (const file of this.#objects(path, 1)) {
@@ -38,7 +36,7 @@ export class S3Storage implements JobStorage {
         break;
       }
     }
-    return await this.#below(path.endsWith("/") ? path : `${path}/`);
+    return await this.#below(path.endsWith("/") ? path : `${path}/`, onFile);
   }
 
   /** job-s3/one-version */
@@ -87,12 +85,19 @@ export class S3Storage implements JobStorage {
     this.#client.close();
   }
 
-  async #below(folder: string): Promise<readonly StoredFile[]> {
+  async #below(
+    folder: string,
+    onFile?: OnFile,
+    pattern?: ReturnType<typeof patternOf>,
+  ): Promise<readonly StoredFile[]> {
     const found: StoredFile[] = [];
     const markers = new Set<string>();
     for await (const file of this.#objects(folder, 1_000)) {
       if (file.path.endsWith(`/${STARTED}`) || file.path.endsWith(`/${SUCCESS}`)) markers.add(file.path);
-      if (!file.path.endsWith("/") && !isHidden(file.path.slice(folder.length))) found.push(file);
+      if (file.path.endsWith("/") || isHidden(file.path.slice(folder.length))) continue;
+      if (pattern?.test(file.path) === false) continue;
+      onFile?.(file);
+      found.push(file);
     }
     // s3-output/success-last
     for (const marker of markers) {

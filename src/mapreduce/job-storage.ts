@@ -24,13 +24,16 @@ export interface BlockLocation {
 /** Runs `work` in a keyspace transaction, and retries if the commit outcome is unknown. */
 export type Transact = <T>(work: (tx: DatabaseTransaction<string>) => Promise<T>) => Promise<T>;
 
+export type OnFile = (file: StoredFile) => void;
+
 export interface JobStorage {
   /**
    * Lists the files that a path refers to, in name order: one file, all files below a folder, or those that match a
    * pattern with `*`. Files and folders whose names start with `_` or `.` are internal, and are omitted unless the path
-   * names them. Rows come from the same snapshot as `like`, which this storage has listed before.
+   * names them. Rows come from the same snapshot as `like`, which this storage has listed before. The listing of a
+   * remote folder calls `onFile` for each file that it keeps, and ends if that throws.
    */
-  list(path: string, like?: StoredFile): Promise<readonly StoredFile[]>;
+  list(path: string, like?: StoredFile, onFile?: OnFile): Promise<readonly StoredFile[]>;
   /**
    * Reads from offset `from`. Each chunk is valid until the next one. Fails with JOB_FAILED if the file has changed.
    * The caller needs nothing from `to` on.
@@ -91,6 +94,16 @@ export function patternOf(pattern: string): { test(path: string): boolean } {
       return ends.at(-1) === path.length;
     },
   };
+}
+
+/** Matching a name costs its length times this. */
+const STARS_MAX = 16;
+
+/** For a pattern that a node matches. Fails with REQUEST_INVALID. */
+export function checkPattern(pattern: string): void {
+  if (pattern.split("*").length - 1 <= STARS_MAX) return;
+  const shown = pattern.slice(0, 1_000).toWellFormed();
+  throw new AlthingError("REQUEST_INVALID", `Cannot list ${shown}: a pattern has at most ${STARS_MAX} stars`);
 }
 
 /** The offsets in `path` at which `part` can end if it begins at one of `starts`. Both are in ascending order. */

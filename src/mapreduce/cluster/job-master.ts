@@ -338,6 +338,7 @@ export class JobMaster implements Executors {
       maxAttempts,
       taskTimeoutMs,
       signal: this.#cancel.signal,
+      isShared: true,
     };
   }
 

@@ -1,9 +1,31 @@
 /** The rest of the planner is tested with whole jobs, in `test/sim/jobs.test.ts`. */
 import { expect, test } from "vitest";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
-import type { JobStorage } from "../job-storage.ts";
-import { InputHold, planStage } from "./stage-planner.ts";
+import type { JobStorage, OnFile, StoredFile } from "../job-storage.ts";
+import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "./stage-planner.ts";
 import type { ExecutorListener, StageDescription } from "./task-messages.ts";
+
+const description: StageDescription = {
+  name: "sorted",
+  inputs: [{ paths: [], canSplit: false }],
+  hasReduce: true,
+  isSorted: true,
+  partitions: 2,
+  output: undefined,
+  suffix: "",
+  outputs: {},
+  badRecordsMax: 0,
+  sideFiles: {},
+};
+const options = {
+  executorCount: 1,
+  splitBytes: undefined,
+  partitions: undefined,
+  params: {},
+  maxAttempts: 1,
+  taskTimeoutMs: 1_000,
+  signal: undefined,
+};
 
 test("rows are held while a job waits for an executor that samples them, and until its end", async () => {
   let held = 0;
@@ -27,31 +49,54 @@ test("rows are held while a job waits for an executor that samples them, and unt
     send: () => user?.onReport("e", { type: "sampled", bounds: [] }),
     stop: () => undefined,
   };
-  const description: StageDescription = {
-    name: "sorted",
-    inputs: [{ paths: [], canSplit: false }],
-    hasReduce: true,
-    isSorted: true,
-    partitions: 2,
-    output: undefined,
-    suffix: "",
-    outputs: {},
-    badRecordsMax: 0,
-    sideFiles: {},
-  };
-  const options = {
-    executorCount: 1,
-    splitBytes: undefined,
-    partitions: undefined,
-    params: {},
-    maxAttempts: 1,
-    taskTimeoutMs: 1_000,
-    signal: undefined,
-  };
   const input = new InputHold(storages);
   const ports = { executors, storages, clock: new MemoryCluster().link.clock, hold: input };
   await planStage(ports, 0, description, [[{ type: "keyspace", path: "[]" }]], options);
   expect([heldWhileWaiting, held]).toEqual([1, 1]);
   await input.end();
   expect(held).toBe(0);
+});
+
+/** Each of the `paths` is a folder with `count` files. */
+function listing(paths: readonly string[], count: number, nameChars = 1) {
+  const listed = { files: 0 };
+  const name = "é".repeat(nameChars);
+  const list = (path: string, _like?: StoredFile, onFile?: OnFile): Promise<readonly StoredFile[]> =>
+    Promise.resolve(
+      Array.from({ length: count }, () => {
+        const file = { path: path + name, size: 1, version: "1" };
+        listed.files++;
+        onFile?.(file);
+        return file;
+      }),
+    );
+  const storages = { at: () => Promise.resolve({ list } as unknown as JobStorage) }; // the planner uses nothing else
+  const executors = { use: () => undefined, send: () => undefined, stop: () => undefined };
+  const ports = { executors, storages, clock: new MemoryCluster().link.clock, hold: new InputHold(storages) };
+  const locations = [paths.map((path) => ({ type: "cluster" as const, path }))];
+  const plan = (more: Partial<PlannerOptions>): Promise<PlannedStage> =>
+    planStage(ports, 0, { ...description, hasReduce: false }, locations, { ...options, ...more });
+  return { listed, plan };
+}
+
+test("a job on the local machine can read more files than a call can have arguments", async () => {
+  expect((await listing(["b/"], 300_000).plan({})).inputBytes).toBe(300_000);
+});
+
+test.each([
+  ["one folder", ["b/"], 300_000, 1, 100_001],
+  ["repeated folders", Array.from({ length: 8_000 }, () => "b/"), 1_000, 1, 100_001],
+  ["long names", ["b/"], 50_000, 998, 16_001],
+])("planner/bounded-input: the listing of %s ends at the limit", async (_, paths, count, nameChars, files) => {
+  const { listed, plan } = listing(paths, count, nameChars);
+  await expect(plan({ isShared: true })).rejects.toMatchObject({ code: "REQUEST_TOO_LARGE" });
+  expect(listed.files).toBe(files);
+});
+
+test("a node lists nothing for a pattern with too many stars, and stops listing for a cancelled job", async () => {
+  const starred = listing([`b/${"**/".repeat(9)}`], 10);
+  await expect(starred.plan({ isShared: true })).rejects.toThrow("at most 16 stars");
+  const cancelled = listing(["b/"], 10);
+  await expect(cancelled.plan({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: "ABORTED" });
+  expect([starred.listed.files, cancelled.listed.files]).toEqual([0, 1]);
 });

@@ -1,4 +1,9 @@
-/** Plans a stage: which files it reads, how they are split into tasks, and how keys are partitioned. */
+/**
+ * Plans a stage: which files it reads, how they are split into tasks, and how keys are partitioned.
+ *
+ * planner/bounded-input. On a node, a job fails as soon as its list of files exceeds a limit. Otherwise the list could
+ *     exhaust the heap of the node's worker, and then of each worker that takes over the job.
+ */
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Holding } from "../../database/held-snapshot.ts";
@@ -6,8 +11,10 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import { PARTITIONS_MAX } from "../job.ts";
 import {
   type BlockLocation,
+  checkPattern,
   hasFrames,
   type JobStorage,
+  type OnFile,
   type StorageLocation,
   type StoredFile,
 } from "../job-storage.ts";
@@ -43,6 +50,8 @@ export interface PlannerOptions {
   /** An executor that reports nothing for this long is stopped. */
   readonly taskTimeoutMs: number;
   readonly signal: AbortSignal | undefined;
+  /** The master shares its process with other jobs, so the input is limited (planner/bounded-input). */
+  readonly isShared?: boolean;
 }
 
 export interface PlannedStage extends Pick<StagePlan, "splits" | "partitioning" | "nodes"> {
@@ -55,6 +64,10 @@ const LOCATED_MAX = 200;
 /** The number of files whose schemas one command compares. */
 const COMPARED_MAX = 1_000;
 
+/** planner/bounded-input */
+const FILES_MAX = 100_000;
+const PATH_CHARS_MAX = 16_000_000;
+
 /** `locations`: what each input of the stage reads. */
 export async function planStage(
   ports: PlannerPorts,
@@ -63,7 +76,7 @@ export async function planStage(
   locations: readonly (readonly StorageLocation[])[],
   options: PlannerOptions,
 ): Promise<PlannedStage> {
-  const files = await inputFiles(ports, locations);
+  const files = await inputFiles(ports, locations, options);
   const inputBytes = files.reduce((sum, { file }) => sum + file.size, 0);
   await checkSchemas(ports, stage, description, files, options);
   const planned = planSplits(files, description.inputs, options.executorCount, options.splitBytes);
@@ -85,8 +98,9 @@ export class InputHold {
   }
 
   /** As `JobStorage.list`. */
-  async list({ type, path }: StorageLocation): Promise<readonly StoredFile[]> {
-    const files = await (await this.#storages.at(type)).list(path, type === "keyspace" ? this.#first : undefined);
+  async list({ type, path }: StorageLocation, onFile?: OnFile): Promise<readonly StoredFile[]> {
+    const like = type === "keyspace" ? this.#first : undefined;
+    const files = await (await this.#storages.at(type)).list(path, like, onFile);
     await this.adopt(files.map((file) => ({ type, file })));
     return files;
   }
@@ -115,18 +129,42 @@ export class InputHold {
 async function inputFiles(
   { hold }: PlannerPorts,
   locations: readonly (readonly StorageLocation[])[],
+  { isShared = false, signal }: PlannerOptions,
 ): Promise<readonly InputFile[]> {
   const found: InputFile[] = [];
+  const counter = (size: { files: number; chars: number }): OnFile => {
+    return ({ path }) => {
+      if (signal?.aborted === true) throw cancelled();
+      size.files++;
+      size.chars += path.length;
+      if (isShared && (size.files > FILES_MAX || size.chars > PATH_CHARS_MAX)) throw tooManyFiles();
+    };
+  };
+  const total = { files: 0, chars: 0 };
+  const count = counter(total);
   for (const [input, named] of locations.entries()) {
     for (const { type, path } of named) {
-      const files = await hold.list({ type, path });
+      if (isShared && type !== "keyspace") checkPattern(path);
+      const files = await hold.list({ type, path }, counter({ ...total }));
       const where = type === "local" ? "on this machine" : type === "s3" ? "in that S3" : "in the cluster";
       if (files.length === 0)
         throw new AlthingError("NOT_FOUND", `Cannot read ${path}: there is no such file ${where}`);
-      found.push(...files.map((file) => ({ input, type, file })));
+      for (const file of files) {
+        count(file);
+        found.push({ input, type, file });
+      }
     }
   }
   return found;
+}
+
+const cancelled = (): AlthingError =>
+  new AlthingError("ABORTED", "Cannot finish the job: it was cancelled; there is no output");
+
+function tooManyFiles(): AlthingError {
+  const limit = `${FILES_MAX} files, whose paths have ${PATH_CHARS_MAX} characters in total`;
+  const next = "divide the input among several jobs, or run the job on your own machine";
+  return new AlthingError("REQUEST_TOO_LARGE", `Cannot plan the job: on the nodes, it can read ${limit}; ${next}`);
 }
 
 /** Returns the nodes for each task, those with the most of its input first. */
@@ -287,8 +325,7 @@ export async function callExecutor(
   const done = new Deferred<ExecutorResponse>();
   let chosen: string | undefined;
   let timer: Timer | undefined;
-  const abort = (): void =>
-    done.reject(new AlthingError("ABORTED", "Cannot finish the job: it was cancelled; there is no output"));
+  const abort = (): void => done.reject(cancelled());
   const wait = (): void => {
     timer?.cancel();
     timer = clock.timer(taskTimeoutMs, () => {

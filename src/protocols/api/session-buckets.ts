@@ -6,20 +6,17 @@
  */
 import type { Authorizer } from "../../access/authorizer.ts";
 import { concatBytes } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
 import type { Compression } from "../../formats/compression.ts";
 import { StoredFiles } from "../../fs/files/stored-files.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { nodeCompression } from "../../host/node-compression.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { unpacked } from "../../host/unpacked.ts";
-import { fixedPart, isHidden, patternOf } from "../../mapreduce/job-storage.ts";
+import { checkPattern, fixedPart, isHidden, patternOf } from "../../mapreduce/job-storage.ts";
 import type { BucketFile, SqlBuckets } from "../../sql/buckets/sql-buckets.ts";
 import type { SqlSessionOptions } from "../../sql/contract/sql-session.ts";
 import { type FileAccess, fileDenial } from "./file-guard.ts";
 
-/** Matching a name costs its length times this. */
-const STARS_MAX = 16;
 /** The names that are matched in one step. */
 const BATCH_FILES = 100;
 const RECHECK_BYTES = 8 * 1024 * 1024;
@@ -55,15 +52,14 @@ export class SessionBuckets implements SqlBuckets {
   }
 
   async *find(pattern: string): AsyncGenerator<readonly BucketFile[], void, undefined> {
-    const stars = pattern.split("*").length - 1;
-    if (stars > STARS_MAX)
-      throw new AlthingError("REQUEST_INVALID", `Cannot list ${pattern}: a pattern has at most ${STARS_MAX} stars`);
-    const folder = stars === 0 ? pattern : fixedPart(pattern);
+    checkPattern(pattern);
+    const hasStars = pattern.includes("*");
+    const folder = hasStars ? fixedPart(pattern) : pattern;
     await this.#check(["s3:ListBucket", folder]);
     const wanted = patternOf(pattern);
     const matches = ({ path }: BucketFile): boolean =>
-      !path.endsWith("/") && !isHidden(path.slice(folder.length)) && (stars === 0 || wanted.test(path));
-    const prefix = stars === 0 ? folder : pattern.slice(0, pattern.indexOf("*"));
+      !path.endsWith("/") && !isHidden(path.slice(folder.length)) && (!hasStars || wanted.test(path));
+    const prefix = hasStars ? pattern.slice(0, pattern.indexOf("*")) : folder;
     let next: string | undefined;
     do {
       const page = await this.#files.call("list", { path: prefix, ...(next === undefined ? {} : { next }) });
