@@ -268,6 +268,16 @@ it("job-worker/program-failure a job whose program was changed fails, and others
   expect((await world.ended("good")).state.status).toBe("done");
 });
 
+it("job-worker/program-failure a job fails if a bucket policy denies it its own program", async () => {
+  const world = new JobNodes(1);
+  world.start("1", 1);
+  await world.submit("denied", 1);
+  expect((await world.ended("denied")).state).toMatchObject({
+    status: "failed",
+    reason: "Cannot list the program: a policy denies it",
+  });
+});
+
 it("a task that says nothing more is stopped, although what it said last is still there", async () => {
   const world = new JobNodes(1);
   world.start("1");

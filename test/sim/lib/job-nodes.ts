@@ -151,6 +151,7 @@ export class JobNodes implements ProcessWorld {
         openProcesses: async ({ id }, print) => {
           await process.awake();
           if (id === "changed") throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program was changed");
+          if (id === "denied") throw new AlthingError("ACCESS_DENIED", "Cannot list the program: a policy denies it");
           return new MemoryProcesses(this, process, node, id, print);
         },
       },
