@@ -9,6 +9,8 @@ import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Client, connect } from "../../client.ts";
+import { internalDatabase } from "../../database/database.ts";
+import { textValues } from "../../database/value-codec.ts";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
@@ -302,4 +304,15 @@ test("the console manages the same schedules", async () => {
   const listed: unknown = await (await fetch(`http://${server.address}/_althing/v1/console/schedules`)).json();
   expect(listed).toMatchObject({ schedules: [{ id: "s", cron: "0 9 1 1 *", input: '{"to":"Zoë"}', paused: true }] });
   expect([await post("delete", { id: "s" }), await json("schedule", "list")]).toEqual([200, []]);
+});
+
+test("a run whose stored input is not JSON does not hide the other runs", async () => {
+  for (const id of ["a", "b"]) await run("start", "trip", "7", "--id", id, "--namespace", "forged");
+  const rows = internalDatabase(client.db).withValues(textValues, "reserved");
+  const key = ["althing saga forged", "run", "a"];
+  await rows.put(key, JSON.stringify({ ...JSON.parse((await rows.get(key)) ?? ""), input: "{" }));
+  expect(await json("list", "--namespace", "forged")).toMatchObject([
+    { run: "a", input: null },
+    { run: "b", input: 7 },
+  ]);
 });
