@@ -12,4 +12,5 @@ export const isDate = (value: unknown): value is Date => hasTag(value, "[object 
 
 export const isArrayBuffer = (value: unknown): value is ArrayBuffer => hasTag(value, "[object ArrayBuffer]");
 
-export const isPromise = (value: unknown): value is Promise<unknown> => hasTag(value, "[object Promise]");
+export const isPromise = (value: unknown): value is Promise<unknown> =>
+  value instanceof Promise || hasTag(value, "[object Promise]");
