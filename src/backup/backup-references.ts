@@ -13,7 +13,7 @@ import { decodeTuple, encodeTuple, tupleRange } from "../keyspace/tuple.ts";
 import { databaseRange, garbageDatabase, oidOfKey } from "../sql/catalog/catalog-store.ts";
 import { chunkRange, storageRange } from "../sql/storage/row-keys.ts";
 import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
-import { type BlobId, blobIdText } from "../storage/blobs/blob-id.ts";
+import type { BlobId } from "../storage/blobs/blob-id.ts";
 import { VALUE_OFFSET } from "../txn/tablet/stored-value.ts";
 import { type BackupData, spanOf } from "./format/backup-chain.ts";
 import { spanIn, type VersionSpan } from "./format/data-file.ts";
@@ -52,14 +52,14 @@ async function eachVersion(backup: BackupData, range: KeyRange, pause: Pause, vi
   }
 }
 
-/** The blobs that any version in the backup references, by `blobIdText`. `from`: as in its manifest. */
-export async function neededBlobs(
+/** Visits each reference to a blob in any version in the backup. `from`: as in its manifest. */
+export async function eachNeededBlob(
   backup: BackupData,
   from: Timestamp,
   pause: Pause,
+  visit: (blob: NeededBlob) => void,
   blobBytes: number = BLOB_BYTES_MAX,
-): Promise<ReadonlyMap<string, NeededBlob>> {
-  const needed = new Map<string, NeededBlob>();
+): Promise<void> {
   const [base, changes] = [new RowReferences(), new RowReferences()];
   const range = { from: encodeTuple(REFERENCING.from), to: encodeTuple(REFERENCING.to) };
   await eachVersion(backup, range, pause, (bytes, at, value) => {
@@ -71,14 +71,11 @@ export async function neededBlobs(
     for (const extent of extents) {
       const { session, first, skip = 0, byteCount } = extent;
       for (let i = 0; i < blobCount(extent, blobBytes); i++) {
-        const id = { session, counter: first + i };
         const bytesMin = Math.min(blobBytes, skip + byteCount - i * blobBytes);
-        const name = blobIdText(id);
-        if (bytesMin > (needed.get(name)?.bytesMin ?? 0)) needed.set(name, { ...id, bytesMin, isShared });
+        if (bytesMin > 0) visit({ session, counter: first + i, bytesMin, isShared });
       }
     }
   });
-  return needed;
 }
 
 /** The path of a file that has the blob, for an error message. Undefined: these backups do not tell. */

@@ -2,8 +2,9 @@
 import { describeSnapshotFile } from "../coordination/snapshot-file.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { blobIdText } from "../storage/blobs/blob-id.ts";
-import { neededBlobs } from "./backup-references.ts";
+import { eachNeededBlob, type NeededBlob } from "./backup-references.ts";
 import type { BackupChain } from "./format/backup-chain.ts";
+import { BlobTable } from "./format/blob-table.ts";
 import { blobIn } from "./format/data-file.ts";
 import { damaged } from "./format/frames.ts";
 
@@ -20,7 +21,7 @@ export async function verifyChain(
   chain: BackupChain,
   { kernels, onProgress, blobBytes }: VerifyOptions,
 ): Promise<void> {
-  const lengths = new Map<string, number>();
+  const lengths = new BlobTable();
   let bytes = 0;
   for (const backup of chain.backups) {
     const { id, contents, manifest } = backup;
@@ -32,8 +33,8 @@ export async function verifyChain(
           const segment = backup.segment(content);
           for (const block of segment.blocks(0, segment.blockCount)) rows += block.count;
         } else {
-          const name = blobIdText(blobIn(label));
-          lengths.set(name, (lengths.get(name) ?? 0) + content.length);
+          const blob = blobIn(label);
+          lengths.set(blob, (lengths.get(blob)?.[0] ?? 0) + content.length);
         }
         bytes += length;
         onProgress?.(bytes);
@@ -41,8 +42,11 @@ export async function verifyChain(
       if ("from" in file && rows !== file.count) throw damaged(`backup ${id}`, `${file.name} lacks rows`);
     }
     // backup-job/all-referenced-blobs
-    for (const [name, { bytesMin }] of await neededBlobs(backup, manifest.from, () => Promise.resolve(), blobBytes))
-      if ((lengths.get(name) ?? 0) < bytesMin) throw damaged(`backup ${id}`, `blob ${name} is missing or too short`);
+    const check = (blob: NeededBlob): void => {
+      if ((lengths.get(blob)?.[0] ?? 0) < blob.bytesMin)
+        throw damaged(`backup ${id}`, `blob ${blobIdText(blob)} is missing or too short`);
+    };
+    await eachNeededBlob(backup, manifest.from, () => Promise.resolve(), check, blobBytes);
     await describeSnapshotFile(backup.metaSnapshot(), kernels);
     bytes += contents.meta.reduce((sum, file) => sum + file.bytes, 0);
     onProgress?.(bytes);

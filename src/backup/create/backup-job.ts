@@ -14,19 +14,19 @@ import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { DATA_FORMAT } from "../../node/data-directory.ts";
 import { sleep } from "../../ports/clock.ts";
-import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import { blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { BackupEnvironment } from "../backup-environment.ts";
-import { droppedRanges, fileWithBlob, type NeededBlob, neededBlobs } from "../backup-references.ts";
-import { BackupData, blobsOf } from "../format/backup-chain.ts";
+import { droppedRanges, eachNeededBlob, fileWithBlob } from "../backup-references.ts";
+import { BackupData, blobFilesOf } from "../format/backup-chain.ts";
 import { BackupCollection } from "../format/backup-collection.ts";
-import { DataFileWriter } from "../format/data-file.ts";
+import { blobIn, DataFileWriter } from "../format/data-file.ts";
 import { type DataFile, MARKER_FILE, type Manifest, type RowsFile } from "../format/manifest.ts";
 import { backupError } from "../format/target.ts";
 import type { BackupRequest } from "../jobs/backup-jobs.ts";
 import type { JobKind, RunningJob } from "../jobs/job-run.ts";
 import { accessOf } from "./backup-worker.ts";
 import { copyRows } from "./copy-rows.ts";
+import { MissingBlobs } from "./missing-blobs.ts";
 import { expiredBackups } from "./retention.ts";
 import { WorkerPool } from "./worker-pool.ts";
 
@@ -40,7 +40,6 @@ interface SavedMeta {
   readonly revision: number;
 }
 
-const BLOBS_PER_FILE_MAX = 1_000;
 /** A run that starts a moment earlier than yesterday's must still be the full one. */
 const EARLY_SHARE = 0.9995;
 
@@ -199,28 +198,18 @@ class BackupRun {
   async #copyBlobs({ parent, from }: Plan, data: BackupData): Promise<readonly DataFile[]> {
     const [env, job] = [this.#env, this.#job];
     const files = [...data.contents.blobs];
-    const needed = await neededBlobs(data, from, this.#pause, env.limits.blobBytes);
-    if (needed.size === 0) return files;
+    const missing = new MissingBlobs();
+    await eachNeededBlob(data, from, this.#pause, (blob) => missing.add(blob), env.limits.blobBytes);
+    if (missing.isEmpty) return files;
     const backups = [...(parent === null ? [] : await this.#chainOf(parent)), data];
-    const stored = await blobsOf(backups);
-    const batches: { readonly blobs: NeededBlob[]; bytes: number; bytesMax: number }[] = [];
-    for (const [name, blob] of needed) {
-      if (stored.has(name)) continue;
-      let batch = batches.at(-1);
-      if (batch === undefined || batch.bytesMax >= env.limits.fileBytes || batch.blobs.length === BLOBS_PER_FILE_MAX) {
-        batch = { blobs: [], bytes: 0, bytesMax: 0 };
-        batches.push(batch);
-      }
-      batch.blobs.push(blob);
-      batch.bytes += blob.bytesMin;
-      batch.bytesMax += blob.isShared ? BLOB_BYTES_MAX : blob.bytesMin;
-    }
+    for await (const { frames } of blobFilesOf(backups)) for (const { label } of frames) missing.delete(blobIn(label));
+    const batches = await missing.takeBatches(env.limits.fileBytes, this.#pause);
     let doneBytes = files.reduce((sum, { rawBytes }) => sum + rawBytes, 0);
     const totalBytes = batches.reduce((sum, { bytes }) => sum + bytes, doneBytes);
     job.progress({ phase: "files", doneBytes, totalBytes });
     const pool = new WorkerPool(env, job);
-    await pool.each(batches, async ({ blobs, bytes }) => {
-      const { file, lost } = await pool.call(env.nodes(), { type: "blobs", blobs });
+    await pool.each(batches, async ({ ids, bytes }) => {
+      const { file, lost } = await pool.call(env.nodes(), { type: "blobs", blobs: missing.blobsOf(ids) });
       if (file === null) {
         const path = lost && (await fileWithBlob(backups, lost, this.#pause));
         const message = `Cannot back up ${path ?? "a file"}: no node has an intact copy of blob ${lost && blobIdText(lost)}`;

@@ -9,13 +9,14 @@
  * 25 the first segment's range includes a, and at 15 the second one's does.
  */
 import { fromBase64 } from "../../base/base64.ts";
-import { concatBytes } from "../../base/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { intersectRanges, type KeyRange, rangesOverlap, successor } from "../../keyspace/key-range.ts";
 import { openSegment, type Segment } from "../../keyspace/runs/segment.ts";
 import type { VersionPosition } from "../../keyspace/version-export.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
+import { BlobTable } from "./blob-table.ts";
 import { blobIn, DataFileReader, type FrameEntry, spanIn, type TargetAccess, type VersionSpan } from "./data-file.ts";
 import { damaged } from "./frames.ts";
 import { type Contents, type DataFile, type Manifest, positionOf, type RowsFile } from "./manifest.ts";
@@ -109,26 +110,37 @@ export class OpenBackup extends BackupData {
   }
 }
 
-export interface StoredBlob {
-  readonly reader: DataFileReader;
-  readonly frames: FrameEntry[];
-}
-
-/** The blobs of these backups, by `blobIdText`. */
-export async function blobsOf(backups: readonly BackupData[]): Promise<ReadonlyMap<string, StoredBlob>> {
-  const blobs = new Map<string, StoredBlob>();
+/** Reads the index of each file with blobs. The frames of a blob are consecutive. */
+export async function* blobFilesOf(
+  backups: readonly BackupData[],
+): AsyncGenerator<{ readonly reader: DataFileReader; readonly frames: readonly FrameEntry[] }, void, undefined> {
   for (const backup of backups) {
     for (const file of backup.contents.blobs) {
       const reader = backup.reader(file);
-      for (const entry of await reader.index()) {
-        const name = blobIdText(blobIn(entry.label));
-        const known = blobs.get(name);
-        if (known?.reader === reader) known.frames.push(entry);
-        else blobs.set(name, { reader, frames: [entry] });
-      }
+      yield { reader, frames: await reader.index() };
     }
   }
-  return blobs;
+}
+
+interface StoredBlobs {
+  /** `ends`: the offset after each frame. */
+  readonly files: readonly { readonly reader: DataFileReader; readonly ends: readonly number[] }[];
+  /** The number of a blob's file, of its first frame there, and of the frame after its last. */
+  readonly places: BlobTable;
+}
+
+async function storedBlobsOf(backups: readonly BackupData[]): Promise<StoredBlobs> {
+  const files: StoredBlobs["files"][number][] = [];
+  const places = new BlobTable();
+  for await (const { reader, frames } of blobFilesOf(backups)) {
+    for (const [at, { label }] of frames.entries()) {
+      const id = blobIn(label);
+      const known = places.get(id);
+      places.set(id, files.length, known?.[0] === files.length ? known[1] : at, at + 1);
+    }
+    files.push({ reader, ends: frames.map(({ offset, length }) => offset + length) });
+  }
+  return { files, places };
 }
 
 export class BackupChain {
@@ -136,7 +148,7 @@ export class BackupChain {
   /** The full backup, and then its increments up to the one that covers `at`. */
   readonly backups: readonly OpenBackup[];
   readonly last: OpenBackup;
-  #blobs: Promise<ReadonlyMap<string, StoredBlob>> | undefined;
+  #blobs: Promise<StoredBlobs> | undefined;
 
   constructor(at: Timestamp, ancestors: readonly OpenBackup[], last: OpenBackup) {
     this.at = at;
@@ -165,14 +177,20 @@ export class BackupChain {
 
   /** The first call reads the indexes of all files with blobs. */
   async readBlob(id: BlobId): Promise<Uint8Array> {
-    this.#blobs ??= blobsOf(this.backups).catch((error: unknown) => {
+    this.#blobs ??= storedBlobsOf(this.backups).catch((error: unknown) => {
       this.#blobs = undefined;
       throw error;
     });
-    const blob = (await this.#blobs).get(blobIdText(id));
-    if (blob === undefined) throw damaged(`backup ${this.last.id}`, `it lacks blob ${blobIdText(id)}`);
+    const { files, places } = await this.#blobs;
+    const [number = -1, from = 0, to = 0] = places.get(id) ?? [];
+    const file = files[number];
+    if (file === undefined) throw damaged(`backup ${this.last.id}`, `it lacks blob ${blobIdText(id)}`);
+    const frames = file.ends.slice(from, to).map((end, i) => {
+      const offset = file.ends[from + i - 1] ?? 0;
+      return { offset, length: end - offset, label: EMPTY_BYTES };
+    });
     const parts: Uint8Array[] = [];
-    for await (const [, content] of blob.reader.contents(blob.frames)) parts.push(content);
+    for await (const [, content] of file.reader.contents(frames)) parts.push(content);
     return concatBytes(parts);
   }
 

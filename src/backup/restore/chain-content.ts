@@ -5,6 +5,7 @@ import { nodeKernels } from "../../host/node-kernels.ts";
 import { EVERY_KEY } from "../../keyspace/key-range.ts";
 import { blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { BackupChain } from "../format/backup-chain.ts";
+import { BlobTable } from "../format/blob-table.ts";
 import { damaged } from "../format/frames.ts";
 import { type KeyspaceRows, type KeyspaceSize, measureKeyspace } from "../keyspace-rows.ts";
 import { eachReferencedBlob } from "../referenced-blobs.ts";
@@ -30,10 +31,10 @@ export interface CheckedContent {
 export async function chainContent(chain: BackupChain, onProgress: (bytes: number) => void): Promise<CheckedContent> {
   const source = new ChainRows(chain);
   const blobs: SavedBlobs = async (visit) => {
-    const seen = new Set<string>();
+    const seen = new BlobTable();
     await eachReferencedBlob(source, async ({ id, bytesMin }) => {
-      if (seen.has(blobIdText(id))) return;
-      seen.add(blobIdText(id));
+      if (seen.get(id) !== undefined) return;
+      seen.set(id);
       const body = await chain.readBlob(id);
       if (body.length < bytesMin) throw damaged(`backup ${chain.last.id}`, `blob ${blobIdText(id)} is too short`);
       await visit({ id, body });
