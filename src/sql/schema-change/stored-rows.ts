@@ -288,15 +288,11 @@ export class StoredRows implements RowChanges {
       const copies = await copy.copiesOf(keys, reads);
       const earlier = new Map(keys.map((key, i) => [key, copies[i]]));
       const added: TableEntry[] = [];
-      for (const page of withLargeRowsAlone(rows))
-        added.push(
-          ...(await entriesOf(
-            target,
-            page,
-            reads.now,
-            page.map(([key]) => earlier.get(key)),
-          )),
-        );
+      for (const page of withLargeRowsAlone(rows)) {
+        const earlierCopies = page.map(([key]) => earlier.get(key));
+        // With a GIN index, there can be more entries than a call can have arguments.
+        for (const entry of await entriesOf(target, page, reads.now, earlierCopies)) added.push(entry);
+      }
       const removed = await execution.session.runRestricted(to, () => copy.writtenFor(keys, copies, reads.now));
       return { removed, added };
     });

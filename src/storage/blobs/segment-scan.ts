@@ -74,7 +74,8 @@ export async function scanSegment(
     }
     if (at > alignUp(endBytes, SECTOR_BYTES)) damagedBytes += at - endBytes;
     durableBytes = Math.max(durableBytes, header.durableBytes);
-    if (header.type === RecordType.marks) marks.push(...(await readMarks(kernels, file, at, header)));
+    if (header.type === RecordType.marks)
+      for (const mark of await readMarks(kernels, file, at, header)) marks.push(mark);
     else blobs.push({ segment, offset: at, bodyBytes: header.bodyBytes, slot: header.slot, id: header.id });
     endBytes = at + recordBytes(header.bodyBytes);
     // The file ends within these marks. The next scan would skip whatever is appended as a part of them.
