@@ -8,8 +8,8 @@
  *     adjacent ones are merged.
  *     That can cause an unnecessary retry, but never hides a change.
  * read-set/near-first. The ranges with the longest common prefix are merged first, so the keys between two tables
- *     stay outside. Among those are sequences, which a transaction advances in other transactions: if it covered them,
- *     every retry would fail too.
+ *     stay outside unless most ranges are in different tables. Among those keys are sequences, which a transaction
+ *     advances in other transactions: if it covers them, every retry fails too.
  */
 import { compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { compareEnds, isEmptyRange, type KeyRange } from "../../keyspace/key-range.ts";
