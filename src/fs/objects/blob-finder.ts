@@ -1,6 +1,6 @@
 /**
  * Finds the file that a blob belongs to by scanning all rows in key order. Only for messages about a lost blob: it
- * holds every folder in memory, and there is no index from blobs to rows.
+ * is slow, because there is no index from blobs to rows.
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
@@ -20,6 +20,9 @@ interface Entry {
   readonly folder: string;
   readonly name: string;
 }
+
+/** Bounds the memory. With more folders or layouts, the path may be incomplete or unknown. */
+const ENTRIES_MAX = 200_000;
 
 export class BlobFinder {
   readonly #id: BlobId;
@@ -51,13 +54,14 @@ export class BlobFinder {
       this.#buckets.set(keptOf(id), `${first}, deleted and still open`);
     } else if (kind === NAMES[1] && isFolderRow(value)) {
       const { id } = decodeFolder(key, value);
-      if (!this.#folders.has(id)) this.#folders.set(id, { folder: first, name }); // live rows come first
+      // Live rows come first.
+      if (!this.#folders.has(id) && this.#folders.size < ENTRIES_MAX) this.#folders.set(id, { folder: first, name });
     } else if (kind === UPLOADS[1] && key.length === 3) {
       const upload = keyOfUpload(value);
       this.#upload = { folder: upload.bucket, name: upload.key };
     }
     const used = kind === LAYOUTS[1] && key[3] === 0 ? layoutsIn(decodeRow(value)).map(({ id }) => id) : [];
-    if (used.length > 0) this.#used.set(first, used);
+    if (used.length > 0 && this.#used.size < ENTRIES_MAX) this.#used.set(first, used);
     const isReferenced = this.#isReferencedBy(key, value);
     if (kind === LAYOUTS[1] && isReferenced) this.#layouts.add(first);
     else if (kind === NAMES[1] && (isReferenced || this.#hasLayout(key, value))) {

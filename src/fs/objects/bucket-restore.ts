@@ -6,6 +6,8 @@
  *     the staging bucket before it deletes the objects, so that a delayed attempt cannot publish the rest of them.
  * bucket-restore/inodes. Files keep their POSIX attributes, hard links and holes.
  * bucket-restore/resumable. An object of the staging bucket is complete, so a new attempt skips it.
+ * bucket-restore/bounded-memory. The number of folders in memory is limited. Otherwise a restore could exhaust the heap
+ *     of its node, and then of each node that takes over the job.
  * bucket-restore/ciphertext. Encrypted bytes are copied as they are, so no customer's key is needed. The cluster adopts
  *     the data keys of the backup.
  */
@@ -54,6 +56,8 @@ const CONCURRENT_OBJECTS = 8;
 const PAGE_OBJECTS = 256;
 /** A file that was written in place alternates between an old blob and newer ones. */
 const RECENT_BLOBS = 2;
+/** Folders of the bucket, and folders whose bucket is not known yet. Each takes about 200 bytes. */
+const FOLDER_LIMITS: { readonly ownMax: number; readonly otherMax: number } = { ownMax: 2_000_000, otherMax: 500_000 };
 
 /** Fails with NOT_FOUND, ALREADY_EXISTS, REQUEST_INVALID, and as the source and the store do. It may be retried. */
 export async function restoreBucket(
@@ -161,20 +165,41 @@ async function valuesBelow(source: RestoreSource, prefix: Tuple): Promise<readon
   return values;
 }
 
-/** The paths of the bucket's folders, by id. Folder ids are random, so all names are read in one pass. */
-async function folderPaths(source: RestoreSource, root: string): Promise<ReadonlyMap<string, string>> {
-  const children = new Map<string, (readonly [id: string, name: string])[]>();
-  for await (const page of namesIn(source)) {
-    for (const { folder, name, value } of page) {
-      if (!isFolderRow(value)) continue;
-      const siblings = children.get(folder) ?? [];
-      siblings.push([decodeFolder([], value).id, name]);
-      children.set(folder, siblings);
-    }
-  }
+/**
+ * The paths of the bucket's folders, by id. Folder ids are random, so all names are read, usually in one pass.
+ * bucket-restore/bounded-memory: if too many folders come before their parents, or belong to other buckets, it takes a
+ * pass for each level.
+ */
+export async function folderPaths(
+  source: RestoreSource,
+  root: string,
+  { ownMax, otherMax }: typeof FOLDER_LIMITS = FOLDER_LIMITS,
+): Promise<ReadonlyMap<string, string>> {
   const paths = new Map([[root, ""]]);
-  for (const [folder, path] of paths) for (const [id, name] of children.get(folder) ?? []) paths.set(id, path + name);
-  return paths;
+  const add = (id: string, path: string): void => {
+    if (paths.set(id, path).size <= ownMax + 1) return;
+    const message = `Cannot restore: the bucket has more than ${ownMax} folders; nothing was changed`;
+    throw new AlthingError("REQUEST_TOO_LARGE", message, { details: { next: "restore the whole cluster instead" } });
+  };
+  for (;;) {
+    const known = paths.size;
+    const children = new Map<string, (readonly [id: string, name: string])[]>();
+    let others = 0;
+    for await (const page of namesIn(source)) {
+      for (const { folder, name, value } of page) {
+        if (!isFolderRow(value)) continue;
+        const [{ id }, parent] = [decodeFolder([], value), paths.get(folder)];
+        if (parent !== undefined) add(id, parent + name);
+        else if (++others <= otherMax) {
+          const siblings = children.get(folder) ?? [];
+          siblings.push([id, name]);
+          children.set(folder, siblings);
+        }
+      }
+    }
+    for (const [folder, path] of paths) for (const [id, name] of children.get(folder) ?? []) add(id, path + name);
+    if (others <= otherMax || paths.size === known) return paths;
+  }
 }
 
 /** The folders, and the newest version of each object. */
