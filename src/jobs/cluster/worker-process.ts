@@ -146,7 +146,10 @@ async function openProcesses(
 
 /** Fails with NOT_FOUND, or with DATA_CORRUPT if it is too large for the worker's memory. */
 async function programOf(storage: JobStorage, { staging }: JobHeader): Promise<string> {
-  const [file] = await storage.list(programPath(staging));
+  const [file] = await storage.list(programPath(staging), undefined, ({ path }) => {
+    if (path !== programPath(staging))
+      throw new AlthingError("DATA_CORRUPT", "Cannot run the job: a folder has replaced its program");
+  });
   if (file === undefined) throw new AlthingError("NOT_FOUND", "Cannot run the job: its program was removed");
   // JSON and base64 add to the size of the files.
   if (file.size > 2 * PROGRAM_BYTES_MAX)
