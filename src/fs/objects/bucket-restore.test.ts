@@ -16,7 +16,7 @@ function twoTrees(seed: number) {
     const paths = new Map([[root, ""]]);
     for (let i = 0; i < 100; i++) {
       const [parent, path] = random.pick([...paths]);
-      const [id, name] = [`${random.pick([..."abcdefgh"])}${root}${i}`, `é${i}/`];
+      const [id, name] = [`${random.pick(["a", "b", "c", "d", "e", "f", "g", "h"])}${root}${i}`, `é${i}/`];
       rows.push([encodeTuple([...NAMES, parent, name]), encodeFolder({ id, mayHide: false, since: 0 })]);
       paths.set(id, path + name);
     }
