@@ -305,7 +305,11 @@ class PaxosRun {
     return cluster.ids.some((id) => {
       const { configuration } = cluster.core(id).status();
       const incoming = incomingVoters(configuration);
-      return incoming.length > 0 && !hasQuorum({ incoming, outgoing: [] }, isSound);
+      if (incoming.length === 0) return false;
+      const system = this.#options.quorumsOf?.(configuration);
+      if (system === undefined) return !hasQuorum({ incoming, outgoing: [] }, isSound);
+      const mask = system.voters.reduce((sum, voter, at) => sum + (isSound(voter) ? 2 ** at : 0), 0);
+      return !system.isPhase1(mask) || !system.isPhase2(mask);
     });
   }
 
