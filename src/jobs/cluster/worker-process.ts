@@ -150,7 +150,8 @@ async function programOf(storage: JobStorage, { staging }: JobHeader): Promise<s
     if (path !== programPath(staging))
       throw new AlthingError("DATA_CORRUPT", "Cannot run the job: a folder has replaced its program");
   });
-  if (file === undefined) throw new AlthingError("NOT_FOUND", "Cannot run the job: its program was removed");
+  if (file === undefined)
+    throw new AlthingError("NOT_FOUND", "Cannot run the job: its program was removed, or a bucket policy hides it");
   // JSON and base64 add to the size of the files.
   if (file.size > 2 * PROGRAM_BYTES_MAX)
     throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program is too large");

@@ -11,7 +11,7 @@
  *     task may have written there after the master removed it. A worker may die before that, so a new one also does it
  *     for the most recent jobs.
  * job-worker/program-failure. A job whose functions cannot be fetched does not block other jobs on this worker. If its
- *     program is missing or was changed, or the job is denied access to it, the job ends.
+ *     program is missing or was changed, or the job is denied access to it twice, the job ends.
  * job-worker/map-output-cleanup. Map output on this node's disk is removed when its stage or job has ended, also by the
  *     next worker after a restart.
  * job-worker/log-once. Each printed line appears in the job's log once: a failed write is retried with the same key.
@@ -393,9 +393,11 @@ export class JobWorker {
   /** job-worker/program-failure */
   async #reject({ id }: JobHeader, { code, message }: AlthingError): Promise<void> {
     const { clock, workStore } = this.#ports;
+    // This node may have cached a bucket policy that was corrected a moment ago.
+    const isDeniedAgain = code === "ACCESS_DENIED" && this.#failed.has(id);
     this.#failed.set(id, clock.monotonicMs() + this.#settings.timings.leaseMs);
     this.#log(id, message);
-    if (code !== "DATA_CORRUPT" && code !== "NOT_FOUND" && code !== "ACCESS_DENIED") return; // it may be transient
+    if (code !== "DATA_CORRUPT" && code !== "NOT_FOUND" && !isDeniedAgain) return; // it may be transient
     await workStore.offer(this.#id, id, LOADER);
     await workStore.report(this.#id, id, LOADER, { number: 0, message: finalFailure(message), leaves: true });
   }
