@@ -62,7 +62,6 @@ import {
   journalRows,
   key,
   keyAfter,
-  lastOf,
   messagesOf,
   OUT_OF_LINE,
   orphanedChunks,
@@ -562,9 +561,16 @@ export class DatabaseJournal implements Journal {
 
   async list({ from, limit }: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {
     // The smallest id after `from` is `from` followed by NUL.
-    const span =
-      from === undefined ? { prefix: key("run") } : { from: key("run", `${from}\u0000`), to: key("run\u0000") };
-    const ids = (await scanned(this.#db, { ...span, limit })).map(([row]) => lastOf(row));
+    let start = from === undefined ? key("run") : key("run", `${from}\u0000`);
+    const ids: string[] = [];
+    for (let wanted = limit; wanted > 0; wanted = limit - ids.length) {
+      const rows = await scanned(this.#db, { from: start, to: key("run\u0000"), limit: wanted });
+      // A worker can write other keys here. Their last part is no cursor: a listing could go on forever.
+      for (const [id] of rowsIn(rows, ["run"])) ids.push(id);
+      const last = rows[wanted - 1];
+      if (last === undefined) break;
+      start = keyAfter(last[0]);
+    }
     return (await this.views(ids, true)).filter((run) => run !== undefined);
   }
 }

@@ -1,4 +1,5 @@
 /** One pass over the rows of all saga runs and the newest jobs, for `census.ts`. */
+import { hasCode } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import type { JobStatus } from "../../mapreduce/cluster/job-rows.ts";
 import { JobStore } from "../../mapreduce/cluster/job-store.ts";
@@ -71,15 +72,20 @@ export async function* countRuns(
       return queue;
     };
     const journal = new DatabaseJournal(db, undefined, namespace);
-    for (let after: string | undefined; ; ) {
-      const runs = await journal.list({ limit: pageRuns, ...(after === undefined ? {} : { from: after }) });
-      for (const { status } of await withEffectiveStatus(journal, runs)) counts[status]++;
-      for (const run of runs) countFlow(run, clock.wallMs(), flow, queueOf);
-      after = runs.at(-1)?.id;
-      yield;
-      if (after === undefined) break;
+    try {
+      for (let after: string | undefined; ; ) {
+        const runs = await journal.list({ limit: pageRuns, ...(after === undefined ? {} : { from: after }) });
+        for (const { status } of await withEffectiveStatus(journal, runs)) counts[status]++;
+        for (const run of runs) countFlow(run, clock.wallMs(), flow, queueOf);
+        after = runs.at(-1)?.id;
+        yield;
+        if (after === undefined) break;
+      }
+      flow.missedStarts += yield* missedStarts(journal, pageRuns);
+    } catch (error) {
+      // Its workers can write keys that are too long to continue from. That must not stop the other counts.
+      if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
     }
-    flow.missedStarts += yield* missedStarts(journal, pageRuns);
   }
   const jobs = { running: 0, done: 0, failed: 0, cancelled: 0 };
   const states = (await new JobStore(db).list(JOBS_MAX)).map(({ state }) => state);
