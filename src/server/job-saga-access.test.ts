@@ -344,12 +344,24 @@ describe("sagas", () => {
     expect([await start(anna, "a", given), await start(anna, "a", given)]).toEqual([{ isNew: true }, { isNew: true }]);
     expect([await start(anna, "a", "cd"), await start(boris, "a", given)]).toEqual([
       { isNew: false },
-      { isNew: false },
+      { isNew: false, isSame: true },
     ]);
     const stored = await seedOf("a");
     await start(boris, "b", stored);
     await start(boris, "c", given);
     expect(new Set([given, stored, await seedOf("b"), await seedOf("c")]).size).toBe(4);
+  });
+
+  test("a start with an id is idempotent for a user who may not read the run", async () => {
+    const namespace = "unread";
+    const engine = await engineOf(await node.addUser("only-starts", "start saga:unread/*"), { namespace });
+    const [mail, other] = [saga("mail", async (_, text: string) => text), saga("secret", async () => 0)];
+    await engine.start(mail, "hello", { id: "a" });
+    expect((await engine.start(mail, "hello", { id: "a" })).id).toBe("a");
+    await expect(engine.start(mail, "bye", { id: "a" })).rejects.toMatchObject({ code: "CONFLICT", retry: "never" });
+    await engine.start(other, undefined, { id: "b" });
+    await expect(engine.start(mail, "hello", { id: "b" })).rejects.toThrow("belongs to a run of another saga");
+    await expect(engine.run("a").status()).rejects.toMatchObject({ code: "NOT_FOUND" });
   });
 
   test("the cursor of a listing reveals no run that the principal may not read", async () => {

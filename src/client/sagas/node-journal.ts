@@ -25,6 +25,7 @@ export interface NodeJournalOptions {
 /** The node has validated these rows. */
 const trusted = <T>(): v.GenericSchema<unknown, T> => v.custom<T>((value) => typeof value === "object");
 const nothing = v.object({});
+const startResponse = v.object({ isNew: v.boolean(), isSame: v.optional(v.boolean(), false) });
 /** JSON omits undefined fields. */
 const runView = v.pipe(
   trusted<RunView>(),
@@ -52,9 +53,15 @@ export class NodeJournal extends DatabaseJournal {
     else this.start = (header) => this.#start(header);
   }
 
-  /** A retry has the same seed, and so finds its own run. */
+  /** A retry has the same seed, and so finds its own run. An equal run that the client may not read counts too. */
   async #start(header: RunHeader): Promise<boolean> {
-    return (await this.#call("start", header, v.object({ isNew: v.boolean() }), { idempotent: true })).isNew;
+    try {
+      const { isNew, isSame } = await this.#call("start", header, startResponse, { idempotent: true });
+      return isNew || isSame;
+    } catch (error) {
+      if (!hasCode(error, "CONFLICT") || error.details["reason"] !== "id-reused") throw error;
+      throw new PermanentConflict(error.message, { details: { run: header.id } });
+    }
   }
 
   override async send(run: string, message: InboxMessage): Promise<void> {

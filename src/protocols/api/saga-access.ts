@@ -109,27 +109,29 @@ export class PermittedRuns implements RunStore {
     return await this.#journal.create({ ...header, startedBy: this.#options.principal.user });
   }
 
-  /** Like `start`, for a client that sends a seed only so that a retry finds its own run. `secret` is random. */
-  async startRepeatable(header: RunHeader, secret: string): Promise<boolean> {
+  /**
+   * Like `start`, for a client that sends a seed only so that a retry finds its own run. `secret` is random. A client
+   * cannot compare its request with a run that it may not read, so this method then does, as `startOnce`.
+   */
+  async startRepeatable(header: RunHeader, secret: string): Promise<{ isNew: boolean; isSame?: true }> {
     const token = header.seed.slice(0, RETRY_TOKEN_CHARS);
-    if (await this.start({ ...header, seed: secret + token })) return true; // saga-access/own-seed
-    const [other] = await this.#journal.views([header.id], true);
-    if (other?.startedBy !== this.#options.principal.user || other.seed.slice(secret.length) !== token) return false;
-    this.#journal.notify(ALL_WORKERS); // the node of the earlier attempt may have failed before this
-    return true;
+    if (await this.start({ ...header, seed: secret + token })) return { isNew: true }; // saga-access/own-seed
+    const [other] = await this.#journal.views([header.id]);
+    if (other?.startedBy === this.#options.principal.user && other.seed.slice(secret.length) === token) {
+      this.#journal.notify(ALL_WORKERS); // the node of the earlier attempt may have failed before this
+      return { isNew: true };
+    }
+    if (other === undefined || this.isReadable(other)) return { isNew: false };
+    requireSameRequest(header, other);
+    return { isNew: false, isSame: true };
   }
 
   /** Like `start`, but fails with CONFLICT if the other run has another saga or input. */
   async startOnce(header: RunHeader): Promise<boolean> {
-    const { id, saga, input } = header;
     if (await this.start(header)) return true;
-    const [other] = await this.#journal.views([id]);
-    if (other?.saga === saga && isSamePayload(other.input, input)) return false;
-    const what = other?.saga === saga ? "with another input" : "of another saga"; // saga-access/by-name
-    const reason = `the id ${id} belongs to a run ${what}; nothing was started; use another id`;
-    throw new AlthingError("CONFLICT", `Cannot start the saga ${saga}: ${reason}`, {
-      details: { reason: "id-reused" },
-    });
+    const [other] = await this.#journal.views([header.id]);
+    requireSameRequest(header, other);
+    return false;
   }
 
   async requireStart({ saga, queue }: Pick<RunHeader, "saga" | "queue">): Promise<void> {
@@ -301,4 +303,11 @@ export class PermittedRuns implements RunStore {
     const event = { category: "admin", action: `saga.${verb}`, outcome: "success" } as const;
     access.record(principal, { ...event, target, details: { namespace } });
   }
+}
+
+function requireSameRequest({ id, saga, input }: RunHeader, other: RunView | undefined): void {
+  if (other?.saga === saga && isSamePayload(other.input, input)) return;
+  const what = other?.saga === saga ? "with another input" : "of another saga"; // saga-access/by-name
+  const reason = `the id ${id} belongs to a run ${what}; nothing was started; use another id`;
+  throw new AlthingError("CONFLICT", `Cannot start the saga ${saga}: ${reason}`, { details: { reason: "id-reused" } });
 }

@@ -81,7 +81,7 @@ export function sagaRoutes(sagas: SagaAccess, random: Pick<Random, "bytes">): re
       checkName("start a run", header.id, "its id");
       checkName("start a run", header.saga, "the name of its saga");
       admissionOf({ ...header, startAt: header.startMs }, 0);
-      return { isNew: await runs.startRepeatable({ ...header, input }, hexOf(random.bytes(12))) };
+      return await runs.startRepeatable({ ...header, input }, hexOf(random.bytes(12)));
     }),
     route("send", sendFields, async (runs, { namespace: _, run, data, ...message }) => {
       await runs.send(run, { ...message, data });
