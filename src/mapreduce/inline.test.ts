@@ -363,6 +363,18 @@ test("map/bad-record-emits-nothing a map that throws ends the job, or leaves not
   expect(() => runInline(parse(1), { input: "x\nx\n" })).toThrow(/record at 2/);
 });
 
+test("the limit on counters does not reject the engine's own", () => {
+  const counting = (names: number) =>
+    job({
+      input: lines(),
+      map(_line, _emit, { count }) {
+        for (let i = 0; i < names; i++) count(`c${i}`);
+      },
+    });
+  expect(runInline(counting(1_000), { input: "a\n" }).counters).toMatchObject({ c999: 1, "Records in": 1 });
+  expect(() => runInline(counting(1_001), { input: "a\n" })).toThrow(/^Cannot map the record .* Cannot count "c1000"/);
+});
+
 test("a job whose options do not fit is rejected", () => {
   const map = (): void => undefined;
   const input = lines();

@@ -80,6 +80,8 @@ interface KnownExecutor {
 const SLOTS_MIN = 3;
 /** Planning is retried after transient errors, up to this many attempts. */
 const PLANS_MAX = 10;
+/** The outcome of a stage is one row, and so is the state of the job. */
+const COUNTER_BYTES_MAX = 1_000_000;
 
 export class JobMaster implements Executors {
   readonly #ports: MasterPorts;
@@ -288,12 +290,12 @@ export class JobMaster implements Executors {
     const { storages, clock, timings } = this.#ports;
     const { maxAttempts, taskTimeoutMs, params, staging } = header;
     const named = namedLocationOf(header.stages, stage, staging);
-    const { badRecordsMax } = description;
+    const limits = { badRecordsMax: description.badRecordsMax, counterBytesMax: COUNTER_BYTES_MAX };
     return new StageRun(
       { stage, description, ...planned, output, staging: `${staging}/work-${stage}`, named },
       {
         params,
-        rules: { ...defaultJobRules, maxAttempts, taskTimeoutMs, badRecordsMax, elsewhereMs: timings.leaseMs },
+        rules: { ...defaultJobRules, maxAttempts, taskTimeoutMs, ...limits, elsewhereMs: timings.leaseMs },
         runsAt: "node",
         compress: header.compress,
         signal: this.#cancel.signal,

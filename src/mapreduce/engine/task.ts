@@ -31,7 +31,9 @@ export interface ByteTarget {
   append(bytes: Uint8Array): void;
 }
 
+/** The engine's own counters are added even beyond it. */
 const COUNTERS_MAX = 1_000;
+const ownCounters: ReadonlySet<string> = new Set(Object.values(counterNames));
 /** Names are limited so that they fit in a report. */
 const NAME_CHARACTERS_MAX = 200;
 
@@ -45,7 +47,7 @@ export class TaskCounters {
         throw new RangeError(
           `Cannot count "${name.slice(0, 40)}…": the name of a counter has at most ${NAME_CHARACTERS_MAX} characters`,
         );
-      if (this.#counts.size >= COUNTERS_MAX)
+      if (this.#counts.size >= COUNTERS_MAX && !ownCounters.has(name))
         throw new RangeError(
           `Cannot count "${name}": a task has at most ${COUNTERS_MAX} counters. A key belongs in \`emit\``,
         );

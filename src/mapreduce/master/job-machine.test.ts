@@ -390,6 +390,14 @@ test("too many bad records in all tasks together end the job", () => {
   expect(outcomeOf(effects)).toEqual({ type: "failed", reason: "2 records are bad, and the job allows 1" });
 });
 
+test("counters that are too large to be recorded end the job before its output is published", () => {
+  const { machine, attempt } = begun({ counterBytesMax: 100 });
+  const counters = { ["é".repeat(50)]: 1 };
+  const effects = machine.step({ type: "attempt-done", attempt, output: 1, counters, nowMs: 1 });
+  expect(effects.map((effect) => effect.type)).not.toContain("publish");
+  expect(outcomeOf(effects)).toEqual({ type: "failed", reason: expect.stringContaining("more than 100 bytes") });
+});
+
 /** A machine whose events say less. Each returns the attempts that begin, as `task executor`. */
 function scheduler(specs: readonly TaskSpec[], rules: Partial<JobRules> = {}) {
   const machine = new JobMachine(specs, { ...defaultJobRules, ...rules });

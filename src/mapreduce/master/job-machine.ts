@@ -21,6 +21,7 @@
  * from different numbers.
  */
 import { assert } from "../../base/assert.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { addCounters, counterNames } from "../engine/task.ts";
 import type { JobEffect, JobEntry, JobEvent, JobOutcome, RunningTask, TaskSpec, Winner } from "./job-events.ts";
 
@@ -35,6 +36,8 @@ export interface JobRules {
   /** A task that runs longer than this may get a backup attempt when executors are idle. */
   readonly backupAfterMs: number;
   readonly badRecordsMax: number;
+  /** The size of all counters as JSON. It is checked before publishing, because they are recorded only afterwards. */
+  readonly counterBytesMax: number;
 }
 
 export const defaultJobRules: JobRules = {
@@ -44,6 +47,7 @@ export const defaultJobRules: JobRules = {
   elsewhereMs: 0,
   backupAfterMs: 10_000,
   badRecordsMax: 0,
+  counterBytesMax: Number.POSITIVE_INFINITY,
 };
 
 interface RunningAttempt {
@@ -249,6 +253,12 @@ export class JobMachine {
 
   #finishIfDone(): void {
     if (this.#tasks.some((task) => task.winner === undefined)) return;
+    const { counterBytesMax } = this.#rules;
+    if (utf8(JSON.stringify(this.#counters())).length > counterBytesMax) {
+      const reason = `Cannot finish the job: its counters have more than ${counterBytesMax} bytes; use fewer of them`;
+      this.#end({ type: "failed", reason });
+      return;
+    }
     this.#phase = "publishing";
     this.#record({ type: "publishing" });
     this.#publish();
