@@ -390,6 +390,12 @@ test("too many bad records in all tasks together end the job", () => {
   expect(outcomeOf(effects)).toEqual({ type: "failed", reason: "2 records are bad, and the job allows 1" });
 });
 
+test("job/master-failover a new master counts the bad records of the winners in the log", () => {
+  const winner = { task: "map-0", attempt: "a", node: "n", output: 1, counters: { "Bad records": 2 } };
+  const effects = new JobMachine(one, { ...defaultJobRules, badRecordsMax: 1 }).open([{ type: "winner", winner }]);
+  expect(outcomeOf(effects)).toEqual({ type: "failed", reason: "2 records are bad, and the job allows 1" });
+});
+
 test("counters that are too large to be recorded end the job before its output is published", () => {
   const { machine, attempt } = begun({ counterBytesMax: 100 });
   const counters = { ["é".repeat(50)]: 1 };

@@ -245,16 +245,19 @@ export class JobMachine {
     this.#record({ type: "winner", winner: task.winner });
     this.#usualMs.set(task.spec.phase, event.nowMs - attempt.startedMs);
     for (const other of [...task.running]) this.#stop(other);
-    const bad = this.#counters()[counterNames.badRecords] ?? 0;
-    if (bad > this.#rules.badRecordsMax) {
-      this.#end({ type: "failed", reason: `${bad} records are bad, and the job allows ${this.#rules.badRecordsMax}` });
-    } else this.#finishIfDone();
+    this.#finishIfDone();
   }
 
   #finishIfDone(): void {
+    const { badRecordsMax, counterBytesMax } = this.#rules;
+    const counters = this.#counters();
+    const bad = counters[counterNames.badRecords] ?? 0;
+    if (bad > badRecordsMax) {
+      this.#end({ type: "failed", reason: `${bad} records are bad, and the job allows ${badRecordsMax}` });
+      return;
+    }
     if (this.#tasks.some((task) => task.winner === undefined)) return;
-    const { counterBytesMax } = this.#rules;
-    if (utf8(JSON.stringify(this.#counters())).length > counterBytesMax) {
+    if (utf8(JSON.stringify(counters)).length > counterBytesMax) {
       const reason = `Cannot finish the job: its counters have more than ${counterBytesMax} bytes; use fewer of them`;
       this.#end({ type: "failed", reason });
       return;
