@@ -74,6 +74,8 @@ for (const [consensus, nodes] of [
     const seen: Record<string, readonly (readonly string[])[]> = {};
     await runSimulation<KvSimNode>({
       ...scenario,
+      // A lost message can delay the revocation itself by a second.
+      network: { datagram: undefined, resetChance: 0, corruptChance: 0 },
       clients: 1,
       client: async (client) => {
         for (const [i, [name, revoke]] of Object.entries(revocations).entries()) {
