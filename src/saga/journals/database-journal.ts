@@ -565,7 +565,7 @@ export class DatabaseJournal implements Journal {
     const ids: string[] = [];
     for (let wanted = limit; wanted > 0; wanted = limit - ids.length) {
       const rows = await scanned(this.#db, { from: start, to: key("run\u0000"), limit: wanted });
-      // A worker can write other keys here. Their last part is no cursor: a listing could go on forever.
+      // A worker can write other keys here. Their last part is no cursor: a listing could never end.
       for (const [id] of rowsIn(rows, ["run"])) ids.push(id);
       const last = rows[wanted - 1];
       if (last === undefined) break;
