@@ -31,7 +31,7 @@ export interface ByteTarget {
   append(bytes: Uint8Array): void;
 }
 
-/** The engine's own counters are added even beyond it. */
+/** Those of `counterNames` are added even beyond it. */
 const COUNTERS_MAX = 1_000;
 const ownCounters: ReadonlySet<string> = new Set(Object.values(counterNames));
 /** Names are limited so that they fit in a report. */

@@ -10,7 +10,7 @@
  *     whole namespace, or `submit` on the queue `NAMESPACE/QUEUE`.
  * saga-access/schedules. Schedules belong to their namespace. Listing them needs `read` on it, and changing one `work`.
  * saga-access/recorded-user. The node, and not the client, supplies the user who has started a run or sent a message.
- * saga-access/own-seed. A starter neither chooses nor knows the seed of its run. Otherwise it could predict the run's
+ * saga-access/own-seed. A starter cannot choose or foresee the seed of its run. Otherwise it could predict the run's
  *     random numbers, or repeat the UUIDs and idempotency keys of another run.
  * saga-access/own-namespace. A client writes journal rows only with `work` on their namespace.
  */
