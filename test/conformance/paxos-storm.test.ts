@@ -99,6 +99,11 @@ describe("Paxos, in storms", () => {
     );
   });
 
+  test("a pre-candidate that learns of its replacement does not campaign", () => {
+    const run = { factory: recoverPaxos, adapter: paxosAdapter, nodes: 3, steps: STEPS, storm: true, wipes: true };
+    expect(() => fuzz({ ...run, seed: 400_940 })).not.toThrow();
+  });
+
   for (const nodes of [3, 5]) {
     const tally = emptyTally();
     testSeeds(

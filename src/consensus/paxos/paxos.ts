@@ -363,6 +363,8 @@ export class Paxos implements ConsensusCore {
     const seen = this.#seen > replica.promised && eraOf(this.#seen) === era ? this.#seen : replica.promised;
     const ballot = eraOf(seen) > era ? undefined : ballotAbove(seen, era, this.#id);
     if (ballot === undefined) return this.#becomeFollower(undefined, "no ballot is left in this era");
+    // paxos/damaged-is-mute: a pre-candidate catches up, and may learn that its id belongs to another data directory.
+    if (replica.isMute) return this.#becomeFollower(undefined, "this node may not promise");
     const candidacy = new Candidacy(replica, this.#catchUp, ballot, transfer);
     this.#enter({ type: "candidate", candidacy, deadlineMs: this.#drawDeadline() }, why);
   }
