@@ -14,3 +14,9 @@ export const isArrayBuffer = (value: unknown): value is ArrayBuffer => hasTag(va
 
 export const isPromise = (value: unknown): value is Promise<unknown> =>
   value instanceof Promise || hasTag(value, "[object Promise]");
+
+/** Whether this is a plain object: it has no prototype, or the root one. */
+export function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}

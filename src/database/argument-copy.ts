@@ -1,7 +1,7 @@
 /** Copies an argument that is validated or stored after its call has returned, when the caller may have changed it. */
 
 import { objectFromEntries } from "../base/object-from-entries.ts";
-import { isDate } from "../base/realm.ts";
+import { isDate, isPlain } from "../base/realm.ts";
 import { DEPTH_MAX } from "./value-codec.ts";
 
 /** Copies plain objects, arrays and bytes. Other values are kept, so that a schema or their encoding judges them. */
@@ -21,7 +21,6 @@ function copyOf(value: unknown, depth: number): unknown {
   if (isDate(value)) return new Date(value.getTime());
   // The rows of a query have further properties.
   if (Array.isArray(value)) return "command" in value ? value : value.map((item) => copyOf(item, depth + 1));
-  const prototype: unknown = Object.getPrototypeOf(value); // null, or `Object.prototype` of any realm, if it is plain
-  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return value;
+  if (!isPlain(value)) return value;
   return objectFromEntries(Object.entries(value).map(([name, item]) => [name, copyOf(item, depth + 1)]));
 }

@@ -7,6 +7,7 @@
  */
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError, messageOf } from "../base/errors.ts";
+import { isPlain } from "../base/realm.ts";
 import { invalid, kindOf } from "./database-errors.ts";
 import { formatKey, type Key } from "./database-key.ts";
 
@@ -144,10 +145,4 @@ function violationInObject(value: object, depth: number): Violation | undefined 
     if (violation !== undefined) return { path: `.${name}${violation.path}`, what: violation.what };
   }
   return undefined;
-}
-
-/** Whether this is a plain object, possibly from another JavaScript realm: it has no prototype, or the root one. */
-function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === null || Object.getPrototypeOf(prototype) === null;
 }

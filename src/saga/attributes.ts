@@ -1,4 +1,5 @@
 /** Attributes: small named values that a run sets, so that it can be found. They are part of the run's state. */
+import { isPlain } from "../base/realm.ts";
 import { invalid } from "./failure.ts";
 
 export type AttributeValue = string | number | boolean;
@@ -15,12 +16,7 @@ const isText = (text: string): boolean => text.isWellFormed() && !text.includes(
 const isValue = (value: unknown): boolean =>
   typeof value === "string" ? isText(value) : typeof value === "boolean" || Number.isFinite(value);
 
-/** Whether this is a plain object, possibly from another realm. */
-function isRecord(value: unknown): value is object {
-  if (typeof value !== "object" || value === null) return false;
-  const prototype = Reflect.getPrototypeOf(value);
-  return prototype === null || Reflect.getPrototypeOf(prototype) === null;
-}
+const isRecord = (value: unknown): value is object => typeof value === "object" && value !== null && isPlain(value);
 
 export const isAttributes = (value: unknown): value is Attributes =>
   isRecord(value) && Object.entries(value).every(([name, one]) => name !== "" && isText(name) && isValue(one));

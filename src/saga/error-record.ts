@@ -6,7 +6,7 @@
  *     error does not depend on which errors this process has seen, and a replay takes the same `catch` branch.
  */
 
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, messageOf } from "../base/errors.ts";
 import { isError } from "../base/realm.ts";
 import { decodePayload, encodePayload } from "./payload.ts";
 import { isString } from "./stored-data.ts";
@@ -43,14 +43,14 @@ export const cut = (text: string): string =>
 
 /** Never throws: recording a failure must not itself fail. `omitted`: a property that the caller stores. */
 export function recordOf(error: unknown, omitted?: string, depth = 0): ErrorRecord {
-  if (!isError(error)) return { message: cut(textOf(error)) };
-  const name = textOf(propertyOf(error, "name")).slice(0, NAME_MAX);
+  if (!isError(error)) return { message: cut(messageOf(error)) };
+  const name = messageOf(propertyOf(error, "name")).slice(0, NAME_MAX);
   const classes = recordedClasses.get(error) ?? classesOf(error);
   const code = propertyOf(error, "code");
   const fields = fieldsOf(error, omitted);
   const cause = propertyOf(error, "cause");
   return {
-    message: cut(textOf(propertyOf(error, "message"))),
+    message: cut(messageOf(propertyOf(error, "message"))),
     name,
     ...((classes.length === 0 ? "Error" : classes.join()) === name ? {} : { classes }),
     ...(isCode(code) ? { code } : {}),
@@ -89,7 +89,7 @@ const isCode = (code: unknown): code is string | number =>
 function classesOf(error: Error): readonly string[] {
   const names: string[] = [];
   for (let at: unknown = Object.getPrototypeOf(error); at instanceof Error; at = Object.getPrototypeOf(at)) {
-    names.push(textOf(at.constructor?.name).slice(0, NAME_MAX));
+    names.push(messageOf(at.constructor?.name).slice(0, NAME_MAX));
   }
   return names;
 }
@@ -128,14 +128,5 @@ function propertyOf(error: Error, property: string): unknown {
     return Reflect.get(error, property);
   } catch {
     return undefined;
-  }
-}
-
-/** `String` fails for an object without a prototype. */
-function textOf(thrown: unknown): string {
-  try {
-    return String(thrown);
-  } catch {
-    return "an object that is not an Error";
   }
 }

@@ -1,4 +1,4 @@
-/** The blobs that a backup has yet to copy, in the order of their first reference. Each takes about 100 bytes. */
+/** The blobs that a backup has yet to copy, in the order of their first reference. */
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { NeededBlob } from "../backup-references.ts";

@@ -1,5 +1,6 @@
 /** `althing saga`: inspects and manages saga runs. Applications execute them; see `docs/guide/sagas.md`. */
 import { hasCode } from "../../base/errors.ts";
+import { plainOf } from "../../protocols/api/run-json.ts";
 import type { Run } from "../../saga/engine/run-handle.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { RunView } from "../../saga/journal.ts";
@@ -86,7 +87,7 @@ export async function show(context: CommandContext, id: string, options: ClientO
     if (view.attributes !== undefined) output.line(`attributes: ${JSON.stringify(view.attributes)}`);
     if (state !== null) output.line(`state: ${JSON.stringify(state)}`);
     if (view.status === "completed")
-      output.line(`result: ${view.data === undefined ? "none" : JSON.stringify(plainOrNull(view.data))}`);
+      output.line(`result: ${view.data === undefined ? "none" : JSON.stringify(plainOf(view.data))}`);
     output.line();
     output.table(stepColumns, rows.map(cellsOf));
   });
@@ -249,17 +250,8 @@ async function change(
 
 function recordOf(view: RunView): Readonly<Record<string, unknown>> {
   const { id: run, saga, version, status, createdMs, note = null, owner, input, data, startedBy } = view;
-  const payloads = { input: plainOrNull(input), data: plainOrNull(data) };
+  const payloads = { input: plainOf(input), data: plainOf(data) };
   return { run, saga, version, status, createdMs, startedBy, note, owner, attributes: view.attributes, ...payloads };
-}
-
-/** Any worker can write the journal. As in the HTTP API, a payload that is not JSON is null. */
-function plainOrNull(payload: RunView["input"]): unknown {
-  try {
-    return plainPayload(payload);
-  } catch {
-    return null;
-  }
 }
 
 function cellsOf({

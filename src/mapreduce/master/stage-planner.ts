@@ -145,6 +145,7 @@ async function inputFiles(
   for (const [input, named] of locations.entries()) {
     for (const { type, path } of named) {
       if (isShared && type !== "keyspace") checkPattern(path);
+      // A storage may report only some files while it lists, so these count in a copy, and all count below.
       const files = await hold.list({ type, path }, counter({ ...total }));
       const where = type === "local" ? "on this machine" : type === "s3" ? "in that S3" : "in the cluster";
       if (files.length === 0)
