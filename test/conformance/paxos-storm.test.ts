@@ -104,6 +104,11 @@ describe("Paxos, in storms", () => {
     expect(() => fuzz({ ...run, seed: 400_940 })).not.toThrow();
   });
 
+  test("a damaged node's promise of the next era does not depose the leaders that must finish this one", () => {
+    const run = { factory: recoverPaxos, adapter: paxosAdapter, nodes: 4, steps: STEPS, storm: true };
+    expect(() => fuzz({ ...run, seed: 401_378 })).not.toThrow();
+  });
+
   for (const nodes of [3, 5]) {
     const tally = emptyTally();
     testSeeds(

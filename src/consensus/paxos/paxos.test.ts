@@ -99,6 +99,22 @@ test("paxos/read-index: a read waits until the leader is ready, and for a respon
   expect(tell(reply(2)).reads).toEqual([{ context: 7, index: 1 }]);
 });
 
+test("a promise of a later era, which only a damaged node reports, neither deposes a leader nor hides a ballot", () => {
+  const { core, tell, ballot } = leading();
+  const rejection = (era: number, round: number): PaxosMessage => {
+    return { type: "rejection", ballot, promised: ballotOf({ era, round, node: 2 }), chosen: zero, why: "promised" };
+  };
+  tell(rejection(1, 0));
+  expect(core.role).toBe("leader");
+  tell(rejection(0, 50));
+  expect(core.role).toBe("follower");
+  const nowMs = core.deadlineMs;
+  core.step({ type: "tick" }, nowMs);
+  const grant: PaxosMessage = { type: "pre-vote-response", attempt: 2, granted: true, promised: ballot, chosen: zero };
+  core.step({ type: "message", from: nodeId(3), frame: encodePaxosMessage(grant) }, nowMs);
+  expect(core.term).toBe(ballotOf({ era: 0, round: 51, node: 1 }));
+});
+
 test("a request from a stranger does not show that the member is alive", () => {
   const { core } = leading();
   const contactMs = (isForeign: boolean): number | undefined => {

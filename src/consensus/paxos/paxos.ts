@@ -69,7 +69,7 @@ export class Paxos implements ConsensusCore {
   #nowMs: number;
   #isStalled = false;
   #attempts = 0;
-  /** The highest ballot that this node has seen. Its next attempt uses a higher one. */
+  /** The highest ballot that this node has seen in an era that it had reached. Its next attempt uses a higher one. */
   #seen: Ballot = NO_BALLOT;
 
   constructor(options: CoreOptions, recovered: Recovered, nowMs: number, traits: PaxosTraits) {
@@ -329,21 +329,27 @@ export class Paxos implements ConsensusCore {
   }
 
   #onRejection(from: NodeId, message: Of<"rejection">): void {
-    if (message.promised > this.#seen) this.#seen = message.promised;
+    this.#see(message.promised);
     this.#catchUp.fetch(from, message.chosen);
     const state = this.#state;
     const isMine = (state.type === "candidate" || state.type === "leader") && this.term === message.ballot;
     if (!isMine) return;
     if (message.why === "behind" && message.chosen > this.commit) this.#becomeFollower(undefined, "behind others");
-    if (message.why === "promised" && message.promised > message.ballot) {
-      this.#becomeFollower(undefined, "a higher ballot was promised");
-    }
+    // A damaged node may keep a promise of an era whose stop entry it has lost. If no other node knows that the entry
+    // was chosen, a leader of this era must choose it again. So such a promise deposes no leader.
+    const isOvertaken = message.promised > message.ballot && eraOf(message.promised) === eraOf(message.ballot);
+    if (message.why === "promised" && isOvertaken) this.#becomeFollower(undefined, "a higher ballot was promised");
+  }
+
+  /** A ballot of a later era would hide the highest one of this era, which the next attempt must exceed. */
+  #see(promised: Ballot): void {
+    if (promised > this.#seen && eraOf(promised) <= this.#replica.log.era) this.#seen = promised;
   }
 
   // ---------------------------------------------------------------- elections
 
   #preVoteResponse(from: NodeId, message: Of<"pre-vote-response">): void {
-    if (message.promised > this.#seen) this.#seen = message.promised;
+    this.#see(message.promised);
     this.#catchUp.fetch(from, message.chosen);
     const state = this.#state;
     if (state.type !== "pre-candidate") return;
@@ -360,7 +366,7 @@ export class Paxos implements ConsensusCore {
   #campaign(why: string, transfer: boolean): void {
     const replica = this.#replica;
     const { era } = replica.log;
-    const seen = this.#seen > replica.promised && eraOf(this.#seen) === era ? this.#seen : replica.promised;
+    const seen = this.#seen > replica.promised ? this.#seen : replica.promised;
     const ballot = eraOf(seen) > era ? undefined : ballotAbove(seen, era, this.#id);
     if (ballot === undefined) return this.#becomeFollower(undefined, "no ballot is left in this era");
     // paxos/damaged-is-mute: a pre-candidate catches up, and may learn that its id belongs to another data directory.
