@@ -129,7 +129,7 @@ export async function run<R, K, V, S>(
 /**
  * Runs the job that a file exports, like `althing job run`. Fails with `AlthingError` JOB_FAILED, REQUEST_INVALID,
  * NOT_FOUND for a missing input, ALREADY_EXISTS for an existing output, ABORTED or TIMEOUT. A failed job has no output,
- * unless it fails with OUTCOME_UNKNOWN.
+ * unless it fails with OUTCOME_UNKNOWN. Relative paths refer to the working directory at the time of the call.
  */
 export async function run(file: string | URL, options?: RunJobOptions): Promise<JobResult>;
 export async function run<R, K, V, S>(
@@ -139,9 +139,10 @@ export async function run<R, K, V, S>(
   if (typeof what === "string" || what instanceof URL) {
     checkKnownOptions("run the job", options, runOptions);
     checkChoice("run the job", "where", Reflect.get(options, "where"), ["auto", "here", "nodes"]);
+    const cwd = process.cwd(); // before the first `await`, during which the application may change it
     // Loaded late, because the file of every job imports this module.
     const { runJobFile } = await import("./jobs/run-job.ts");
-    return await runJobFile(what instanceof URL ? fileURLToPath(what) : what, options as RunJobOptions);
+    return await runJobFile(what instanceof URL ? fileURLToPath(what) : what, { ...(options as RunJobOptions), cwd });
   }
   if ("inline" in options && options.inline) {
     checkKnownOptions("run the job inline", options, ["inline", "input", "inputs", "params", "engine"]);

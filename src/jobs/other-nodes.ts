@@ -1,4 +1,5 @@
 /** Finds the cluster of a job. A job can outlive the node that the user named, so it also finds the other members. */
+import { resolve } from "node:path";
 import * as v from "valibot";
 import { AlthingError } from "../base/errors.ts";
 import { resolveConnection } from "../client/connection-settings.ts";
@@ -14,13 +15,14 @@ const memberList = v.object({ members: v.array(v.object({ clientURLs: v.optional
 
 /** Resolves the endpoints and credentials as `connect()` does, unless the caller has. Fails with CONFIG_INVALID. */
 export async function findCluster(
-  options: RunJobOptions & { readonly credentials?: Credentials },
+  options: RunJobOptions & { readonly credentials?: Credentials; readonly cwd?: string },
 ): Promise<{ readonly urls: readonly string[]; readonly credentials: Credentials }> {
   const endpoints = options.endpoints === undefined ? undefined : endpointList(options.endpoints);
-  const { profile, ca, cert, key, token, accessKey } = options;
+  const { ca, cert, key, token, accessKey, cwd = process.cwd() } = options;
+  const profile = options.profile === undefined ? undefined : resolve(cwd, options.profile);
   const settings =
     options.credentials === undefined
-      ? resolveConnection({ endpoints, profile, ca, cert, key, token, accessKey }, process.env, process.cwd())
+      ? resolveConnection({ endpoints, profile, ca, cert, key, token, accessKey }, process.env, cwd)
       : { endpoints: endpoints ?? [], credentials: options.credentials };
   const { credentials } = settings;
   const urls = urlsOf(settings.endpoints);

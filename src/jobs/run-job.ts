@@ -73,6 +73,8 @@ interface LoadedJob {
 interface CallerOptions {
   readonly credentials?: Credentials;
   readonly env?: Readonly<Record<string, string | undefined>>;
+  /** The base of relative paths. Default: the working directory at the time of the call. */
+  readonly cwd?: string;
 }
 
 const PROGRESS_MS = 200;
@@ -99,7 +101,7 @@ export async function runJobFile(
   try {
     // Not `deadline.race`: the call returns only when the job has stopped and its files are removed.
     const onEvent: RunJobOptions["onEvent"] = (event) => notify(() => options.onEvent?.(event));
-    return await runWithPool(program, { ...options, onEvent, signal });
+    return await runWithPool(program, { ...options, cwd: options.cwd ?? process.cwd(), onEvent, signal });
   } catch (error) {
     throw hasCode(error, "ABORTED") && hasCode(signal.reason, "TIMEOUT") ? signal.reason : error;
   } finally {
@@ -109,9 +111,9 @@ export async function runJobFile(
 
 async function runWithPool(
   program: string | StreamingCommands,
-  options: RunJobOptions & CallerOptions & { readonly signal: AbortSignal },
+  options: RunJobOptions & CallerOptions & { readonly cwd: string; readonly signal: AbortSignal },
 ): Promise<JobResult> {
-  const { memoryMb = HEAP_MB, onEvent = () => undefined } = options;
+  const { cwd, memoryMb = HEAP_MB, onEvent = () => undefined } = options;
   const hasCluster = endpointList(options.endpoints ?? []).length > 0 || options.profile !== undefined;
   const cluster = hasCluster ? await (await import("./other-nodes.ts")).findCluster(options) : { urls: [] };
   const endpoints = cluster.urls;
@@ -120,11 +122,11 @@ async function runWithPool(
   const access = { ...cluster, s3: options.s3 };
   const findS3 = async () =>
     await (await import("../client/aws-credentials.ts")).findS3Access(options.env ?? process.env);
-  const storages = new Storages(access, options.clusterOptional, findS3);
+  const storages = new Storages(access, options.clusterOptional, findS3, cwd);
   const stuck = new AbortController();
   const signal = AbortSignal.any([stuck.signal, options.signal]);
   const pool = new ExecutorPool({
-    program: typeof program === "string" ? resolve(program) : program,
+    program: typeof program === "string" ? resolve(cwd, program) : program,
     directory,
     access,
     packs: typeof program === "string",

@@ -31,11 +31,16 @@ export class Storages {
   readonly #local = new LocalStorage();
   readonly #mayBeDown: boolean;
   readonly #findS3: (() => Promise<S3Access>) | undefined;
+  readonly #cwd: string;
   readonly #remote = new Map<StorageLocation["type"], Promise<JobStorage>>();
   #buckets: Promise<ReadonlySet<string>> | undefined;
 
-  /** `mayBeDown`: the user did not name the cluster, so it is not an error if it is down. */
-  constructor(access: ClusterAccess, mayBeDown = false, findS3?: () => Promise<S3Access>) {
+  /**
+   * `mayBeDown`: the user did not name the cluster, so it is not an error if it is down. `cwd`: the base of relative
+   * local paths.
+   */
+  constructor(access: ClusterAccess, mayBeDown = false, findS3?: () => Promise<S3Access>, cwd = ".") {
+    this.#cwd = cwd;
     this.#access = access;
     this.#findS3 = findS3;
     this.#mayBeDown = mayBeDown;
@@ -54,7 +59,7 @@ export class Storages {
     if (path.startsWith(KEYSPACE)) return { type: "keyspace", path: path.slice(KEYSPACE.length) };
     if (isSqlPath(path)) return { type: "keyspace", path };
     if (path.startsWith("s3://")) return { type: "s3", path };
-    const local: StorageLocation = { type: "local", path: resolve(path) };
+    const local: StorageLocation = { type: "local", path: resolve(this.#cwd, path) };
     if (this.#access.urls.length === 0 || /^(\.{0,2}\/|\.{1,2}$)/.test(path)) return local;
     this.#buckets ??= this.#names();
     return (await this.#buckets).has(path.split("/")[0] ?? "") ? { type: "cluster", path } : local;
