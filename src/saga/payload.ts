@@ -12,7 +12,7 @@
 
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { objectFromEntries } from "../base/object-from-entries.ts";
-import { isDate } from "../base/realm.ts";
+import { isDate, isPlain } from "../base/realm.ts";
 import { DEPTH_MAX, type JsonCompatible, jsonText } from "../database/value-codec.ts";
 
 /** A program's value as a JSON string, or undefined for undefined, which JSON cannot represent. */
@@ -130,8 +130,7 @@ function tagged(value: unknown, depth: number): unknown {
 
 /** Undefined: an instance of an unsupported class. */
 function dataOf(value: object): object | undefined {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype === null || Object.getPrototypeOf(prototype) === null) return value;
+  if (isPlain(value)) return value;
   const { command, rowCount, oid, rows, fields, toPostgres, toISO } = value as Readonly<Record<string, unknown>>;
   if (typeof toPostgres === "function" && typeof toISO === "function") return value; // an interval
   if (command === undefined || !Array.isArray(rows) || !Array.isArray(fields)) return undefined;
