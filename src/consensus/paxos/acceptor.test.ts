@@ -163,6 +163,17 @@ describe("an acceptor without a state", () => {
     expect(core.role).toBe("follower");
   });
 
+  test("tells the other voters what is chosen when it has no leader, because they may not know that they vote", () => {
+    const bench = new Bench(group(3));
+    bench.sync(bench.step(1, move(5)));
+    const { core } = bench;
+    expect(sent(core.step({ type: "tick" }, core.deadlineMs))).toMatchObject([
+      { type: "chosen-values", chosen: 5 },
+      { type: "chosen-values", chosen: 5 },
+    ]);
+    expect(core.role).toBe("follower");
+  });
+
   test("acknowledges nothing if the configuration says that it has a state", () => {
     const bench = new Bench(group());
     const effects = bench.step(1, { type: "accept", ballot, chosen: at(0), first: at(1), values: [value("a")] });

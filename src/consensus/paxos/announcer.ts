@@ -2,7 +2,7 @@
  * A non-voting replica may be the only one that knows who the voters are. That happens when an era begins while its new
  * voters are partitioned away: they do not know yet that they vote. So a non-voter with no leader contact sends its
  * chosen watermark to the voters, with backoff, until a leader contacts it. (Nodes that a change leaves behind: Ongaro
- * 2014, section 4.2.3.)
+ * 2014, section 4.2.3.) So does an acceptor, which votes, but never campaigns and so never sends a pre-vote.
  */
 import { electionTimeoutMs } from "../contract/election.ts";
 import type { Replica } from "./replica.ts";
@@ -18,7 +18,8 @@ export class Announcer {
   }
 
   isNeeded(knowsLeader: boolean): boolean {
-    return !knowsLeader && !this.#replica.isVoter && this.#replica.log.chosen > 0;
+    const { isVoter, isAcceptor, log } = this.#replica;
+    return !knowsLeader && (!isVoter || isAcceptor) && log.chosen > 0;
   }
 
   leaderContact(): void {

@@ -304,7 +304,10 @@ export class Leadership {
   }
 
   #onHeartbeatResponse(from: NodeId, peer: Peer, reply: HeartbeatResponse): void {
+    const { lastContactMs } = peer;
     this.#holds(peer, reply.chosen);
+    // A mute replica accepts nothing. A leader whose quorum depends on it must yield to one that can choose values.
+    if (reply.isMute) peer.lastContactMs = lastContactMs;
     if (reply.chosen > peer.recoverable) peer.recoverable = reply.chosen;
     if (reply.round > peer.round && !reply.isMute) {
       peer.round = reply.round;

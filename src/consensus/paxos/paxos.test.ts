@@ -115,6 +115,19 @@ test("a promise of a later era, which only a damaged node reports, neither depos
   expect(core.term).toBe(ballotOf({ era: 0, round: 51, node: 1 }));
 });
 
+test.each([
+  [false, "leader"],
+  [true, "follower"],
+])("election/pre-vote-check-quorum: only a replica that can accept values counts (mute: %s)", (isMute, role) => {
+  const { core, ballot } = leading();
+  const frame = encodePaxosMessage({ type: "heartbeat-response", ballot, round: 1, chosen: zero, isMute });
+  for (let nowMs = 210; nowMs <= 350 && core.role === "leader"; nowMs += 10) {
+    core.step({ type: "message", from: nodeId(2), frame }, nowMs);
+    core.step({ type: "tick" }, nowMs);
+  }
+  expect(core.role).toBe(role);
+});
+
 test("a request from a stranger does not show that the member is alive", () => {
   const { core } = leading();
   const contactMs = (isForeign: boolean): number | undefined => {
