@@ -1,7 +1,8 @@
 // Leases: expiry on the leader's monotonic clock, changes of the leader, pauses, and jumps of the wall clock.
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import { Heap } from "../base/heap.ts";
 import { simKernels } from "../sim/sim-kernels.ts";
 import { settle } from "../sim/testing/manual-clock.ts";
 import { LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest } from "./messages.ts";
@@ -62,6 +63,20 @@ describe("granting", () => {
       grpc: 5,
       message: "etcdserver: requested lease not found",
     });
+  });
+
+  test("revoked leases do not accumulate until their deadlines, and the others still expire", async () => {
+    const f = new LeaseFixture();
+    await f.grant(5n, 10);
+    const push = vi.spyOn(Heap.prototype, "push");
+    onTestFinished(() => push.mockRestore());
+    for (let i = 0; i < 2_500; i++) {
+      await f.grant(6n, 86_400);
+      await f.coordination.leases.revoke(LeaseRevokeRequest.make({ id: 6n }));
+    }
+    expect(Math.max(...push.mock.contexts.map((heap) => (heap instanceof Heap ? heap.size : 0)))).toBeLessThan(1_100);
+    await f.clock.advance(11_000);
+    expect((await f.coordination.leases.list()).leases).toEqual([]);
   });
 
   test("a user's late revocation does not end another user's lease with the same id", async () => {

@@ -63,12 +63,19 @@ interface Deadline {
   waiters: ((hasEnded: boolean) => void)[] | undefined;
 }
 
+interface QueuedDeadline {
+  readonly atMs: number;
+  readonly deadline: Deadline;
+}
+
+const isEarlier = (a: QueuedDeadline, b: QueuedDeadline): boolean => a.atMs < b.atMs;
+
 interface Leading {
   readonly type: "leading";
   readonly term: number;
   readonly deadlines: Map<bigint, Deadline>;
   /** Sorted by time. After a renewal the entry still has the old time, and is requeued when that time comes. */
-  readonly queue: Heap<{ readonly atMs: number; readonly deadline: Deadline }>;
+  queue: Heap<QueuedDeadline>;
   timer: Timer | undefined;
   checkpointTimer: Timer | undefined;
 }
@@ -78,6 +85,8 @@ type State = { readonly type: "idle" } | Leading;
 /** The maximum number of expiries per event-loop iteration, so that a mass expiry does not delay other proposals. */
 const EXPIRIES_PER_ITERATION = 200;
 const RETRY_MS = 500;
+/** The queue keeps this many revoked leases, and one more for each live one. */
+const REVOKED_QUEUED_MAX = 1_000;
 const CHECKPOINTS_PER_COMMAND = 1_000;
 
 export class Lessor implements LeaseListener {
@@ -172,7 +181,18 @@ export class Lessor implements LeaseListener {
     if (state.type !== "leading") return;
     const deadline = state.deadlines.get(id);
     state.deadlines.delete(id);
+    if (state.queue.size > 2 * state.deadlines.size + REVOKED_QUEUED_MAX) this.#dropRevoked(state);
     for (const waiter of deadline?.waiters ?? []) waiter(true);
+  }
+
+  /** Otherwise a revoked lease would stay in the queue until its deadline, which may be years away. */
+  #dropRevoked(state: Leading): void {
+    const queue = new Heap(isEarlier);
+    for (const entry of state.queue.values()) {
+      if (state.deadlines.get(entry.deadline.id) === entry.deadline) queue.push(entry);
+    }
+    state.queue = queue;
+    this.#scheduleExpiry(state);
   }
 
   reset(): void {
@@ -208,7 +228,7 @@ export class Lessor implements LeaseListener {
       type: "leading",
       term,
       deadlines: new Map(),
-      queue: new Heap((a, b) => a.atMs < b.atMs),
+      queue: new Heap(isEarlier),
       timer: undefined,
       checkpointTimer: undefined,
     };
