@@ -32,12 +32,13 @@ export async function withLease<T>(
   { ttl, what, failure }: Holding,
   work: (lease: HeldLease) => Promise<T>,
 ): Promise<T> {
-  const { id } = await client.unary(lease.grant, { ttl }, { signal });
+  const sentAt = performance.now();
+  const { id, ttl: granted } = await client.unary(lease.grant, { ttl }, { signal });
   const holding = new AbortController();
   let onMove: (() => void) | undefined;
   async function* renewals(): AsyncGenerator<number> {
     let { endpoint } = client;
-    for await (const seconds of keepLease(client, id, holding.signal)) {
+    for await (const seconds of keepLease(client, id, holding.signal, { ttl: granted, sentAt })) {
       if (seconds > 0 && client.endpoint !== endpoint) onMove?.();
       endpoint = client.endpoint;
       yield seconds;

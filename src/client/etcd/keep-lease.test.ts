@@ -53,6 +53,17 @@ test("keepLease() ends its last retry when the lease expires", async () => {
   expect(client.timeoutsMs.slice(-5)).toEqual([1_000, 800, 600, 400, 200]);
 });
 
+test("keepLease() limits the first renewal to the TTL of the grant", async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const client = new ScriptedClient(noLeader);
+  const { signal } = new AbortController();
+  const lost = untilLost(keepLease(client, 1n, signal, { ttl: 3, sentAt: performance.now() }), signal);
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect(Math.max(...client.timeoutsMs)).toBe(1_000);
+  expect(await lost).toBe("no leader");
+});
+
 test("keepLease() ends without an error when its signal aborts between retries", async () => {
   expect(await keepLease(new ScriptedClient(noLeader), 1n, AbortSignal.timeout(10)).next()).toEqual({ done: true });
 });

@@ -16,11 +16,17 @@ const RETRY_MS = 200;
 
 /**
  * Yields the remaining seconds after each renewal. A value of 0 is the last one, and means that the lease has ended.
- * Fails if no node has responded for a whole TTL, and on any error that is not transient.
+ * Fails if no node has responded for a whole TTL, and on any error that is not transient. `grant` has the TTL in seconds,
+ * and the `performance.now()` of the request. Without it, the client's timeout applies until the first response.
  */
-export async function* keepLease(client: GrpcClient, id: bigint, signal: AbortSignal): AsyncGenerator<number> {
-  let expiresAt = performance.now() + client.timeoutMs; // the TTL is unknown before the first response
-  let timeoutMs = client.timeoutMs;
+export async function* keepLease(
+  client: GrpcClient,
+  id: bigint,
+  signal: AbortSignal,
+  grant?: { readonly ttl: number; readonly sentAt: number },
+): AsyncGenerator<number> {
+  let expiresAt = grant === undefined ? performance.now() + client.timeoutMs : grant.sentAt + grant.ttl * 1_000;
+  let timeoutMs = grant === undefined ? client.timeoutMs : (grant.ttl * 1_000) / 3;
   let sent = 0;
   const renew = async (attempt: number): Promise<number> => {
     sent = performance.now();
