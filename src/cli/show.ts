@@ -24,8 +24,12 @@ export function showBytes(bytes: number): string {
 /** `1 key`, `2 keys`. */
 export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
-/** `2026-12-24 18:30:00`, in UTC. */
-export const showTime = (ms: number): string => new Date(ms).toISOString().slice(0, 19).replace("T", " ");
+/** `2026-12-24 18:30:00`, in UTC. A stored time outside the years 0 to 9999 is shown as a number. */
+export function showTime(ms: number): string {
+  const date = new Date(ms);
+  const year = date.getUTCFullYear();
+  return year >= 0 && year <= 9_999 ? date.toISOString().slice(0, 19).replace("T", " ") : String(ms);
+}
 
 /** Formats a term. With Paxos it is a ballot, written as `era.round.node`. */
 export function showTerm(value: number, consensus: string): string {
