@@ -298,8 +298,10 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
   /** A transaction that begins without a valid session would probably be fenced. */
   async #whenValid(signal: AbortSignal): Promise<void> {
     const { lifetime } = this.#context;
-    while (!this.#epoch.session.isValid && !signal.aborted && this.#closing === undefined)
+    while (!this.#epoch.session.isValid && !signal.aborted && this.#closing === undefined) {
+      if (this.#epoch.denial !== undefined) throw this.#epoch.denial;
       await lifetime.sleep(POLL_MS);
+    }
   }
 
   #enter(epoch: Epoch): void {

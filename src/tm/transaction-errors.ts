@@ -28,11 +28,16 @@ const aborts: Readonly<Record<AbortReason, readonly [code: ErrorCode, why: strin
 
 /** SQLSTATEs of a statement that would fail again, such as a deferred constraint or an unsupported PREPARE. */
 const FINAL_STATE = /^(?:0A|22|23|42|P0)\w{3}$/;
+/** MySQL's numbers for rejected credentials and missing privileges. Its SQLSTATE 42000 also has transient errors. */
+const MYSQL_DENIED: readonly unknown[] = [1044, 1045, 1142, 1227];
 
 /** Undefined: a retry may succeed. */
 function finalCodeOf(cause: unknown): ErrorCode | undefined {
   if (isCoreError(cause)) return cause.retry === "never" ? cause.code : undefined;
-  return cause instanceof Error && FINAL_STATE.test(String(Reflect.get(cause, "code"))) ? "CHECK_FAILED" : undefined;
+  if (!(cause instanceof Error)) return undefined;
+  const state = String(Reflect.get(cause, "code"));
+  if (/^(?:28\w{3}|42501)$/.test(state) || MYSQL_DENIED.includes(Reflect.get(cause, "errno"))) return "ACCESS_DENIED";
+  return FINAL_STATE.test(state) ? "CHECK_FAILED" : undefined;
 }
 
 /** The cause of an abort when the application's function has returned before `what` had finished. */

@@ -154,6 +154,23 @@ describe("tm.run()", () => {
   );
 });
 
+describe("revoked credentials", () => {
+  it.each([{ code: "28P01" }, { code: "42501" }, { errno: 1045 }])("of a resource are final: %j", async (fields) => {
+    const { world, run } = await withResource({ begin: () => Promise.reject(Object.assign(new Error("no"), fields)) });
+    await expect(world.until(run())).rejects.toMatchObject({ code: "ACCESS_DENIED", reason: "begin-failed" });
+  });
+
+  it("of the log are final, until they are accepted again", async () => {
+    const { world, run } = await withResource({});
+    world.quorum.isDenied = true;
+    await world.pass(30_000);
+    await expect(world.until(run())).rejects.toMatchObject({ code: "ACCESS_DENIED", reason: "log-unavailable" });
+    world.quorum.isDenied = false;
+    await world.pass(10_000);
+    await expect(world.until(run())).resolves.toMatchObject({ replayed: false });
+  });
+});
+
 describe("opening and closing", () => {
   it("fails for a misconfigured resource, and not for one that is unreachable at first", async () => {
     const identify = (): never => {
@@ -217,6 +234,17 @@ describe("corrupt rows", () => {
     await world.until(world.transfer(member, { key: "k" }).result);
     expect(await world.until(member.tm.inDoubt())).toEqual([]);
     expect(world.events.filter(({ type }) => type === "log-failed")).toEqual([]);
+  });
+
+  it("the witnesses of an epoch with a corrupt record are kept", async () => {
+    const world = new TmWorld();
+    const first = await world.start();
+    await world.until(world.transfer(first).result);
+    await world.until(first.tm.close());
+    await world.until(world.cluster.db.withValues(textValues).put((await world.keys("epoch"))[0] ?? "", "{"));
+    await world.start();
+    await world.pass(120_000);
+    expect([world.a.witnesses.size, world.b.witnesses.size]).toEqual([1, 1]);
   });
 
   it("tm/no-guess: a corrupt decision is not mistaken for a missing one", async () => {

@@ -11,7 +11,7 @@
  *     A resumes. Its decision is rejected, it reports the abort, and it opens a new epoch
  */
 import { hexOf } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { LivenessSession } from "../../database/liveness.ts";
 import { retryIdempotent } from "../../database/retry-idempotent.ts";
 import type { ManagerContext } from "../manager-settings.ts";
@@ -24,6 +24,8 @@ import { endEpoch } from "./retention.ts";
 export class Epoch {
   readonly log: string;
   readonly id: string;
+  /** The error of the last heartbeat, if the log rejected the manager's credentials. */
+  denial: Error | undefined;
   readonly session: LivenessSession;
   readonly writer: DecisionWriter;
   readonly #context: ManagerContext;
@@ -67,10 +69,11 @@ export class Epoch {
     this.id = id;
     let beat = 0;
     // The number of a heartbeat is the wall-clock time, which operators see. Expiry only needs it to change.
-    const heartbeat = (): Promise<void> => {
+    const heartbeat = async (): Promise<void> => {
       const nowMs = Math.round(clock.wallMs());
       beat = nowMs > beat ? nowMs : beat + 1;
-      return rows.sessions.heartbeat(id, beat);
+      await rows.sessions.heartbeat(id, beat);
+      this.denial = undefined;
     };
     this.session = new LivenessSession({
       ...SESSION_TIMINGS,
@@ -78,7 +81,10 @@ export class Epoch {
       store: { heartbeat, end: () => sealEpoch(rows, id) },
       clock,
       createdMs,
-      onError: (error) => emit({ type: "log-failed", operation: "heartbeat", error }),
+      onError: (error) => {
+        this.denial = hasCode(error, "UNAUTHENTICATED") || hasCode(error, "ACCESS_DENIED") ? error : undefined;
+        emit({ type: "log-failed", operation: "heartbeat", error });
+      },
     });
     this.writer = new DecisionWriter(context, id, () => this.session.abandon());
   }

@@ -12,7 +12,7 @@ import type { ManagerContext } from "../manager-settings.ts";
 import type { XidRange } from "../resource.ts";
 import { counterOf, formatEpoch, formatTxId, isEpochId, parseTxId, SEQUENCE_END, XID_PREFIX } from "../xid.ts";
 import type { LogReader, LogRows, LogTransaction } from "./log-rows.ts";
-import { isCount, isEpochRecord, isResourceScan } from "./records.ts";
+import { isCount, isEpochRecord, isResourceScan, parseRecord } from "./records.ts";
 
 export const TICK_MS = 10_000;
 export const ROWS_PER_STEP = 500;
@@ -36,9 +36,9 @@ export async function prunableRanges(rows: LogRows, log: string): Promise<readon
   const ranges: XidRange[] = [];
   let next = 1;
   // Invalid records count too: nothing is known about their transactions
-  for await (const { name: epoch, record } of rows.records(rows.db, ["epoch"], isAnything)) {
-    if (!isEpochId(epoch)) continue;
-    const sequence = isEpochRecord(record) ? Math.min(record.horizon, SEQUENCE_END) : 0;
+  for await (const [[, , epoch], text] of rows.db.scan({ prefix: rows.key("epoch") })) {
+    if (typeof epoch !== "string" || !isEpochId(epoch)) continue;
+    const sequence = Math.min(parseRecord(text, isEpochRecord)?.horizon ?? 0, SEQUENCE_END);
     const from = `${XID_PREFIX}${log}-${formatEpoch(next, "")}`;
     if (sequence > 0 || counterOf(epoch) > next)
       ranges.push({ from, to: XID_PREFIX + formatTxId({ log, epoch, sequence }) });
@@ -46,8 +46,6 @@ export async function prunableRanges(rows: LogRows, log: string): Promise<readon
   }
   return ranges;
 }
-
-const isAnything = (_: unknown): _ is unknown => true;
 
 /** The part of an epoch that the collector needs. */
 export interface OpenEpoch {

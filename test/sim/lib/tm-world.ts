@@ -63,7 +63,7 @@ export class TmWorld {
   readonly b = new ModelDatabase("Datenbank β");
   readonly plain = new ModelDatabase("plain", false);
   readonly databases: Readonly<Record<string, ModelDatabase>> = { a: this.a, b: this.b, plain: this.plain };
-  readonly quorum = { isDown: false };
+  readonly quorum = { isDown: false, isDenied: false };
   readonly log: DecisionLog;
   readonly events: ManagerEvent[] = [];
   readonly attempts: Attempt[] = [];
@@ -225,6 +225,7 @@ export class TmWorld {
         timer?.cancel();
         if (isExpired) throw new AlthingError("TXN_RETRY", "the transaction has expired");
         if (this.quorum.isDown) throw new AlthingError("GROUP_NO_LEADER", "the log has no quorum");
+        if (this.quorum.isDenied) throw new AlthingError("ACCESS_DENIED", "the log rejects the credentials");
       };
       const expire = (): void => {
         isExpired = holdsLocks;
