@@ -15,6 +15,10 @@ interface Story {
   /** Begins a transaction with a lock of the key. */
   lock(key: string): Promise<PlainTransaction>;
   commit(transaction: PlainTransaction): Promise<string>;
+  /** Prepares a transaction that writes the key. */
+  prepare(key: string): Promise<unknown>;
+  /** The epoch of the first tablet. Each attempt to merge raises it. */
+  epoch(): Promise<number>;
   /** Writes the keys `m/…`, by default a kilobyte for each. */
   fill(from: number, to: number, bytes?: number): Promise<void>;
   remove(from: number, to: number): Promise<void>;
@@ -64,6 +68,12 @@ async function play(durationMs: number, story: (steps: Story) => Promise<void>, 
       await story({
         lock,
         commit,
+        prepare: async (key) => {
+          const transaction = await lock(key);
+          const writes = [{ key: utf8(key), value: utf8("x"), strength: "update" as const }];
+          return call(async () => (await transaction.prepare?.(writes, { description: utf8(""), protects: [] }))?.type);
+        },
+        epoch: () => call(async ({ keyspace }) => keyspace.descriptors[0]?.epoch ?? 0),
         fill: (from, to, bytes = 1_000) => write(from, to, new Uint8Array(bytes)),
         remove: (from, to) => write(from, to, undefined),
         overlap: async (ms) => {
@@ -146,6 +156,23 @@ test("tablet-control/drain-locks: a merge waits until the right tablet has no lo
     await commit(left); // its heartbeats have kept the left tablet awake
   };
   await play(130_000, story, 3_000); // deleted rows have to be collected
+});
+
+test("a merge that the right tablet rejects is not repeated at once", async () => {
+  const story = async ({ lock, commit, prepare, fill, remove, sleep, tablets, epoch }: Story): Promise<void> => {
+    await fill(0, 130);
+    await sleep(5_000);
+    await remove(0, 130);
+    await sleep(15_000);
+    const left = await lock("a"); // its heartbeats keep the left tablet awake
+    expect(await prepare("z")).toBe("committed");
+    const before = await epoch();
+    await sleep(95_000);
+    expect(await tablets()).toBe(2);
+    expect([1, 2]).toContain((await epoch()) - before);
+    await commit(left);
+  };
+  await play(130_000, story, 3_000);
 });
 
 test("tablet-control/drain-locks: a leader that is moved away waits for a long transaction and for short ones", async () => {

@@ -38,7 +38,7 @@
  * leader.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import type { NodeId } from "../../base/ids.ts";
+import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { Configuration, Member } from "../../consensus/contract/configuration.ts";
 import type { PeerStatus } from "../../consensus/contract/core.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
@@ -101,6 +101,8 @@ const MOVE_WAITS_MS = 600_000;
 const OVERSIZE = 16;
 /** Two tablets are merged after they have been small and without much load for this time. */
 const SMALL_MS = 60_000;
+/** Each attempt to merge blocks new locks in the right tablet for a second, so a rejected one is repeated this late. */
+const MERGE_RETRY_MS = 30_000;
 
 export class TabletController {
   readonly #options: TabletControllerOptions;
@@ -123,6 +125,7 @@ export class TabletController {
   #splitKey: Uint8Array | undefined;
   /** Since when the tablet has been small and without much load. */
   #smallSinceMs: number | undefined;
+  #lastMerge: { readonly right: GroupId; readonly atMs: number } | undefined;
   /** Since when a member is to be removed. */
   #removingSinceMs: number | undefined;
   #isClosed = false;
@@ -374,12 +377,14 @@ export class TabletController {
     if (range.to === undefined || nowMs - this.#smallSinceMs < SMALL_MS) return false;
     const { descriptor: right } = map().at(range.to);
     if (right.change !== undefined || right.pinned) return false;
+    if (this.#lastMerge?.right === right.tablet && nowMs - this.#lastMerge.atMs < MERGE_RETRY_MS) return false;
     const bytes = await calls.call(right.replicas, { type: "info", tablet: right.tablet }, CHECK_MS);
     const other = bytes === undefined ? undefined : decodeTabletLeaderInfo(bytes);
     const isSmall = other !== undefined && other.sizeBytes + replica.store.sizeBytes < limits.mergeBytes;
     if (!isSmall || other.requestsPerSecond > limits.splitRequestsPerSecond / 4) return false;
     const closed = await calls.call(right.replicas, { type: "close-locks", tablet: right.tablet }, CHECK_MS);
     if (closed?.[0] !== 1) return false; // tablet-control/drain-locks
+    this.#lastMerge = { right: right.tablet, atMs: nowMs };
     return await update(directory, declareMerge(directory, tablet, right.tablet));
   }
 
