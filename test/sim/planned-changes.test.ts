@@ -1,7 +1,8 @@
 /** Splits, merges and moves that the cluster plans cost no transaction its locks (tablet-control/drain-locks). */
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { utf8 } from "../../src/base/bytes.ts";
+import { TabletStore } from "../../src/keyspace/tablet-store.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import type { SqlSession } from "../../src/sql/contract/sql-session.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
@@ -156,6 +157,20 @@ test("tablet-control/drain-locks: a merge waits until the right tablet has no lo
     await commit(left); // its heartbeats have kept the left tablet awake
   };
   await play(130_000, story, 3_000); // deleted rows have to be collected
+});
+
+test("a large tablet with a single key is not measured for every request", async () => {
+  await play(60_000, async ({ fill, sleep, tablets }) => {
+    for (let i = 0; i < 20; i++) await fill(0, 1, 10_000);
+    await sleep(5_000);
+    const measure = vi.spyOn(TabletStore.prototype, "measure");
+    onTestFinished(() => measure.mockRestore());
+    for (let i = 0; i < 10; i++) await fill(0, 1, 1).then(() => sleep(3_000));
+    expect(measure.mock.calls.length).toBeLessThan(2);
+    await fill(1, 150);
+    await sleep(5_000);
+    expect(await tablets()).toBeGreaterThan(1);
+  });
 });
 
 test("a merge that the right tablet rejects is not repeated at once", async () => {

@@ -103,6 +103,8 @@ const OVERSIZE = 16;
 const SMALL_MS = 60_000;
 /** Each attempt to merge blocks new locks in the right tablet for a second, so a rejected one is repeated this late. */
 const MERGE_RETRY_MS = 30_000;
+/** A large tablet without a split key is measured again after this time, or when it has grown by half. */
+const UNSPLITTABLE_MS = 60_000;
 
 export class TabletController {
   readonly #options: TabletControllerOptions;
@@ -125,6 +127,8 @@ export class TabletController {
   #splitKey: Uint8Array | undefined;
   /** Since when the tablet has been small and without much load. */
   #smallSinceMs: number | undefined;
+  /** The last measurement, if it found no split key. */
+  #unsplittable: { readonly atMs: number; readonly bytes: number } | undefined;
   #lastMerge: { readonly right: GroupId; readonly atMs: number } | undefined;
   /** Since when a member is to be removed. */
   #removingSinceMs: number | undefined;
@@ -348,7 +352,7 @@ export class TabletController {
       this.#forgetSplit();
       return await this.#mergeIfSmall(descriptor);
     }
-    const at = this.#splitKey ?? (isLarge ? (await replica.store.measure()).splitKey : load.middle(descriptor.range));
+    const at = this.#splitKey ?? (isLarge ? await this.#measureSplitKey() : load.middle(descriptor.range));
     if (at === undefined) return false;
     const verdict = this.#beforeSplit.step(at); // tablet-control/drain-locks
     if (verdict !== "proceed" && replica.store.sizeBytes <= OVERSIZE * limits.splitBytes) {
@@ -357,6 +361,17 @@ export class TabletController {
     }
     this.#forgetSplit();
     return await update(directory, declareSplit(directory, descriptor.tablet, at));
+  }
+
+  /** A tablet that holds the versions of a single key has none. Measuring reads them all, so it is seldom repeated. */
+  async #measureSplitKey(): Promise<Uint8Array | undefined> {
+    const { replica, ports } = this.#options;
+    const [atMs, bytes] = [ports.clock.monotonicMs(), replica.store.sizeBytes];
+    const last = this.#unsplittable;
+    if (last !== undefined && atMs - last.atMs < UNSPLITTABLE_MS && bytes < 1.5 * last.bytes) return undefined;
+    const { splitKey } = await replica.store.measure();
+    this.#unsplittable = splitKey === undefined ? { atMs, bytes } : undefined;
+    return splitKey;
   }
 
   #forgetSplit(): void {
