@@ -117,6 +117,13 @@ describe("SurvivingKeyspace", () => {
     expect(space.unfinished).toEqual({ kept: 2, rolledBack: 2 });
   });
 
+  test("recover/prepared-writes: a child's decision counts, although its parent still has the prepared record", () => {
+    const parent = new Tablet(range("")).flush({ a: 1 }, 1, "n", true);
+    parent.decide(1, "n", { type: "prepared", spans: [range("")], description: utf8("") });
+    const child = new Tablet(range("m")).decide(1, "n", committed(1)).put("z", 100, "1");
+    expect(rowsOf(keyspace(parent, child))).toEqual({ a: "1", z: "1" });
+  });
+
   test("recover/prepared-writes: a decided transaction counts as decided, and an undecided one is rolled back", () => {
     const left = new Tablet(range("", "m")).put("a", 1, "old").put("b", 1, "old").put("c", 1, "old");
     left.prepare("a", 1, "z").prepare("b", 2, "z").prepare("c", 3, "z");

@@ -151,7 +151,9 @@ export class SurvivingKeyspace {
   #addRun(state: TabletState, run: ProvisionalRun): void {
     const owner = ownerOf(run);
     const anchor = anchorOf(run);
-    const [record] = this.#holding(anchor).flatMap((one) => recordOf(one, owner)?.state ?? []);
+    const records = this.#holding(anchor).flatMap((one) => recordOf(one, owner)?.state ?? []);
+    // A tablet that has not applied its split still has the record from before the decision.
+    const record = records.find(({ type }) => type === "committed" || type === "aborted");
     const at = record?.type === "committed" ? record.at : undefined;
     const isKept = at !== undefined || (record?.type !== "aborted" && this.#isLost(anchor) && isSealed(run));
     this.#outcomes.set(owner, isKept);
