@@ -249,9 +249,14 @@ export class CatalogChange {
 
   /** role-locks/shared-by-users. Call before looking for the uses of a role that is to lose its name. */
   async lockRole(name: string): Promise<void> {
-    const [lock, key] = [this.#requireLock(), roleKey(name)];
-    await lock(this.statement, key);
+    const key = roleKey(name);
+    await this.lockKey(key);
     this.statement.remove(key); // the new version fails a transaction that has lost its shared lock
+  }
+
+  /** catalog/no-hold-and-wait. Locks a key outside this catalog, and returns its value. */
+  async lockKey(key: Uint8Array): Promise<Uint8Array | undefined> {
+    return await this.#requireLock()(this.statement, key);
   }
 
   /** catalog-lease/gate: writers may hold the lock of a table under a lease, which no tablet knows. */

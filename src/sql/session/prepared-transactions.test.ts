@@ -113,6 +113,18 @@ describe("the two phases", () => {
     expect(memory.cluster.link.busy).toBe(0);
   });
 
+  test("catalog/no-hold-and-wait: a statement that waits for it does not block the DDL of another database", async () => {
+    const [a, b, memory] = await setUp();
+    await a.run("create database second");
+    const other = await memory.connect(memory.newServer(3), "second");
+    await other.run("begin; revoke connect on database second from public; prepare transaction 'x'");
+    const waiting = a.start("alter database second set work_mem = '8MB'");
+    await memory.cluster.pass(1_000);
+    expect(await b.run("create table w (id int)")).toEqual(["CREATE TABLE"]);
+    expect(await other.run("commit prepared 'x'")).toEqual(["COMMIT PREPARED"]);
+    expect(await memory.until(waiting)).toEqual(["ALTER DATABASE"]);
+  });
+
   test("only the owner or a superuser finishes it, in its database", async () => {
     const [a, b, memory] = await setUp();
     await a.run("create role ann; create role bob");

@@ -63,10 +63,8 @@ export async function changeDatabase(
 ): Promise<void> {
   ddl.roles.client.requireClass("ddl", name);
   if (oid !== ddl.change.database) ddl.roles.client.requireTrustedCode("change another database");
-  const { statement } = ddl.change;
-  const key = objectKey(CLUSTER, oid);
   const own = changed.get(ddl) ?? new Map<number, SqlDatabase>();
-  const before = own.get(oid) ?? decoded((await statement.getLocked([key], "update"))[0]);
+  const before = own.get(oid) ?? decoded(await ddl.change.lockKey(objectKey(CLUSTER, oid)));
   const database = change(before);
   changed.set(ddl, own.set(oid, database));
   const known = new Set(rolesNamedBy(before));
