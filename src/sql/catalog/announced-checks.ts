@@ -29,6 +29,8 @@ const TABLE_LOCK_MS = BLOCKED_MS / 2;
 const INTERVAL_MS = 5_000;
 /** Once per this many pauses, a node also checks for announcements that none of its statements has seen. */
 const ROUNDS_PER_REFRESH = 4;
+/** The longest pause, in rounds, between attempts to discard the storage of logs that no longer grow. */
+const OLD_LOG_ROUNDS_MAX = 60;
 
 export const announcedTables = (catalog: CatalogVersion): readonly Table[] =>
   catalog.tables().filter((it) => it.announced !== undefined);
@@ -97,15 +99,40 @@ export async function tryWithdrawing(service: TransactionService, store: Catalog
   }
 }
 
-/** Withdraws the announcements of statements whose node has died, in the databases that this node has used. */
-export function withdrawAbandoned(ports: TaskPorts, service: TransactionService, store: CatalogStore): BackgroundTask {
+/** Keeps state for each database that this node has used. */
+interface DatabaseCache {
+  cachedDatabases(): Iterable<Oid>;
+  forget(database: Oid): void;
+}
+
+/**
+ * Withdraws the announcements of statements whose node has died, in the databases that this node has used. Also removes
+ * dropped databases from `store` and from the other `caches`.
+ */
+export function withdrawAbandoned(
+  ports: TaskPorts,
+  service: TransactionService,
+  store: CatalogStore,
+  caches: readonly DatabaseCache[],
+): BackgroundTask {
   const clean = new WeakSet<CatalogVersion>();
+  const oldLogs = new WeakMap<CatalogVersion, { readonly since: number; next: number }>();
   let rounds = 0;
+  // Each attempt ends the database's catalog leases, and a prepared transaction can make attempts fail for days.
+  const isDue = (catalog: CatalogVersion): boolean => {
+    if (catalog.tables().some((it) => (it.announced ?? it.changeLog) !== undefined)) return true;
+    const wait = oldLogs.get(catalog) ?? { since: rounds, next: rounds };
+    oldLogs.set(catalog, wait);
+    if (rounds < wait.next) return false;
+    wait.next = rounds + Math.min(OLD_LOG_ROUNDS_MAX, (rounds - wait.since) / 2);
+    return true;
+  };
   const step = async (): Promise<StepResult> => {
-    if (++rounds % ROUNDS_PER_REFRESH === 0) await refresh(store).catch((error: unknown) => task.reportError(error));
+    if (++rounds % ROUNDS_PER_REFRESH === 0)
+      await refresh(store, caches).catch((error: unknown) => task.reportError(error));
     for (const [database, catalog] of [...store.allNewest()]) {
       if (clean.has(catalog) || hasNoAnnouncement(catalog)) clean.add(catalog);
-      else await tryWithdrawing(service, store, database);
+      else if (isDue(catalog)) await tryWithdrawing(service, store, database);
     }
     return "idle";
   };
@@ -117,6 +144,11 @@ const hasNoAnnouncement = (catalog: CatalogVersion): boolean =>
   announcedTables(catalog).length + loggedTables(catalog).length === 0;
 
 /** Reloads the catalogs. Otherwise the first writer would hit the announcement, however long ago its node died. */
-async function refresh(store: CatalogStore): Promise<void> {
-  for (const { oid } of await store.databases()) if (store.newest(oid) !== undefined) await store.current(oid);
+async function refresh(store: CatalogStore, caches: readonly DatabaseCache[]): Promise<void> {
+  const all = [store, ...caches];
+  const dropped = new Set(all.flatMap((cache) => [...cache.cachedDatabases()])); // first, or a new one would count
+  const databases = await store.databases();
+  for (const { oid } of databases) dropped.delete(oid);
+  for (const oid of dropped) for (const cache of all) cache.forget(oid);
+  for (const { oid } of databases) if (store.newest(oid) !== undefined) await store.current(oid);
 }

@@ -169,6 +169,15 @@ export class CatalogStore {
     return this.#newest;
   }
 
+  cachedDatabases(): Iterable<Oid> {
+    return this.#newest.keys();
+  }
+
+  /** Called when the database has been dropped. */
+  forget(database: Oid): void {
+    this.#newest.delete(database);
+  }
+
   /** catalog/own-snapshot. The catalog at the snapshot of a statement. */
   async load(database: Oid, reads: StatementReads): Promise<CatalogVersion> {
     const [bytes] = await reads.get([headerKey(database)]);
@@ -259,7 +268,7 @@ export class CatalogStore {
       statement.remove(objectKey(CLUSTER, oid));
       await statement.finish();
     });
-    this.#newest.delete(oid);
+    this.forget(oid);
   }
 
   /** catalog/ids-not-reused. Allocates a storage id for a new index. */

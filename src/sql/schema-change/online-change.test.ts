@@ -2,8 +2,10 @@
  * ALTER TABLE and CREATE INDEX with concurrent writers (ADR 49), in batches of one row. Their twin is the
  * form that keeps writers waiting.
  */
-import { describe, expect, test } from "vitest";
+
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { CatalogLeases } from "../catalog/catalog-leases.ts";
 import { CatalogStore, storageIdsOf } from "../catalog/catalog-store.ts";
 import { StorageCleaner } from "../catalog/dropped-storages.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
@@ -482,5 +484,22 @@ test("online-ddl/log-withdrawn: a log that is left while a writer stays open kee
   expect(await hasLog(server)).toBe(false);
   await c.run("commit");
   await server.cluster.pass(15_000);
+  expect(await storedIn(server)).toEqual(before);
+});
+
+test("online-ddl/log-withdrawn: the cleanup backs off while a writer stays open", async () => {
+  const { server, a, c, starts } = await setUp();
+  const before = await storedIn(server);
+  await a.run("set lock_timeout = 100");
+  const { ends } = await starts(REWRITE);
+  await c.run("begin; update t set n = n where id = 1");
+  expect(await ends()).toMatch(/^55P03/);
+  await server.cluster.pass(100_000);
+  const revoke = vi.spyOn(CatalogLeases.prototype, "revoke");
+  onTestFinished(() => revoke.mockRestore());
+  await server.cluster.pass(100_000);
+  expect(revoke.mock.calls.length).toBeLessThan(5); // without a backoff, there would be 20 attempts
+  await c.run("commit");
+  await server.cluster.pass(120_000);
   expect(await storedIn(server)).toEqual(before);
 });

@@ -133,6 +133,9 @@ export class NewSequences implements Sequences {
   }
 }
 
+/** Nothing reports a dropped sequence, so the oldest blocks are forgotten. That skips values, as a restart does. */
+const BLOCKS_MAX = 50_000;
+
 export class SequenceValues {
   readonly #service: TransactionService;
   /** Keyed by storage id, which RESTART changes. */
@@ -180,6 +183,8 @@ export class SequenceValues {
     });
     // sequence/unique-values: use the block only after the commit, which could have failed.
     if (block !== undefined) this.#blocks.set(sequence.storage, block);
+    const [oldest] = this.#blocks.keys();
+    if (oldest !== undefined && this.#blocks.size > BLOCKS_MAX) this.#blocks.delete(oldest);
   }
 
   /**

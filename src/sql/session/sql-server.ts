@@ -75,7 +75,7 @@ export class LocalSqlServer implements SqlServer {
           ? ![...sessions()].some(({ runner }) => runner.setup.temporary.owns(owner))
           : owner.cluster !== options.cluster || options.isRemoved?.(owner.node) === true,
       ),
-      withdrawAbandoned(options, transactions, store),
+      withdrawAbandoned(options, transactions, store, [analyzer]),
     ];
     this.#longTransactions = new LongTransactions(options, () => [
       ...[...this.#sessions.values()].flatMap(({ block }) => block ?? []),

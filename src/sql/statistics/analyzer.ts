@@ -97,6 +97,16 @@ export class Analyzer {
     await this.#databases.get(database)?.loaded;
   }
 
+  cachedDatabases(): Iterable<Oid> {
+    return this.#databases.keys();
+  }
+
+  /** Called when the database has been dropped. */
+  forget(database: Oid): void {
+    this.#databases.delete(database);
+    this.#store.forget(database);
+  }
+
   /** statistics/no-reads-in-statements. Called for each statement. */
   statistics(database: Oid): DatabaseStatistics {
     const use = this.#databases.get(database);
@@ -181,8 +191,7 @@ export class Analyzer {
       } catch (error) {
         use.isPending = true;
         if (!hasState(error, "3D000")) throw error;
-        this.#databases.delete(database); // it was dropped
-        this.#store.forget(database);
+        this.forget(database);
       }
     }
     return "idle";
