@@ -337,6 +337,7 @@ export class Authorizer implements AccessControl {
 
   /** access/revocation-notifies */
   #notify(): void {
+    for (const name of this.#compiled.keys()) if (this.#users?.record(name) === undefined) this.#compiled.delete(name);
     for (const subscription of this.#subscriptions) {
       const grants = this.#grantsOf(subscription.principal);
       if (grants !== undefined && grants === subscription.grants) continue;
