@@ -3,6 +3,7 @@
 import type { Table } from "../../catalog/relation.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
+import { widened } from "../bound/cross-type.ts";
 import {
   conjunction,
   conjunctsOf,
@@ -26,7 +27,6 @@ import { type Operator, positionsOf } from "../run/operator.ts";
 import { Frame } from "../run/row-layout.ts";
 import { project } from "../run/row-operators.ts";
 import { fillerOf } from "../run/subquery.ts";
-import { widened } from "./cross-type.ts";
 import {
   hashJoinCost,
   LOOKUP_COST,

@@ -17,6 +17,7 @@ import { encodeKey, type KeyColumn } from "../../values/key-codec.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
+import { timeBounds, widened } from "../bound/cross-type.ts";
 import { childrenOf, conjunctsOf, constantOf, isVolatile, keyOf, readsAny, some } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
@@ -25,7 +26,6 @@ import { batchRows, mapInOrder } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
 import { type Runtime, workUnitsMax } from "../run/runtime.ts";
 import { type Sortable, sortItems } from "../run/sort.ts";
-import { timeBounds, widened } from "./cross-type.ts";
 
 /** `column op value`, with the column on the left. */
 interface Comparison {

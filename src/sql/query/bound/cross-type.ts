@@ -10,7 +10,7 @@ import {
   TIMESTAMP_NEGATIVE_INFINITY,
 } from "../../values/date-time.ts";
 import type { SqlType } from "../../values/sql-type.ts";
-import type { Expression } from "../bound/bound-tree.ts";
+import type { Expression } from "./bound-tree.ts";
 
 const castOf = (argument: Expression, cast: ResolvedCast): Expression => ({
   type: "cast",
