@@ -166,3 +166,24 @@ test("a job reads SQL tables, all in one snapshot, whatever happens to them mean
     await rm(folder, { recursive: true, force: true });
   }
 }, 180_000);
+
+test("job-master/distinct-attempts a job on the nodes compares CSV headers and then aligns its splits", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-align-job-"));
+  try {
+    await using node = await start({ dir: join(folder, "node"), jobSlots: 1 });
+    await node.files.createBucket("sales");
+    for (const name of ["a", "b"])
+      await node.files.write(`sales/in/${name}.csv`, `city\n${`"${name}\n"\n`.repeat(50)}`);
+    const file = join(folder, "cities.ts");
+    const job = `import { csv, job, sum } from "althing/mapreduce";
+      export default job({ input: csv(), map: ({ city }, emit) => emit(city.trim(), 1), reduce: sum() });`;
+    await writeFile(file, job);
+    const limits = { splitMb: 1e-4, partitions: 1, maxAttempts: 1, taskTimeoutMs: 60_000 };
+    const paths = { input: "sales/in", output: "sales/out" };
+    const token = (await readFile(join(folder, "node", "admin.token"), "utf8")).trim();
+    await runJobFile(file, { ...paths, ...limits, endpoints: [node.address], token, where: "nodes" });
+    expect(await node.files.text("sales/out/part-00000")).toBe("a\t50\nb\t50\n");
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}, 180_000);

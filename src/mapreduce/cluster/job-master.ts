@@ -10,6 +10,8 @@
  *     withdraws it too. S3 cannot reject a replaced master, which would delete the output of its successor.
  * job-master/no-attempt-cleanup. The master never removes the files of an individual attempt. It may have been replaced
  *     without knowing, and the attempt may be a winner by now. Its worker removes them if its report was rejected.
+ * job-master/distinct-attempts. A worker recognizes a new command by its attempt, but the planner's commands of one
+ *     type all have the same. So an executor that would get two of them in a row is replaced.
  * job-master/one-snapshot. All stages read rows in one snapshot. It is stored in the plans, so the next master holds
  *     the same one, and only a master that has seen the last stage end releases it.
  *
@@ -74,6 +76,8 @@ interface KnownExecutor {
   running: RunningTask | undefined;
   /** The number of the last progress report received. */
   progress: number;
+  /** The attempt of the last command that this master has sent to it. */
+  attempt?: string;
 }
 
 /** Other nodes may still be starting their workers, and too few tasks would leave them without work. */
@@ -352,7 +356,14 @@ export class JobMaster implements Executors {
   }
 
   send(executor: string, command: TaskCommand, task?: Omit<RunningTask, "attempt">): void {
-    if (!this.#known.has(executor)) return; // it has left, and the `ExecutorListener` is notified
+    const known = this.#known.get(executor);
+    if (known === undefined) return; // it has left, and the `ExecutorListener` is notified
+    if ((command.type === "align" || command.type === "sample") && known.attempt === command.attempt) {
+      this.stop(executor); // job-master/distinct-attempts
+      this.#listener?.onLost(executor, undefined);
+      return;
+    }
+    known.attempt = command.attempt;
     this.#assigned.push([executor, { task: command.taskKey, revision: 0, ...task, attempt: command.attempt }, command]);
     this.#flushLater();
   }

@@ -57,6 +57,25 @@ test("rows are held while a job waits for an executor that samples them, and unt
   expect(held).toBe(0);
 });
 
+test("the planner ignores the response to a previous master's command", async () => {
+  const list = () => Promise.resolve([{ path: "a", size: 9, version: "1" }]);
+  const storages = { at: () => Promise.resolve({ list } as unknown as JobStorage) }; // the planner uses nothing else
+  const [stale, current] = [[Uint8Array.of(1)], [Uint8Array.of(2)]];
+  const executors = {
+    use(listener: ExecutorListener) {
+      listener.onJoined("old", "1", { task: "sample", attempt: "sample", revision: 0 });
+      listener.onJoined("new", "2");
+      listener.onReport("old", { type: "sampled", bounds: stale });
+      listener.onReport("new", { type: "sampled", bounds: current });
+    },
+    send: () => undefined,
+    stop: () => undefined,
+  };
+  const ports = { executors, storages, clock: new MemoryCluster().link.clock, hold: new InputHold(storages) };
+  const { partitioning } = await planStage(ports, 0, description, [[{ type: "cluster", path: "a" }]], options);
+  expect(partitioning).toEqual({ type: "ranges", bounds: current });
+});
+
 /** Each of the `paths` is a folder with `count` files. */
 function listing(paths: readonly string[], count: number, nameChars = 1) {
   const listed = { files: 0 };

@@ -345,11 +345,13 @@ export async function callExecutor(
         executors.send(executor, command, { task: command.taskKey, revision: 0 });
       }
     },
-    onReport: (_, report) => {
+    onReport: (executor, report) => {
+      const isResponse = report.type === "sampled" || report.type === "aligned";
+      if (isResponse && executor !== chosen) return; // to a previous master's command, which may be a different one
       wait();
       if (report.type === "failed")
         done.reject(new AlthingError(command === undefined ? "REQUEST_INVALID" : "JOB_FAILED", report.reason));
-      else if (report.type === "sampled" || report.type === "aligned") done.resolve(report);
+      else if (isResponse) done.resolve(report);
     },
     onLost: (executor, reason) => {
       if (chosen === undefined || chosen === executor) done.resolve({ type: "lost", reason });
