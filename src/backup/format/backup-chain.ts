@@ -41,12 +41,21 @@ function rangeAt({ from, to }: VersionSpan, at: Timestamp): KeyRange {
   return { from: bound(from), to: to && bound(to) };
 }
 
+interface RecentFile {
+  readonly name: string;
+  readonly index: readonly FrameEntry[];
+  /** The last frame of the previous range. It is never freed, because several ranges may be reading it. */
+  frame?: { readonly offset: number; readonly bytes: Uint8Array } | undefined;
+}
+
 /** The data files of one backup. */
 export class BackupData {
   readonly id: string;
   readonly contents: Contents;
   readonly #access: TargetAccess;
   #rowFiles: readonly (readonly [RowsFile, VersionSpan])[] | undefined;
+  /** A restore reads one range for each table and index, and thousands of small ones can share a segment. */
+  #recent: RecentFile | undefined;
 
   constructor(access: TargetAccess, id: string, contents: Contents) {
     this.#access = access;
@@ -71,15 +80,25 @@ export class BackupData {
   async *segments(range: KeyRange, at: Timestamp): AsyncGenerator<BackupSegment, void, undefined> {
     for (const file of this.filesIn(range, at)) {
       const reader = this.reader(file);
-      const entries = (await reader.index()).map((entry) => ({
+      if (this.#recent?.name !== file.name) this.#recent = { name: file.name, index: await reader.index() };
+      const recent = this.#recent;
+      const entries = recent.index.map((entry) => ({
         ...entry,
         range: intersectRanges(rangeAt(spanIn(entry.label), at), range),
       }));
       const first = entries.findIndex((entry) => entry.range !== undefined);
       const last = entries.findLastIndex((entry) => entry.range !== undefined);
-      for await (const [entry, bytes] of reader.contents(entries.slice(Math.max(first, 0), last + 1))) {
+      const unread = entries.slice(Math.max(first, 0), last + 1);
+      const [head] = unread;
+      if (head?.range !== undefined && head.offset === recent.frame?.offset) {
+        unread.shift();
+        yield { range: head.range, segment: this.segment(recent.frame.bytes) };
+      }
+      for await (const [entry, bytes] of reader.contents(unread)) {
+        const isLast = entry === unread.at(-1);
+        recent.frame = isLast ? { offset: entry.offset, bytes } : undefined;
         if (entry.range !== undefined) yield { range: entry.range, segment: this.segment(bytes) };
-        freeIfLarge(bytes);
+        if (!isLast) freeIfLarge(bytes);
       }
     }
   }

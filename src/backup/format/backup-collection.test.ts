@@ -1,6 +1,6 @@
 /** The format of backups, with data that is written by hand. `test/sim/backup.test.ts` backs up real tablets. */
 import { randomBytes } from "node:crypto";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { ByteWriter, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
@@ -121,6 +121,19 @@ describe.each([
     expect(await at(20)).toEqual(["secret", "b6", "b20"]);
     expect(await at(29)).toEqual(["secret", "b6", "b20", "c21"]);
     expect(await at(40, { from: utf8("b"), to: utf8("c") })).toEqual(["b6", "b30"]);
+  });
+
+  test("reads an index and a segment once for consecutive ranges in them", async () => {
+    const { target, collection } = await threeBackups(key);
+    const chain = await collection.chainFor({ at: timestamp(10) });
+    const get = vi.spyOn(target, "get");
+    const between = (from: string, to: string) => valuesOf(chain, { from: utf8(from), to: utf8(to) });
+    expect(await between("a", "a1")).toEqual(["secret"]);
+    expect(await between("a1", "a2")).toEqual([]);
+    expect(await between("a2", "b1")).toEqual(["b6"]);
+    expect(await between("b1", "b2")).toEqual([]);
+    expect(get).toHaveBeenCalledTimes(3);
+    expect(await between("a", "c")).toEqual(["secret", "b6"]);
   });
 
   test("returns blobs of ancestors, the last snapshot, and the ranges dropped by then", async () => {
