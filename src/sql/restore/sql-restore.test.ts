@@ -103,6 +103,16 @@ test("a table under a new name has its rows, and its own indexes, sequences, con
   expect(await sql.run("insert into früher (previous) values (99)")).toEqual([expect.stringMatching(/^23503/)]);
 });
 
+test("a restore reports progress beyond the estimated size", async () => {
+  const { server, backup } = await start("create table t (id int primary key); insert into t values (1), (2), (3)");
+  const progress = vi.fn<(doneBytes: number, totalBytes: number) => void>();
+  const control = { id: "estimate", signal: new AbortController().signal, progress, commit: async () => {} };
+  const source = { ...sourceOf(backup), bytesIn: () => Promise.resolve(2) };
+  const restorer = await server.until(server.server.restorer());
+  await server.until(restorer.restore({ database: "althing", newName: "copy" }, source, control));
+  expect(progress.mock.calls.map((call) => call.join("/"))).toEqual(["1/2", "2/2", "3/3"]);
+});
+
 test("a partitioned table comes with its partitions, and a partition alone becomes a table", async () => {
   const { server, sql, backup } = await start(`create table log (day int primary key) partition by range (day);
     create table log_old partition of log for values from (0) to (10); create table recent partition of log default;

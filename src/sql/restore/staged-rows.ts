@@ -115,7 +115,8 @@ export class StagedRows {
         for await (const read of source.visit(rest, visitor)) {
           this.#control.signal.throwIfAborted();
           bytes += read;
-          this.#control.progress(Math.min(bytes, totalBytes), totalBytes);
+          // Small storages share blocks, so the total can be too low. The job retries only while `bytes` grows.
+          this.#control.progress(bytes, Math.max(bytes, totalBytes));
           for (const each of full) await this.#send(each);
           full = [];
           if (this.#batches < BATCHES_PER_TRANSACTION || length === 0) continue;
