@@ -131,6 +131,11 @@ export class SnapshotSender {
     }
   }
 
+  /** The receiver stored a part and then gave up, usually because its disk is full. */
+  get isRejectedMidway(): boolean {
+    return this.#state === "rejected" && this.#acknowledged > 0;
+  }
+
   onProgress(frame: Progress): void {
     if (frame.snapshot !== this.#options.id || this.#state !== "running") return;
     if (frame.state === "done") this.#state = "done";
@@ -305,6 +310,11 @@ export class SnapshotReceiver {
    */
   installDelayed(): void {
     if (this.#incoming !== undefined) this.#incoming.isDelayed = true;
+  }
+
+  /** transfer/no-leftover-file: until then, housekeeping must continue. */
+  get isIdle(): boolean {
+    return this.#incoming === undefined;
   }
 
   /** transfer/no-leftover-file: called by housekeeping. Rejects as `handle` does. */

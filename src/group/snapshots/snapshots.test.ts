@@ -89,6 +89,42 @@ test("transfer/connected-only: the state is not opened for a node that is not co
   expect(rig.core.inputs).toContainEqual({ type: "snapshot-sent", peer: nodeId(3), index: logIndex(1), ok: false });
 });
 
+describe("a transfer that fails", () => {
+  /** Starts a transfer to node 2, and returns a function that sends its responses. */
+  async function offered(rig: Rig) {
+    await rig.lead({ events: [{ type: "need-snapshot", peer: nodeId(2) }] });
+    const offer = rig.sent.findLast((frame) => frame.type === "snapshot-offer");
+    if (offer?.type !== "snapshot-offer") throw new Error("no offer");
+    return (offset: number, state: "receiving" | "rejected") =>
+      rig.receive({ type: "snapshot-progress", snapshot: offer.snapshot, offset, state });
+  }
+
+  test("ends, and so releases its slot, if the state cannot be read", async () => {
+    const rig = await new Rig().open();
+    await rig.commit(command(1, 10));
+    const gate = new Deferred<void>();
+    rig.machine.chunkGate = gate.promise;
+    await (await offered(rig))(0, "receiving");
+    gate.reject(new AlthingError("DATA_CORRUPT", "a row is damaged"));
+    await rig.clock.advance(10);
+    expect(rig.fatal).toHaveLength(1);
+    expect(rig.observer.of("snapshot-sent")).toMatchObject([{ to: 2, ok: false }]);
+  });
+
+  test("is repeated later each time that the receiver gives up midway", async () => {
+    const rig = await new Rig().open();
+    await rig.commit(command(1, 10));
+    const ended = (): number => rig.core.inputs.filter(({ type }) => type === "snapshot-sent").length;
+    for (const [count, delayMs] of [250, 500, 1_000].entries()) {
+      await (await offered(rig))(1, "rejected");
+      await rig.clock.advance(delayMs - 100);
+      expect(ended()).toBe(count);
+      await rig.clock.advance(110);
+      expect(ended()).toBe(count + 1);
+    }
+  });
+});
+
 describe("installing a snapshot", () => {
   test("replaces state, checkpoint and log; reads wait for the new state", async () => {
     const rig = await new Rig().open();

@@ -10,6 +10,7 @@
  *     log after it, and the node would get an unnecessarily old state when it returned.
  */
 import { assert } from "../../base/assert.ts";
+import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { LogIndex, NodeId } from "../../base/ids.ts";
@@ -29,6 +30,8 @@ import { receiveChunks } from "./chunk-channel.ts";
 import { type Offer, type SnapshotInstall, SnapshotReceiver, SnapshotSender } from "./snapshot-transfer.ts";
 
 const SNAPSHOT_RETRY_MS = 250;
+/** After each transfer that the receiver rejects midway. Such an attempt fills its disk again. */
+const REJECTED_BACKOFF: Backoff = { initialDelayMs: SNAPSHOT_RETRY_MS, maxDelayMs: 30_000, factor: 2 };
 /** transfer/log-retained: the minimum time allowed for catching up. */
 const FOLLOW_UP_MS = 10_000;
 
@@ -59,6 +62,8 @@ export class Snapshots<Result> {
   readonly #transfers = new Map<NodeId, Transfer>();
   /** Followers that installed a snapshot at `start` and still lack later entries (transfer/log-retained). */
   readonly #followUps = new Map<NodeId, { readonly start: LogIndex; readonly untilMs: number }>();
+  /** How many consecutive transfers each peer has rejected midway. */
+  readonly #rejections = new Map<NodeId, number>();
   #nextId = 1;
 
   constructor(driver: CoreDriver, port: SnapshotsPort<Result>) {
@@ -127,7 +132,7 @@ export class Snapshots<Result> {
   }
 
   get isIdle(): boolean {
-    return this.#transfers.size === 0;
+    return this.#transfers.size === 0 && this.#receiver.isIdle;
   }
 
   /** Sends a snapshot to a follower that needs entries that are trimmed here. */
@@ -172,6 +177,10 @@ export class Snapshots<Result> {
     ports.observer.observe({ type: "snapshot-sending", group, to: peer, index: start.index });
     sending.ended = sender
       .run()
+      .catch((error: unknown) => {
+        settings.fatal(error); // the host may contain it, and the node's other groups then need the slot
+        return false;
+      })
       .then((ok) => this.#sent(peer, sending, ok))
       .catch((error: unknown) => settings.fatal(error));
   }
@@ -192,7 +201,7 @@ export class Snapshots<Result> {
     }
   }
 
-  #sent(peer: NodeId, { start: index, sinceMs }: Transfer, ok: boolean): void {
+  #sent(peer: NodeId, { sender, start: index, sinceMs }: Transfer, ok: boolean): void {
     const { ports, settings } = this.#driver;
     const nowMs = ports.clock.monotonicMs();
     this.#transfers.delete(peer);
@@ -201,8 +210,11 @@ export class Snapshots<Result> {
     ports.observer.observe({ type: "snapshot-sent", group: settings.group, to: peer, index, ok });
     if (this.#driver.closed) return;
     const notify = (): void => void this.#driver.step({ type: "snapshot-sent", peer, index, ok });
-    if (ok) notify();
-    else this.#driver.timer(SNAPSHOT_RETRY_MS, notify); // the core will request another one immediately
+    const rejections = sender.isRejectedMidway ? (this.#rejections.get(peer) ?? 0) + 1 : 0;
+    if (rejections === 0) this.#rejections.delete(peer);
+    else this.#rejections.set(peer, rejections);
+    if (ok) return notify();
+    this.#driver.timer(backoffMs(REJECTED_BACKOFF, Math.max(1, rejections)), notify); // the core then requests another
   }
 
   async #install(snapshot: SnapshotInstall): Promise<void> {
