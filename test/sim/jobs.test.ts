@@ -349,6 +349,26 @@ it("a later stage gets another executor if its only one dies while it samples th
   expect((await world.ended("a")).state.status).toBe("done");
 });
 
+it("job-master/distinct-attempts a new master samples the keys again without waiting for the task timeout", async () => {
+  const world = new JobNodes(1);
+  let hasSampled = false;
+  // The first master stops between sampling and storing its plan.
+  const locate = (): Promise<readonly never[]> => {
+    if (hasSampled) return Promise.resolve([]);
+    hasSampled = true;
+    return new Promise(() => undefined);
+  };
+  Object.assign(world.files, { locate });
+  const first = world.start("1", 0);
+  await world.submit("a", 1, null, { maxAttempts: 1 });
+  await world.cluster.pass(100); // node 1 is the master now
+  world.start("2", 1);
+  await world.cluster.pass(1_500);
+  expect(hasSampled).toBe(true);
+  first.kill();
+  expect((await world.ended("a")).state).toMatchObject({ status: "done", reason: null });
+});
+
 it("job-worker/staging-cleanup a new worker removes what a late task has written, if its own worker has died", async () => {
   const world = new JobNodes(1);
   const first = world.start("1");

@@ -11,7 +11,8 @@
  * job-master/no-attempt-cleanup. The master never removes the files of an individual attempt. It may have been replaced
  *     without knowing, and the attempt may be a winner by now. Its worker removes them if its report was rejected.
  * job-master/distinct-attempts. A worker recognizes a new command by its attempt, but the planner's commands of one
- *     type all have the same. So an executor that would get two of them in a row is replaced.
+ *     type all have the same. So an executor that would get two of them in a row is replaced, and so is one whose
+ *     last command may have come from a previous master.
  * job-master/one-snapshot. All stages read rows in one snapshot. It is stored in the plans, so the next master holds
  *     the same one, and only a master that has seen the last stage end releases it.
  *
@@ -97,6 +98,8 @@ export class JobMaster implements Executors {
   readonly #known = new Map<string, KnownExecutor>();
   /** Stopped executors whose rows still exist. */
   readonly #stopping = new Set<string>();
+  /** The executors at the first poll. Only they can have had a command of a previous master. */
+  #inherited: ReadonlySet<string> | undefined;
   #listener: ExecutorListener | undefined;
   #stopped: string[] = [];
   #assigned: (readonly [string, RunningTask, TaskCommand])[] = [];
@@ -358,7 +361,8 @@ export class JobMaster implements Executors {
   send(executor: string, command: TaskCommand, task?: Omit<RunningTask, "attempt">): void {
     const known = this.#known.get(executor);
     if (known === undefined) return; // it has left, and the `ExecutorListener` is notified
-    if ((command.type === "align" || command.type === "sample") && known.attempt === command.attempt) {
+    const mayRepeat = known.attempt === undefined ? this.#inherited?.has(executor) : known.attempt === command.attempt;
+    if ((command.type === "align" || command.type === "sample") && mayRepeat === true) {
       this.stop(executor); // job-master/distinct-attempts
       this.#listener?.onLost(executor, undefined);
       return;
@@ -448,6 +452,7 @@ export class JobMaster implements Executors {
     const { executors, reports, progress, isCancelled } = await this.#ports.workStore.collect(this.#claimed.mastership);
     if (this.#stop.signal.aborted) return;
     if (isCancelled) this.#cancel.abort();
+    this.#inherited ??= new Set(executors.map(({ executor }) => executor));
     const listener = this.#listener;
     if (listener === undefined) return; // no tasks run between two stages
     const fresh = reports.filter((message) => !this.#received.has(message.row.join()));
