@@ -1,4 +1,9 @@
-/** Divides a job's input into tasks: splits large files into ranges, and groups small ones. */
+/**
+ * Divides a job's input into tasks: splits large files into ranges, and groups small ones.
+ *
+ * splits/command-size. On the nodes a command is one row, so the size of its list of splits is limited.
+ */
+import { utf8 } from "../../base/bytes.ts";
 import { hasFrames, isCompressed } from "../job-storage.ts";
 import type { JobInput, Split } from "./task-messages.ts";
 
@@ -17,6 +22,10 @@ const TASKS_PER_EXECUTOR = 3;
 const TASKS_MAX = 2_000;
 /** The cost of opening a file, as the bytes that could be read in the same time. */
 export const OPEN_BYTES: number = MIB / 16;
+/** splits/command-size. Half of a row; the rest is for parameters and partition boundaries. */
+const LISTED_BYTES_MAX = MIB / 2;
+
+const listedBytesOf = (value: Split | readonly Split[]): number => utf8(JSON.stringify(value)).length;
 
 /** `splitBytes`: the input size of each task. Default: derived from the input. */
 export function planSplits(
@@ -32,6 +41,7 @@ export function planSplits(
   const tasks: Split[][] = [];
   let last: Split[] = [];
   let lastBytes = 0;
+  let listedBytes = 0;
   for (const { input, type, file } of files) {
     const canSeek = !isCompressed(file.path) || hasFrames(file.path);
     const canSplit = inputs[input]?.canSplit === true && canSeek && type !== "keyspace"; // rows come as ranges
@@ -40,16 +50,38 @@ export function planSplits(
       const start = Math.floor((file.size / count) * i);
       const end = i === count - 1 ? undefined : Math.floor((file.size / count) * (i + 1));
       const cost = (end ?? file.size) - start + OPEN_BYTES;
-      if (last.length === 0 || lastBytes + cost > taskBytes + OPEN_BYTES) {
+      const split = { input, type, file, start, end };
+      const listed = listedBytesOf(split);
+      if (last.length === 0 || lastBytes + cost > taskBytes + OPEN_BYTES || listedBytes + listed > LISTED_BYTES_MAX) {
         last = [];
         lastBytes = 0;
+        listedBytes = 0;
         tasks.push(last);
       }
-      last.push({ input, type, file, start, end });
+      last.push(split);
       lastBytes += cost;
+      listedBytes += listed;
     }
   }
   return tasks;
+}
+
+/** splits/command-size. Divides splits among planning commands. Those of one file stay together. */
+export function batchesOf(splits: readonly Split[], filesMax: number): readonly (readonly Split[])[] {
+  const batches: Split[][][] = [];
+  let last: Split[][] = [];
+  let listedBytes = 0;
+  for (const ofFile of Map.groupBy(splits, ({ file }) => file).values()) {
+    const listed = listedBytesOf(ofFile);
+    if (last.length === 0 || last.length === filesMax || listedBytes + listed > LISTED_BYTES_MAX) {
+      last = [];
+      listedBytes = 0;
+      batches.push(last);
+    }
+    last.push(ofFile);
+    listedBytes += listed;
+  }
+  return batches.map((batch) => batch.flat());
 }
 
 export function partitionCountFor(totalBytes: number, executorCount: number): number {

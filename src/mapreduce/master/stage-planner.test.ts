@@ -1,9 +1,10 @@
 /** The rest of the planner is tested with whole jobs, in `test/sim/jobs.test.ts`. */
 import { expect, test } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { JobStorage, OnFile, StoredFile } from "../job-storage.ts";
 import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "./stage-planner.ts";
-import type { ExecutorListener, StageDescription } from "./task-messages.ts";
+import type { ExecutorListener, StageDescription, TaskCommand } from "./task-messages.ts";
 
 const description: StageDescription = {
   name: "sorted",
@@ -74,6 +75,39 @@ test("the planner ignores the response to a previous master's command", async ()
   const ports = { executors, storages, clock: new MemoryCluster().link.clock, hold: new InputHold(storages) };
   const { partitioning } = await planStage(ports, 0, description, [[{ type: "cluster", path: "a" }]], options);
   expect(partitioning).toEqual({ type: "ranges", bounds: current });
+});
+
+test.each([
+  ["long paths", 1_500, 1, 330, undefined],
+  ["small files in a large split", 20_000, 1, 10, 2 ** 32],
+  ["large files", 600, 3_000_000, 330, 1_000_000],
+])("splits/command-size the commands for %s fit into a row", async (_, count, size, nameChars, splitBytes) => {
+  const name = "語".repeat(nameChars);
+  const files = Array.from({ length: count }, (_, i) => ({ path: `${i}/${name}`, size, version: "1" }));
+  const storages = { at: () => Promise.resolve({ list: () => Promise.resolve(files) } as unknown as JobStorage) };
+  const commands: unknown[] = [];
+  let listener: ExecutorListener | undefined;
+  const executors = {
+    use(next: ExecutorListener) {
+      listener = next;
+      next.onJoined("e", "1");
+    },
+    send(_executor: string, command: TaskCommand) {
+      commands.push(command);
+      if (command.type !== "align") return;
+      const starts = command.splits.map(({ start }) => ({ start: start + 1 }));
+      listener?.onReport("e", { type: "aligned", starts });
+    },
+    stop: () => undefined,
+  };
+  const ports = { executors, storages, clock: new MemoryCluster().link.clock, hold: new InputHold(storages) };
+  const inputs = [{ paths: [], canSplit: true, needsStarts: true, hasSchema: true }];
+  const stage = { ...description, inputs, hasReduce: false };
+  const { splits } = await planStage(ports, 0, stage, [[{ type: "cluster", path: "a" }]], { ...options, splitBytes });
+  const sizes = [...commands, ...splits].map((one) => utf8(JSON.stringify(one)).length);
+  expect(Math.max(...sizes)).toBeLessThan(600_000);
+  const starts = size === 1 ? [0] : [0, 1_000_001, 2_000_001];
+  expect(splits.flat().map(({ start }) => start)).toEqual(files.flatMap(() => starts));
 });
 
 /** Each of the `paths` is a folder with `count` files. */

@@ -18,7 +18,7 @@ import {
   type StorageLocation,
   type StoredFile,
 } from "../job-storage.ts";
-import { type InputFile, partitionCountFor, planSplits } from "./plan-splits.ts";
+import { batchesOf, type InputFile, partitionCountFor, planSplits } from "./plan-splits.ts";
 import type { StagePlan } from "./stage-run.ts";
 import {
   type ExecutorListener,
@@ -243,11 +243,9 @@ async function checkSchemas(
     if (inputs[input]?.hasSchema !== true || all.length < 2) continue;
     /** The first file that is not skipped. Every later command compares with it. */
     let first: readonly Split[] = [];
-    for (let at = 0; at < all.length; at += COMPARED_MAX) {
-      const splits = [
-        ...first,
-        ...all.slice(at, at + COMPARED_MAX).map((one) => ({ ...one, start: 0, end: undefined })),
-      ];
+    const whole = all.map((one) => ({ ...one, start: 0, end: undefined }));
+    for (const batch of batchesOf(whole, COMPARED_MAX)) {
+      const splits = [...first, ...batch];
       const { params } = options;
       const command = { type: "align", stage, taskKey: "align", attempt: "align", params, sideFiles, splits } as const;
       const { starts } = await callWithRetries(ports, command, "aligned", "comparing the schemas", options);
@@ -264,14 +262,18 @@ async function aligned(
   tasks: readonly (readonly Split[])[],
   options: PlannerOptions,
 ): Promise<readonly (readonly Split[])[]> {
-  const splits = tasks
+  const all = tasks
     .flat()
     .filter(({ input, file, start }) => start > 0 && (inputs[input]?.needsStarts === true || hasFrames(file.path)));
-  if (splits.length === 0) return tasks;
+  if (all.length === 0) return tasks;
   const { params } = options;
-  const command = { type: "align", stage, taskKey: "align", attempt: "align", params, sideFiles, splits } as const;
-  const { starts } = await callWithRetries(ports, command, "aligned", "finding the first rows", options);
-  return moved(tasks, new Map(splits.map((split, i) => [split, starts[i] ?? null])));
+  const found = new Map<Split, SplitStart>();
+  for (const splits of batchesOf(all, Number.POSITIVE_INFINITY)) {
+    const command = { type: "align", stage, taskKey: "align", attempt: "align", params, sideFiles, splits } as const;
+    const { starts } = await callWithRetries(ports, command, "aligned", "finding the first rows", options);
+    for (const [i, split] of splits.entries()) found.set(split, starts[i] ?? null);
+  }
+  return moved(tasks, found);
 }
 
 /** A split ends where the next one of its file starts. These are consecutive, so this iterates backwards. */
