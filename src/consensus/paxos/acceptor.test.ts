@@ -174,6 +174,15 @@ describe("an acceptor without a state", () => {
     expect(core.role).toBe("follower");
   });
 
+  test("responds to the announcement of a node that lags, although it remembers a leader", () => {
+    const bench = new Bench(group(3));
+    bench.sync(bench.step(1, move(5)));
+    bench.beat(5);
+    const announce = (chosen: LogIndex): PaxosMessage[] =>
+      sent(bench.step(4, { type: "chosen-values", after: chosen, start: at(0), chosen, values: [] }));
+    expect([announce(at(4)), announce(at(5))]).toMatchObject([[{ type: "chosen-values", chosen: 5 }], []]);
+  });
+
   test("acknowledges nothing if the configuration says that it has a state", () => {
     const bench = new Bench(group());
     const effects = bench.step(1, { type: "accept", ballot, chosen: at(0), first: at(1), values: [value("a")] });

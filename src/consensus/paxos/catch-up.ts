@@ -94,6 +94,11 @@ export class CatchUp {
     const replica = this.#replica;
     const { log } = replica;
     const before = log.chosen;
+    if (replica.isAcceptor && message.values.length === 0 && message.chosen < before) {
+      // An announcement (`announcer.ts`). An acceptor sends no pre-vote, from which that node would learn that it lags.
+      const start = log.start.index;
+      return replica.out.send(from, { type: "chosen-values", after: before, start, chosen: before, values: [] });
+    }
     for (let i = 0; i < message.values.length; i++) {
       const received = message.values[i];
       const index = logIndex(message.after + 1 + i);

@@ -269,7 +269,8 @@ export class Leadership {
   }
 
   #recordContact(peer: Peer): void {
-    peer.lastContactMs = this.#replica.nowMs;
+    // A mute replica accepts nothing. A leader whose quorum depends on it must yield to one that can choose values.
+    if (!peer.isMute) peer.lastContactMs = this.#replica.nowMs;
     peer.respondedMs = this.#replica.nowMs;
   }
 
@@ -281,6 +282,7 @@ export class Leadership {
 
   /** paxos/chosen-by-quorum. */
   #accepted(from: NodeId, peer: Peer, message: PaxosAccepted): void {
+    peer.isMute = false;
     this.#holds(peer, message.chosen);
     for (const [first, last] of message.ranges) {
       if (peer.bit >= 0) this.#ring.mark(first, last, peer.bit);
@@ -304,10 +306,8 @@ export class Leadership {
   }
 
   #onHeartbeatResponse(from: NodeId, peer: Peer, reply: HeartbeatResponse): void {
-    const { lastContactMs } = peer;
+    peer.isMute = reply.isMute;
     this.#holds(peer, reply.chosen);
-    // A mute replica accepts nothing. A leader whose quorum depends on it must yield to one that can choose values.
-    if (reply.isMute) peer.lastContactMs = lastContactMs;
     if (reply.chosen > peer.recoverable) peer.recoverable = reply.chosen;
     if (reply.round > peer.round && !reply.isMute) {
       peer.round = reply.round;

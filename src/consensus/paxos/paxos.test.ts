@@ -120,9 +120,12 @@ test.each([
   [true, "follower"],
 ])("election/pre-vote-check-quorum: only a replica that can accept values counts (mute: %s)", (isMute, role) => {
   const { core, ballot } = leading();
-  const frame = encodePaxosMessage({ type: "heartbeat-response", ballot, round: 1, chosen: zero, isMute });
+  const frames = [
+    encodePaxosMessage({ type: "heartbeat-response", ballot, round: 1, chosen: zero, isMute }),
+    encodePaxosMessage({ type: "fetch-chosen", after: zero, held: [] }),
+  ];
   for (let nowMs = 210; nowMs <= 350 && core.role === "leader"; nowMs += 10) {
-    core.step({ type: "message", from: nodeId(2), frame }, nowMs);
+    for (const frame of frames) core.step({ type: "message", from: nodeId(2), frame }, nowMs);
     core.step({ type: "tick" }, nowMs);
   }
   expect(core.role).toBe(role);

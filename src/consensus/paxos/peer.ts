@@ -44,6 +44,8 @@ export class Peer {
   round = 0;
   /** The last contact, for check-quorum. Advanced artificially when a leadership starts, and after a pause. */
   lastContactMs: number;
+  /** paxos/damaged-is-mute, as of its last response. */
+  isMute = false;
   /** When the replica actually last responded. */
   respondedMs: number = Number.NEGATIVE_INFINITY;
   /** The current catch-up round of a learner (Ongaro 2014, section 4.2.1). */
