@@ -299,7 +299,8 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
   async #whenValid(signal: AbortSignal): Promise<void> {
     const { lifetime } = this.#context;
     while (!this.#epoch.session.isValid && !signal.aborted && this.#closing === undefined) {
-      if (this.#epoch.denial !== undefined) throw this.#epoch.denial;
+      const { denial, session } = this.#epoch;
+      if (denial !== undefined && !session.lost.aborted) throw denial;
       await lifetime.sleep(POLL_MS);
     }
   }
