@@ -1,4 +1,5 @@
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { PlanCache } from "../execution/plan-cache.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 import { Analyzer } from "../statistics/analyzer.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
@@ -18,4 +19,29 @@ test("each node forgets a dropped database, and no other", async () => {
   onTestFinished(() => void vi.restoreAllMocks());
   await memory.cluster.pass(60_000);
   for (const spy of spies) expect(spy.mock.calls).toEqual([[Number(oid)]]);
+});
+
+test("each node evicts the plans of a dropped database, which keep its catalog in memory", async () => {
+  const get = vi.spyOn(PlanCache.prototype, "get");
+  onTestFinished(() => void vi.restoreAllMocks());
+  const memory = new MemoryServer();
+  const own = await memory.connect();
+  await own.run("create database second");
+  const server = memory.newServer(2);
+  const [dropper, user] = [await memory.connect(server), await memory.connect(server, "second")];
+  const other = await memory.connect(memory.newServer(3), "second");
+  const caches: PlanCache[] = [];
+  for (const connection of [user, other]) {
+    await connection.run("select 1");
+    caches.push(get.mock.contexts.at(-1) as PlanCache);
+    await memory.until(connection.session.close());
+  }
+  const [oid] = await dropper.run("select oid from pg_database where datname = 'second'");
+  const havePlans = () => caches.map((cache) => [...cache.cachedDatabases()].includes(Number(oid)));
+  expect(havePlans()).toEqual([true, true]);
+  await dropper.run("drop database second");
+  expect(havePlans()).toEqual([false, true]);
+  await memory.cluster.pass(60_000);
+  expect(havePlans()).toEqual([false, false]);
+  expect([...(caches[0]?.cachedDatabases() ?? [])]).not.toEqual([]);
 });

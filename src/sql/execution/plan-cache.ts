@@ -81,6 +81,16 @@ export class PlanCache {
     return plan;
   }
 
+  cachedDatabases(): Iterable<number> {
+    return new Set([...this.#plans.values()].map(({ origin }) => origin.databaseOid));
+  }
+
+  /** Called when the database has been dropped. */
+  forget(databaseOid: number): void {
+    this.#evictOlder({ databaseOid, version: Number.POSITIVE_INFINITY });
+    this.#versions.delete(databaseOid);
+  }
+
   #insert(key: string, plan: object, origin: PlanOrigin): void {
     if (this.#versions.get(origin.databaseOid) !== origin.version) this.#evictOlder(origin);
     this.#cached.add(plan);

@@ -68,6 +68,7 @@ export class LocalSqlServer implements SqlServer {
       store,
       environmentOf: (catalog, budget) => defaultEnvironment(options, catalog, budget),
     });
+    const plans = new PlanCache();
     this.#tasks = [
       analyzer.task,
       cleanDroppedStorages(options, transactions, (owner) =>
@@ -75,7 +76,7 @@ export class LocalSqlServer implements SqlServer {
           ? ![...sessions()].some(({ runner }) => runner.setup.temporary.owns(owner))
           : owner.cluster !== options.cluster || options.isRemoved?.(owner.node) === true,
       ),
-      withdrawAbandoned(options, transactions, store, [analyzer]),
+      withdrawAbandoned(options, transactions, store, [analyzer, plans]),
     ];
     this.#longTransactions = new LongTransactions(options, () => [
       ...[...this.#sessions.values()].flatMap(({ block }) => block ?? []),
@@ -90,7 +91,7 @@ export class LocalSqlServer implements SqlServer {
       store,
       leases,
       analyzer,
-      plans: new PlanCache(),
+      plans,
       statements,
       activity: new NodeActivity(),
       sequences: new SequenceValues(transactions),

@@ -119,5 +119,6 @@ export async function dropDatabase(
   if (slotsOf(await session.services.store.current(database.oid)).length > 0)
     await changeOwnSubscribers(session, dropSlots, database.oid);
   await session.services.store.dropDatabase(database);
+  session.services.plans.forget(database.oid);
   return "DROP DATABASE";
 }
