@@ -427,7 +427,7 @@ export class DatabaseJournal implements Journal {
       const accepted = changes.filter(({ id }) => !rejected.has(id));
       const fresh = accepted.filter(({ id }) => !done.has(id));
       writeAll(tx, accepted, fresh);
-      await putEvictions(this.within(tx), fresh);
+      await putEvictions(this.within(tx), fresh, tx.attempt);
       return [...rejected];
     };
     let rejected: readonly string[] = [];
@@ -481,14 +481,24 @@ export class DatabaseJournal implements Journal {
     await (message.type === "pause" ? send() : retryIdempotent(send));
   }
 
+  /**
+   * The scan conflicts with every new message, so a stream of signals would starve it, and the worker's poll with it. A
+   * retry therefore only deletes the marker, and the scan follows on a snapshot. A later message writes a new marker.
+   */
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {
-    return await this.#db.transaction(async (tx) => {
-      tx.delete(key("dispatch", "inbox", worker, run));
-      const rows = await scanned(tx, { prefix: key("history", run, "inbox") });
+    const marker = key("dispatch", "inbox", worker, run);
+    const span = { prefix: key("history", run, "inbox") };
+    const rows = await this.#db.transaction(async (tx) => {
+      // The read keeps a late commit from deleting a newer marker, and makes the next retry lock it.
+      if (tx.attempt > 1) await tx.get(marker);
+      tx.delete(marker);
+      if (tx.attempt > 1) return undefined;
+      const found = await scanned(tx, span);
       // Left by long signals that were received: a run may get one every day
-      for (const row of orphanedChunks(rows)) tx.delete(row);
-      return messagesOf(joinChunks(rows));
+      for (const row of orphanedChunks(found)) tx.delete(row);
+      return found;
     });
+    return messagesOf(joinChunks(rows ?? (await scanned(this.#db, span))));
   }
 
   async once(

@@ -7,14 +7,25 @@ import { putState, readRuns, setFree } from "./run-rows.ts";
 import type { JournalTransaction } from "./run-writes.ts";
 import { ALL_WORKERS } from "./work-notifier.ts";
 
+/**
+ * After this many conflicts the runs become claimable, without a check of their inboxes. Otherwise a stream of signals
+ * for one run would starve the write, and all of the worker's runs wait for it.
+ */
+const CHECKED_ATTEMPTS = 3;
+
 /** Call it after the other writes of these changes, which remove the messages that were received. */
-export async function putEvictions(tx: JournalTransaction, changes: readonly JournalChange[]): Promise<void> {
+export async function putEvictions(
+  tx: JournalTransaction,
+  changes: readonly JournalChange[],
+  attempt: number,
+): Promise<void> {
   const evicted = changes.flatMap(({ id, status, eviction }) => (status && eviction ? [{ id, status, eviction }] : []));
   if (evicted.length === 0) return;
-  const signaled = await tx.getMany(evicted.map(({ id }) => key("history", id, "signaled", 0)));
+  const isStarved = attempt > CHECKED_ATTEMPTS;
+  const signaled = isStarved ? [] : await tx.getMany(evicted.map(({ id }) => key("history", id, "signaled", 0)));
   for (const [index, { id, status, eviction }] of evicted.entries()) {
     const state = { ...status, owner: "" };
-    if (signaled[index] !== undefined && (await hasUnseen(tx, id, eviction))) {
+    if (isStarved || (signaled[index] !== undefined && (await hasUnseen(tx, id, eviction)))) {
       const [run] = await readRuns(tx, [id]);
       if (run !== undefined) setFree(tx, run.header, state);
       tx.notify(ALL_WORKERS);
