@@ -52,6 +52,7 @@ export class BatchWriter {
   readonly #worker: string;
   readonly #host: BatchWriterHost;
   #pending: Pending[] = [];
+  #inFlight: readonly Pending[] = [];
   #isWriting = false;
   #isClosed = false;
 
@@ -77,6 +78,12 @@ export class BatchWriter {
     return !this.#isWriting;
   }
 
+  /** Ids of the messages that the run has received, and that may still be in its inbox. */
+  unremoved(id: string): readonly string[] {
+    const own = [this.#inFlight, this.#pending].flatMap((all) => all.filter(({ run }) => run.run === id));
+    return own.flatMap(({ change }) => change.received);
+  }
+
   /** Stops writing. A write in flight may still take effect. */
   close(): void {
     this.#isClosed = true;
@@ -89,7 +96,9 @@ export class BatchWriter {
       if (awake !== undefined) await awake; // saga-worker/idle-heartbeat
       if (this.#isClosed) return;
       const batch = this.#nextBatch();
+      this.#inFlight = batch;
       const rejected = await this.#write(changesOf(batch, Math.floor(this.#ports.clock.wallMs())));
+      this.#inFlight = [];
       if (this.#isClosed) return;
       const last = new Map<LiveRun, number>();
       for (const { run, from, change } of batch) last.set(run, from + change.entries.length);

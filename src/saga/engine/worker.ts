@@ -11,6 +11,8 @@
  * saga-worker/no-reclaim. A worker claims no run that it still has in memory, and a run stays there until its last
  *     write is acknowledged. So if the write that parked a run is retried after the run was resumed, the journal finds
  *     that this worker is not the owner, and changes nothing.
+ * saga-worker/stale-inbox. A read of an inbox may return signals that the run has received meanwhile, or whose removal
+ *     is not durable yet. The worker omits them, because after a checkpoint the run remembers only the newest ids.
  * saga-worker/graceful-shutdown. A graceful shutdown starts no attempt, and waits until those in flight have ended and
  *     are durable. So it causes no retries.
  *
@@ -27,7 +29,7 @@ import { afterMicrotasks, type Clock, sleep, type Timer } from "../../ports/cloc
 import type { Random } from "../../ports/random.ts";
 import { wakeRun } from "../admission/admitter.ts";
 import { UsageError } from "../failure.ts";
-import type { ClaimedRun, RunHeader, Served, WorkerView } from "../journal.ts";
+import type { ClaimedRun, InboxMessage, RunHeader, Served, WorkerView } from "../journal.ts";
 import { isSuspended } from "../journals/journal-rules.ts";
 import type { ChildRuns } from "../run/child-runs.ts";
 import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
@@ -112,6 +114,8 @@ export class Worker implements RunHost {
   #isAlone = false;
   /** Runs whose inbox still has to be read. */
   readonly #signaled = new Set<string>();
+  /** saga-worker/stale-inbox: the reads in flight, with the messages to omit. */
+  readonly #reads = new Set<{ readonly run: string; readonly received: Set<string> }>();
   readonly #suspensions: Suspensions;
   readonly #recovery: CrashRecovery;
   readonly #evictor: Evictor;
@@ -243,6 +247,8 @@ export class Worker implements RunHost {
     const beginning = this.#beginnings.get(run);
     this.#beginnings.delete(run);
     this.#writer.append(run, this.#departures.withWrites(run, change), beginning);
+    for (const message of change.received)
+      for (const read of this.#reads) if (read.run === run.run) read.received.add(message);
     if (beginning !== undefined) this.#new.set(run.run, run);
     const { status, note: reason = "" } = change.status ?? {};
     const { name: saga } = run.saga;
@@ -405,12 +411,20 @@ export class Worker implements RunHost {
   }
 
   async #readInbox(id: string): Promise<void> {
-    const messages = await this.#ports.journal.inbox(this.id, id);
+    const read = { run: id, received: new Set(this.#writer.unremoved(id)) };
+    this.#reads.add(read);
+    let messages: readonly InboxMessage[];
+    try {
+      messages = await this.#ports.journal.inbox(this.id, id);
+    } finally {
+      this.#reads.delete(read);
+    }
     this.#signaled.delete(id);
     const run = this.#runs.get(id);
     if (run === undefined) return;
     this.#suspensions.receives(id, messages);
-    deliverAll(run, messages);
+    const fresh = messages.filter((message) => message.type !== "signal" || !read.received.has(message.id));
+    deliverAll(run, fresh);
   }
 
   /** The journal returns only as many histories per call as fit in memory. */
