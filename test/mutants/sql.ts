@@ -265,8 +265,8 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/catalog/catalog-change.ts",
-        find: "await this.#requireLock()(this.statement, key);",
-        replace: "await this.statement.get([key]);",
+        find: "await this.revokeLeases();\n    await this.lockKey(key);",
+        replace: "await this.revokeLeases();\n    await this.statement.get([key]);",
       },
     ],
     why: "a new index misses the row of a transaction that was writing",

@@ -16,8 +16,8 @@ const RETRY_MS = 200;
 
 /**
  * Yields the remaining seconds after each renewal. A value of 0 is the last one, and means that the lease has ended.
- * Fails if no node has responded for a whole TTL, and on any error that is not transient. `grant` has the TTL in seconds,
- * and the `performance.now()` of the request. Without it, the client's timeout applies until the first response.
+ * Fails if no node has responded for a whole TTL, and on any error that is not transient. `grant` has the TTL in
+ * seconds, and the `performance.now()` of its request. Without it, the client's timeout applies to the first renewal.
  */
 export async function* keepLease(
   client: GrpcClient,

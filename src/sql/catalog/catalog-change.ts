@@ -243,7 +243,7 @@ export class CatalogChange {
     if (storagesOf(this.#temporary).has(storage)) return;
     const key = storagePrefix(storage);
     await this.revokeLeases();
-    await this.#requireLock()(this.statement, key);
+    await this.lockKey(key);
     this.statement.remove(key); // the key has no value; only the new version matters
   }
 
