@@ -55,6 +55,7 @@ import type { StoredUpdate, UpdatesQuery } from "../updates.ts";
 import { putEvictions } from "./evictions.ts";
 import type { Home } from "./home.ts";
 import {
+  firstRowOf,
   getText,
   homePart,
   type JournalRow,
@@ -498,7 +499,16 @@ export class DatabaseJournal implements Journal {
       for (const row of orphanedChunks(found)) tx.delete(row);
       return found;
     });
-    return messagesOf(joinChunks(rows ?? (await scanned(this.#db, span))));
+    if (rows !== undefined) return messagesOf(joinChunks(rows));
+    const found = await scanned(this.#db, span);
+    const orphans = orphanedChunks(found);
+    if (orphans.length > 0) {
+      await this.#db.transaction(async (tx) => {
+        const firstRows = await tx.getMany(orphans.map(firstRowOf)); // a sender's retry may have written one again
+        for (const [at, row] of orphans.entries()) if (firstRows[at] === undefined) tx.delete(row);
+      });
+    }
+    return messagesOf(joinChunks(found));
   }
 
   async once(

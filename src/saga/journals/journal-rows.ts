@@ -141,6 +141,9 @@ export function orphanedChunks(rows: readonly JournalRow[]): readonly Key[] {
   return left;
 }
 
+/** The key of a chunk's first row. */
+export const firstRowOf = (chunk: Key): Key => (Array.isArray(chunk) ? chunk.slice(0, HISTORY_DEPTH) : chunk);
+
 /** The last part of the key of its first row. */
 const nameOf = (at: Key): unknown => (Array.isArray(at) ? at[HISTORY_DEPTH - 1] : undefined);
 

@@ -1,7 +1,8 @@
 /** The contract of `journal.ts`, on each journal. Sagas on them: `saga.test.ts`. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
+import { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { textValues } from "../../database/value-codec.ts";
 import type { PostgresLink } from "../../ports/postgres.ts";
@@ -177,9 +178,11 @@ it("continues with rows that name one run each, as earlier versions wrote them",
   expect(await cluster.until(journal.list({ limit: 10 }))).toMatchObject([{ id: "r", owner: "new" }]);
 });
 
-it("leaves no pieces of long signals behind that were received", async () => {
+it.each([1, 2])("leaves no pieces of long signals behind that were received, in attempt %i", async (attempt) => {
   const cluster = new MemoryCluster();
   const journal = new DatabaseJournal(cluster.db);
+  const spy = vi.spyOn(DatabaseTransaction.prototype, "attempt", "get").mockReturnValue(attempt);
+  onTestFinished(() => spy.mockRestore());
   await cluster.until(journal.join("one"));
   await cluster.until(journal.write("one", [started("r")]));
   const data = JSON.stringify("x".repeat(700_000));
