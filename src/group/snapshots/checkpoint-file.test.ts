@@ -2,7 +2,7 @@
  * Checkpoint files on a disk that tears writes, flips bits and fills up. The simulator tests crashes at each point of a
  * write.
  */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { FakeDisk, fakeKernels } from "../../sim/testing/fake-ports.ts";
@@ -64,6 +64,13 @@ describe("CheckpointFile", () => {
     await file.checkpoint(meta);
     const loaded = await make(disk).file.load();
     expect([loaded?.length, loaded?.at(-1)]).toEqual([meta.length, 7]);
+  });
+
+  test("load() makes the checkpoint durable, because its writer may have been killed after the rename", async () => {
+    const { disk } = await written();
+    const syncDirectory = vi.spyOn(disk, "syncDirectory");
+    await make(disk).file.load();
+    expect(syncDirectory).toHaveBeenCalledWith("group");
   });
 
   test("load() returns meta and state, and undefined for an empty directory", async () => {

@@ -49,6 +49,8 @@ export class CheckpointFile implements DurableState {
     const file = await disk.open(`${this.#directory}/checkpoint`, { create: false });
     if (file === undefined) return undefined;
     try {
+      // The previous process may have been killed before its rename was durable. The log is trimmed to this checkpoint.
+      await disk.syncDirectory(this.#directory);
       const reader = new RecordReader(file, this.#ports.kernels);
       await reader.header();
       const meta = await reader.next();
