@@ -15,7 +15,7 @@
  */
 import { mkdirSync, statSync } from "node:fs";
 import { rename, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -29,6 +29,7 @@ import {
   partOf,
 } from "../../storage/engine/engine.ts";
 import { diskError } from "../disk-error.ts";
+import { syncDirectory } from "../sync-directory.ts";
 import { packInSlices } from "./lmdb-batch.ts";
 import { lmdbError } from "./lmdb-error.ts";
 import { type LmdbStore, type LmdbTransaction, openLmdb, READERS_MAX } from "./lmdb-native.ts";
@@ -160,6 +161,8 @@ export class LmdbEngine implements Engine {
         const store = await openStore(directory);
         const writer = new LmdbWriter(directory);
         try {
+          // LMDB syncs only the contents of its file, and the log is trimmed to its commits.
+          for (const path of [directory, dirname(directory)]) await syncDirectory(path);
           const mode = verifyModeOf(store, directory, verifyBytesMax);
           if (mode === "inline") verifyLmdb(store, directory);
           else if (mode === "in-thread") await writer.verify();
