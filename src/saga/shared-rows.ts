@@ -7,6 +7,11 @@ import { isId } from "./stored-data.ts";
 export interface SharedRows {
   /** Sees the transaction's own writes. For `scan` that is unspecified. */
   get(key: string): Promise<string | undefined>;
+  /**
+   * Declares that other transactions keep writing this row, which a scan is about to read. A journal whose retries
+   * could be starved by them locks it.
+   */
+  expectWrites?(key: string): Promise<unknown>;
   put(key: string, value: string): void;
   delete(key: string): void;
   /** Rows whose keys begin with `prefix`, which ends in `/`, in UTF-8 order. It starts after `prefix + after`. */

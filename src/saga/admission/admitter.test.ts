@@ -1,5 +1,7 @@
 /** Delays, priorities and keys. Queues without them: `engine/locks.test.ts`. With crashes: `test/sim/saga-waits.test.ts`. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { DatabaseTransaction, type ScanOptions } from "../../database/database-transaction.ts";
+import { sleep } from "../../ports/clock.ts";
 import type { QueueOptions, StartRunOptions } from "../engine/engine-options.ts";
 import { checkQueues } from "../engine/queues.ts";
 import { saga } from "../saga.ts";
@@ -132,4 +134,22 @@ it("rejects wrong options, and starts nothing", async () => {
   for (const [options, reason] of wrong) await expect(start("r", options)).rejects.toThrow(reason);
   expect(await rig.until(engine.list())).toEqual([]);
   expect(() => checkQueues({ q: { perKey: { concurrency: 0 } } })).toThrow("perKey: concurrency must be");
+});
+
+it("a key's runs are admitted while further runs keep starting on it", async () => {
+  const { rig, engine, work, begun, start, end } = await open("database");
+  await start("first", { key: "k" });
+  await start("second", { key: "k" }, false);
+  // A start arrives during every scan of the key's rows
+  const scan = Reflect.get(DatabaseTransaction.prototype, "scan") as DatabaseTransaction<unknown>["scan"];
+  async function* racing(this: DatabaseTransaction<unknown>, span?: ScanOptions) {
+    yield* scan.call(this, span);
+    if (!JSON.stringify(span?.from ?? "").includes('"key/')) return;
+    await Promise.race([engine.start(work, false, { key: "k" }).catch(() => undefined), sleep(rig.clock, 100)]);
+  }
+  vi.spyOn(DatabaseTransaction.prototype, "scan").mockImplementation(racing);
+  onTestFinished(() => void vi.restoreAllMocks());
+  await end("first");
+  await rig.clock.advance(10_000);
+  expect(begun.has("second")).toBe(true);
 });

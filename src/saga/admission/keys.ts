@@ -94,6 +94,7 @@ export async function serveKey(rows: SharedRows, keyId: string, service: KeyServ
   const { concurrency, rate } = service.limits;
   const prefix = `key/${keyId}/`;
   const limit = Math.floor(concurrency ?? Number.POSITIVE_INFINITY);
+  await rows.expectWrites?.(`${prefix}next`);
   // One read. Slots sort first, then `next` and `rate`, then the waiters.
   const found = await scanKeys(rows, prefix, (concurrency === undefined ? count : limit + Math.min(limit, count)) + 3);
   const active = found.filter((rest) => rest.startsWith("active/"));

@@ -120,6 +120,8 @@ const MOVE_CONCURRENCY = 4;
 const DISPATCH_ROWS = 1_000;
 /** The size limit in characters for final entries stored in the state row, which listings read. */
 const LAST_CHARS_MAX = 1_000;
+/** After this many conflicts an admission locks its keys. Otherwise steady starts on one key would starve it. */
+const UNLOCKED_ATTEMPTS = 2;
 const LIVE = "live";
 const ENDED = "ended";
 const CRASHED = "crashed";
@@ -537,7 +539,12 @@ export class DatabaseJournal implements Journal {
   }
 
   async admit(work: (rows: SharedRows) => Promise<Admission>): Promise<void> {
-    await this.#db.transaction((tx) => admitIn(this.within(tx), work));
+    await this.#db.transaction((tx) => {
+      // Not at first: an application's transaction that has started a run holds the lock until it ends.
+      if (tx.attempt <= UNLOCKED_ATTEMPTS) return admitIn(this.within(tx), work);
+      const expectWrites = (name: string) => tx.get(key("shared", name), { lock: "update" });
+      return admitIn(this.within(tx), (rows) => work({ ...rows, expectWrites }));
+    });
   }
 
   async trim(run: string, before: number): Promise<void> {
