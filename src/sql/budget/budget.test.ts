@@ -292,6 +292,15 @@ describe("sql-budget/memory-limit: memory", () => {
     a.release(4);
     expect(pool.heldBytes).toBe(6);
   });
+
+  test("a batch that arrives after the end of its session is not charged, because nothing would release it", () => {
+    const pool = new MemoryPool({ bytesMax: 10, statementBytesMax: 10 });
+    const budget = new Budget({ pool });
+    budget.hold(4);
+    budget.close();
+    budget.hold(3);
+    expect(pool.heldBytes).toBe(0);
+  });
 });
 
 describe("sql-budget/step-timeout: a watched call", () => {

@@ -83,6 +83,7 @@ export class Budget {
   readonly #pool: MemoryPool;
   readonly #options: BudgetOptions;
   #heldBytes = 0;
+  #isClosed = false;
   #work = 0;
   #stepWork = 0;
   /** `createdBytes` when the heap was last inspected. */
@@ -154,6 +155,7 @@ export class Budget {
 
   /** sql-budget/memory-limit. Charges nothing if it fails. */
   hold(bytes: number): void {
+    if (this.#isClosed) return;
     if (bytes > 0) this.checkCapacity(bytes);
     this.#heldBytes += bytes;
     this.#pool.heldBytes += bytes;
@@ -164,6 +166,12 @@ export class Budget {
     const released = Math.min(bytes, this.#heldBytes); // an operator may close after its session
     this.#heldBytes -= released;
     this.#pool.heldBytes -= released;
+  }
+
+  /** Releases everything, and charges nothing more: a statement may produce another batch after its session's end. */
+  close(): void {
+    this.release();
+    this.#isClosed = true;
   }
 
   // Work

@@ -473,6 +473,10 @@ export class Session implements SqlSession, SessionContext {
           formats: portal.formats,
         });
         portal.start(run instanceof Promise ? yield* awaited(run) : run);
+        if (this.#isClosed) {
+          yield* awaited(portal.close()); // `close` found it before it had a query
+          this.#checkOpen();
+        }
       }
       result = portal.result(rowsMax, this.#guardRows);
     } catch (error) {
@@ -687,7 +691,7 @@ export class Session implements SqlSession, SessionContext {
     for (const portal of this.portals.values()) await portal.close().catch(() => undefined);
     this.portals.clear();
     if (this.services.threads !== undefined) await this.services.threads.closeQueriesOf(this);
-    this.budget.release();
+    this.budget.close();
     this.budget.strings.clear();
     this.#memory.close();
     await dropTemporarySlots(this);

@@ -413,20 +413,25 @@ export class StatementRunner implements StatementServices {
       const next = rowsRequested === 0 ? [] : rows.next(rowsRequested);
       const first = next instanceof Promise ? yield* awaited(next) : next;
       if (first !== undefined) {
-        if (first.length >= rowsRequested) yield* awaited(execution.checked.check());
-        // A portal must not see later writes. After DDL in its own transaction, the check has not taken a snapshot.
-        if (rowsRequested === 0 || (Number.isFinite(rowsRequested) && !plan.isDirect && execution.checked.isChecked))
-          yield* awaited(execution.statement.timestamp());
-        if (execution.checked.isChecked) {
-          const run = runFrom(plan, first, rows, rowsRequested === Number.POSITIVE_INFINITY);
-          return run instanceof Promise ? yield* awaited(run) : run;
+        try {
+          if (first.length >= rowsRequested) yield* awaited(execution.checked.check());
+          // A portal must not see later writes. After DDL in its own transaction, the check has not taken a snapshot.
+          if (rowsRequested === 0 || (Number.isFinite(rowsRequested) && !plan.isDirect && execution.checked.isChecked))
+            yield* awaited(execution.statement.timestamp());
+          if (execution.checked.isChecked) {
+            const run = runFrom(plan, first, rows, rowsRequested === Number.POSITIVE_INFINITY);
+            return run instanceof Promise ? yield* awaited(run) : run;
+          }
+          // `SELECT 1 UNION ALL SELECT n FROM t` has not read a table yet.
+          const more = rows.next(rowsRequested - first.length);
+          const second = more instanceof Promise ? yield* awaited(more) : more;
+          if (second !== undefined || isUnverified(plan, execution)) yield* awaited(execution.checked.check());
+          if (second === undefined) return runOfRows(columns, first, "SELECT", false);
+          return { type: "rows", columns, rows: withFirst([first, second], rows), tag: "SELECT" };
+        } catch (error) {
+          yield* awaited(rows.close()); // it may hold temporary files, or a query thread
+          throw error;
         }
-        // `SELECT 1 UNION ALL SELECT n FROM t` has not read a table yet.
-        const more = rows.next(rowsRequested - first.length);
-        const second = more instanceof Promise ? yield* awaited(more) : more;
-        if (second !== undefined || isUnverified(plan, execution)) yield* awaited(execution.checked.check());
-        if (second === undefined) return runOfRows(columns, first, "SELECT", false);
-        return { type: "rows", columns, rows: withFirst([first, second], rows), tag: "SELECT" };
       }
       if (isUnverified(plan, execution)) yield* awaited(execution.checked.check());
       const { hasChanged, transaction } = execution.block;

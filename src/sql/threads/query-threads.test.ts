@@ -99,6 +99,16 @@ describe("query-thread/same-snapshot", () => {
     await plain.run("alter table t drop name");
     expect(await client.run(query)).toEqual(["1|8|glad"]);
   });
+
+  test("a query that is planned again after its first rows releases its thread", async () => {
+    const { client, plain, moved } = await setUp({ heavySlices: 0, threadsMax: 1, chunkBytes: 1 }, { batchSize: 1 });
+    const query = "select g from generate_series(1, 50) g union all select n from t";
+    const expected = await client.run(query);
+    await plain.run("alter table t drop name");
+    const before = moved();
+    expect(await client.run(query)).toEqual(expected);
+    expect(moved() - before).toBe(2);
+  });
 });
 
 describe("query-thread/unobserved-restart", () => {
