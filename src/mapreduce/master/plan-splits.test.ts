@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { planSplits } from "./plan-splits.ts";
+import { utf8 } from "../../base/bytes.ts";
+import { batchesOf, planSplits } from "./plan-splits.ts";
 
 const MIB = 1024 * 1024;
 
@@ -32,6 +33,21 @@ describe("planSplits()", () => {
     expect(tasksOf([10], 8)).toEqual([[10]]);
     expect(tasksOf(Array<number>(70).fill(11_000), 8)).toHaveLength(1);
   });
+
+  it.each([
+    ["csv", true],
+    ["zst", false],
+  ])(
+    "splits/command-size the splits of a large .%s file with a long path fit in one command",
+    (suffix, needsStarts) => {
+      const file = { path: `${"語".repeat(300)}.${suffix}`, size: 2_000 * MIB, version: "" };
+      const inputs = [{ paths: [], canSplit: true, needsStarts }];
+      const splits = planSplits([{ input: 0, type: "cluster", file }], inputs, 3, MIB).flat();
+      expect(splits.length).toBeGreaterThan(400);
+      expect(splits.map(({ end }) => end)).toEqual([...splits.slice(1).map(({ start }) => start), undefined]);
+      for (const batch of batchesOf(splits, 1)) expect(utf8(JSON.stringify(batch)).length).toBeLessThanOrEqual(MIB / 2);
+    },
+  );
 
   it("cuts as finely as the user says", () => {
     expect(tasksOf([300], 1, 100)).toEqual([[100], [100], [100]]);

@@ -45,7 +45,11 @@ export function planSplits(
   for (const { input, type, file } of files) {
     const canSeek = !isCompressed(file.path) || hasFrames(file.path);
     const canSplit = inputs[input]?.canSplit === true && canSeek && type !== "keyspace"; // rows come as ranges
-    const count = canSplit ? Math.max(1, Math.round(file.size / taskBytes)) : 1;
+    // splits/command-size: one command aligns all splits of a file.
+    const isAligned = inputs[input]?.needsStarts === true || hasFrames(file.path);
+    const longest = { input, type, file, start: file.size, end: file.size };
+    const countMax = isAligned ? Math.floor(LISTED_BYTES_MAX / listedBytesOf([longest])) : Number.POSITIVE_INFINITY;
+    const count = canSplit ? Math.max(1, Math.min(countMax, Math.round(file.size / taskBytes))) : 1;
     for (let i = 0; i < count; i++) {
       const start = Math.floor((file.size / count) * i);
       const end = i === count - 1 ? undefined : Math.floor((file.size / count) * (i + 1));
