@@ -300,6 +300,31 @@ it("job/retry-elsewhere a small job is done although two of three nodes have a f
   }
 });
 
+it("a job fails with the reason if its master cannot write a command", async () => {
+  const world = new JobNodes(1);
+  world.assignError = new AlthingError("DATA_CORRUPT", "Cannot write the command");
+  world.start("1");
+  await world.submit("a", 1);
+  expect((await world.ended("a", 1_500)).state).toMatchObject({ status: "failed", reason: "Cannot write the command" });
+  world.assignError = undefined;
+  await world.submit("b", 1);
+  expect((await world.ended("b")).state.status).toBe("done");
+  expect(world.files.below("out/.althing-job-a")).toEqual([]);
+});
+
+it("job-worker/log-once a worker forgets the line count of an ended job, and a late line replaces none", async () => {
+  const world = new JobNodes(1);
+  world.linesOf = () => Array.from({ length: 1_000 }, () => "early"); // the limit
+  world.start("1");
+  await world.submit("a", 1);
+  await world.ended("a");
+  await world.cluster.pass(2_000);
+  const before = await world.cluster.until(world.jobStore.lines("a"));
+  world.lastPrint("late");
+  await world.cluster.pass(1_000);
+  expect(await world.cluster.until(world.jobStore.lines("a"))).toEqual([...before, "late"]);
+});
+
 it("a task whose report fits into no row ends the job immediately", async () => {
   const world = new JobNodes(1);
   world.start("1");

@@ -104,7 +104,7 @@ export class JobMaster implements Executors {
   #stopped: string[] = [];
   #assigned: (readonly [string, RunningTask, TaskCommand])[] = [];
   #isFlushing = false;
-  /** Why reports can no longer be collected. */
+  /** Why reports can no longer be collected, or commands written. */
   #failure: { readonly error: unknown } | undefined;
   #stage: { readonly run: StageRun; readonly index: number; readonly inputBytes: number } | undefined;
   #last: JobSummary | undefined;
@@ -388,12 +388,23 @@ export class JobMaster implements Executors {
   #flushLater(): void {
     if (this.#isFlushing) return;
     this.#isFlushing = true;
-    // It was replaced, and `#collectAll` notices
+    // A failure has stopped this master, and `run` reports it
     this.#ports.clock.afterIteration(() => void this.#flush().catch(() => undefined));
   }
 
-  /** Writes the pending commands and stop requests for executors. */
+  /** A failure stops this master: it would wait forever for the tasks whose commands were lost. */
   async #flush(): Promise<void> {
+    try {
+      await this.#writeCommands();
+    } catch (error) {
+      if (!isReplaced(error) && !this.#stop.signal.aborted) this.#failure = { error };
+      this.kill();
+      throw error;
+    }
+  }
+
+  /** Writes the pending commands and stop requests for executors. */
+  async #writeCommands(): Promise<void> {
     while (this.#assigned.length > 0 || this.#stopped.length > 0) {
       const [assigned, stopped] = [this.#assigned, this.#stopped];
       [this.#assigned, this.#stopped] = [[], []];

@@ -65,11 +65,9 @@ export interface WorkerSettings {
 
 interface JobLines {
   count: number;
-  /** The number of rows started. */
-  rows: number;
   waiting: TimedLine[];
-  /** The lines of the last row, until its write is acknowledged. */
-  sending: readonly TimedLine[] | undefined;
+  /** The last row, until its write is acknowledged. */
+  sending: { readonly number: number; readonly lines: readonly TimedLine[] } | undefined;
 }
 
 /** The maximum number of lines that this worker logs for a job. */
@@ -111,6 +109,8 @@ export class JobWorker {
   readonly #swept = new Map<string, number>();
   /** job-worker/log-once: part of the keys of log rows. It stays the same when the worker rejoins. */
   #writer: string | undefined;
+  /** The log rows started, for all jobs: a job may print after its entry in `#lines` was removed. */
+  #logRows = 0;
   #session: LivenessSession | undefined;
   /** The total slots of all workers. */
   #slots = 0;
@@ -260,6 +260,10 @@ export class JobWorker {
     for (const seen of [this.#firstSeenMs, this.#failed]) {
       for (const id of seen.keys()) if (!open.has(id)) seen.delete(id);
     }
+    for (const [id, { waiting, sending }] of this.#lines) {
+      const isActive = open.has(id) || this.#tasks.has(id) || this.#masters.has(id);
+      if (!isActive && waiting.length === 0 && sending === undefined) this.#lines.delete(id);
+    }
     for (const [id, tasks] of [...this.#tasks]) {
       if (open.has(id) || (await this.#runs(id))) continue;
       tasks.close();
@@ -403,7 +407,7 @@ export class JobWorker {
   }
 
   #log(job: string, line: string): void {
-    const lines = this.#lines.get(job) ?? { count: 0, rows: 0, waiting: [], sending: undefined };
+    const lines = this.#lines.get(job) ?? { count: 0, waiting: [], sending: undefined };
     this.#lines.set(job, lines);
     if (lines.count++ >= LINES_MAX) return;
     lines.waiting.push([Math.floor(this.#ports.clock.wallMs()), line.slice(0, 1_000)]);
@@ -415,11 +419,8 @@ export class JobWorker {
     this.#writer ??= hexOf(this.#ports.random.bytes(8));
     for (const [job, lines] of this.#lines) {
       while (lines.sending !== undefined || lines.waiting.length > 0) {
-        if (lines.sending === undefined) {
-          lines.sending = lines.waiting.splice(0, ROW_LINES);
-          lines.rows++;
-        }
-        await this.#ports.workStore.print(this.#id, job, { writer: this.#writer, number: lines.rows }, lines.sending);
+        const row = (lines.sending ??= { number: ++this.#logRows, lines: lines.waiting.splice(0, ROW_LINES) });
+        await this.#ports.workStore.print(this.#id, job, { writer: this.#writer, number: row.number }, row.lines);
         lines.sending = undefined;
       }
     }

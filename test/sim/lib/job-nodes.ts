@@ -94,6 +94,10 @@ export class JobNodes implements ProcessWorld {
   /** What a task prints. */
   linesOf: (attempt: string) => readonly string[] = (attempt) => [attempt];
   readonly printed: string[] = [];
+  /** Prints a line for the job whose processes were opened last. */
+  lastPrint: (line: string) => void = () => undefined;
+  /** Every write of a command fails with it. */
+  assignError: AlthingError | undefined;
   readonly seen = { lostRuns: 0, awayNodes: 0, fullDisks: 0 };
   /** So many open jobs workers see at the same time. */
   openMax: number | undefined;
@@ -152,6 +156,7 @@ export class JobNodes implements ProcessWorld {
           await process.awake();
           if (id === "changed") throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program was changed");
           if (id === "denied") throw new AlthingError("ACCESS_DENIED", "Cannot list the program: a policy denies it");
+          this.lastPrint = print;
           return new MemoryProcesses(this, process, node, id, print);
         },
       },
@@ -241,6 +246,7 @@ export class JobNodes implements ProcessWorld {
         const member: unknown = Reflect.get(target, name);
         if (typeof member !== "function") return member;
         return async (...given: readonly unknown[]) => {
+          if (name === "assign" && this.assignError !== undefined) throw this.assignError;
           if (name === "print" && this.prng.below(4) === 0)
             throw new AlthingError("UNREACHABLE", "Cannot reach the node");
           const answer: unknown = await member.apply(target, given);
