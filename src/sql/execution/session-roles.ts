@@ -96,9 +96,16 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** `current_user` */
   get user(): string {
     const definer = this.#definer;
-    if (definer === undefined) return this.#session.settings.user;
+    // Policies, ALTER ROLE and COMMIT PREPARED compare this name.
+    if (definer === undefined) return this.replacedRole === undefined ? this.#session.settings.user : DROPPED_ROLE;
     // roles/owner-by-serial: a function can wait until another role has the name.
     return this.catalog.isReplaced(definer) ? DROPPED_ROLE : definer.owner;
+  }
+
+  get replacedRole(): string | undefined {
+    const owner = this.#session.settings.user;
+    const ownerSerial = this.#assumed.get(owner) ?? 0;
+    return ownerSerial !== 0 && this.catalog.isReplaced({ owner, ownerSerial }) ? owner : undefined;
   }
 
   /** The schemas of `search_path`, in which `$user` is the current user. */
@@ -131,9 +138,7 @@ export class SessionRoles implements RoleRules, RoleClient {
     const { database } = this.#session;
     const known = this.#authorities.get(user);
     if (known?.scope.appliesPolicies === appliesPolicies && known.scope.database === database) return known;
-    const [assumed = 0, { serial = assumed } = {}] = [this.#assumed.get(user), roles.role(user)];
-    // A later role with the same name is another role.
-    const isReplaced = assumed !== 0 && assumed !== serial && user === this.#session.settings.user;
+    const isReplaced = user === this.replacedRole;
     const authority = new Authority({ roles, database, appliesPolicies }, isReplaced ? DROPPED_ROLE : user);
     if (this.#authorities.size >= AUTHORITIES_MAX) this.#authorities.clear();
     this.#authorities.set(user, authority);

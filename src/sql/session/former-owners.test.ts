@@ -188,3 +188,42 @@ test("a statement that waits for a lock does not continue as the new role", asyn
   await succeeds(holder, "rollback");
   expect(await memory.until(running)).toEqual(['42704 role "boss" was concurrently dropped']);
 });
+
+describe("a session that has assumed a former role", () => {
+  async function replaced(script = "select") {
+    const { admin, eve } = await setUp();
+    await succeeds(
+      admin,
+      `create table notes (author name, word text); grant all on notes to public;
+       alter table notes enable row level security; create policy own on notes using (author = current_user)`,
+    );
+    await succeeds(eve, "set role boss; prepare own as select word from notes; execute own");
+    await succeeds(admin, "drop role boss; create role boss login; insert into notes values ('boss', 'geheim')");
+    await succeeds(admin, script);
+    return { eve };
+  }
+
+  test.each(["password 'stolen'", "set search_path = evil"])("cannot alter the new role: %s", async (change) => {
+    const { eve } = await replaced();
+    expect(await eve.run(`alter role boss ${change}`)).toEqual(["42501 permission denied"]);
+  });
+
+  test("does not pass the policies of the new role", async () => {
+    const { eve } = await replaced();
+    expect(await eve.run("execute own")).not.toContain("geheim");
+    expect(await eve.run("select current_user, count(*) from notes")).toEqual([
+      expect.stringMatching(/^\(dropped.*0$/),
+    ]);
+  });
+
+  test("creates no objects", async () => {
+    const { eve } = await replaced();
+    for (const statement of [`create function f() ${FUNCTION}`, "create temp table t ()"])
+      expect(await eve.run(statement)).toEqual([expect.stringMatching(/^42704 /)]);
+  });
+
+  test("can assume the new role as its member", async () => {
+    const { eve } = await replaced("grant boss to eve");
+    expect(await eve.run("set role boss; execute own")).toEqual(["SET", "geheim"]);
+  });
+});

@@ -22,6 +22,8 @@ import { SqlError } from "../../sql-error.ts";
 export interface RoleClient {
   readonly login: string;
   readonly sessionUser: string;
+  /** The name of the role that the session has assumed, if it now belongs to a later role. */
+  readonly replacedRole: string | undefined;
   /** A guest, or a role that a guest has created. */
   readonly isGuest: boolean;
   /** Has the permission `users` of the cluster. */

@@ -122,14 +122,14 @@ export async function lockingRoles<T>(
 const droppedRole = (name: string): SqlError => new SqlError("42704", `role "${name}" was concurrently dropped`);
 
 /** A name that the catalog has already needs no lock: DROP ROLE finds it, and only this transaction can remove it. */
-function rolesAddedSince({ change, user, authority }: DdlContext, before: Catalog): ReadonlySet<string> {
+function rolesAddedSince({ change, user, roles }: DdlContext, before: Catalog): ReadonlySet<string> {
   const names = new Set<string>();
   if (change.catalog === before) return names;
   for (const object of change.catalog.objects()) {
     const old = before.objectOf(object.oid);
     if (old === object) continue;
-    // The role of SET ROLE has been replaced by another one with its name.
-    if (object.owner === user && old?.owner !== user && authority.user !== user) throw droppedRole(user);
+    const replaced = object.owner === user && old?.owner !== user ? roles.client.replacedRole : undefined;
+    if (replaced !== undefined && roles.catalog.role(user) === undefined) throw droppedRole(replaced);
     if (!isTemporary(object)) for (const name of rolesNamedBy(object)) names.add(name);
   }
   for (const object of before.objects()) {
