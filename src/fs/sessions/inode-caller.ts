@@ -14,6 +14,7 @@ export interface InodeAccess {
 }
 
 export interface InodeCaller {
+  /** The user's name. `#` and a serial may follow, which distinguish it from a later user of that name. */
   readonly user: string;
   readonly address: string;
   /** Fails with ACCESS_DENIED. Absent: the caller has every permission. */

@@ -23,6 +23,7 @@ import { encodeRow, readRow, sessionKey, slotKey } from "./session-keys.ts";
 /** What a session's row says about its client. */
 export interface SessionOwner {
   readonly bucket: string;
+  /** As in `InodeCaller`. */
   readonly user: string;
   /** As the client describes itself, for example by its host and mount point. */
   readonly client: string;

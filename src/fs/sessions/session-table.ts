@@ -142,7 +142,7 @@ export class SessionTable {
       const isInReserve = markers.length >= (1 - RESERVED_SHARE) * sessionsMax;
       const hasMost = own >= userSessionsMax || (isInReserve && own >= reservedSessionsMax);
       if (markers.length >= sessionsMax || hasMost) {
-        const who = hasMost ? `${user} has ${own}` : `the cluster has ${markers.length}`;
+        const who = hasMost ? `${nameOf(user)} has ${own}` : `the cluster has ${markers.length}`;
         const when = hasMost && own < userSessionsMax ? ` while the cluster has ${markers.length}` : "";
         const next = "unmount a file system, or see `althing fs session list`";
         throw new AlthingError("QUOTA_EXCEEDED", `Cannot open a session: ${who} sessions, the maximum${when}; ${next}`);
@@ -178,7 +178,7 @@ export class SessionTable {
     const { sessions, counts } = await this.#scan();
     if (sessions.length > 0) this.watch();
     return sessions
-      .map(({ id, data }) => ({ id, ...data, lockedFiles: counts.get(id) ?? 0 }))
+      .map(({ id, data }) => ({ id, ...data, user: nameOf(data.user), lockedFiles: counts.get(id) ?? 0 }))
       .sort((a, b) => a.openedMs - b.openedMs);
   }
 
@@ -225,7 +225,7 @@ export class SessionTable {
       this.#tracker.forget(id); // if the cluster rejects this write, it has rejected the heartbeats too
       if (!(await this.#rows.end(id, beat))) continue;
       open.delete(id);
-      const { bucket, user, client } = data;
+      const [{ bucket, client }, user] = [data, nameOf(data.user)];
       observer.observe({ type: "file-session-expired", level: "info", session: id, bucket, user, client });
     }
     for (const [id, marker] of markers) {
@@ -248,6 +248,9 @@ export class SessionTable {
     });
   }
 }
+
+/** Removes the serial from an `InodeCaller.user`. */
+const nameOf = (user: string): string => user.replace(/#.*/, "");
 
 async function markersIn(reader: RowReader): Promise<ReadonlyMap<string, Marker>> {
   const markers = new Map<string, Marker>();

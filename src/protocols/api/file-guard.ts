@@ -119,6 +119,11 @@ export class FileGuard {
     this.objects = objects;
   }
 
+  /** As `Authorizer.ownerOf`. */
+  ownerOf(principal: Principal): string {
+    return this.#http.access.ownerOf(principal);
+  }
+
   /** For an upload or download, which is aborted if its permission is revoked. Fails as `check` and `authorize` do. */
   async checkTransfer(
     response: ServerResponse,

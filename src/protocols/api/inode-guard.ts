@@ -17,7 +17,7 @@ import type { InodeAccess, InodeCaller } from "../../fs/sessions/inode-caller.ts
 import type { FileAccess, FileGuard } from "./file-guard.ts";
 
 export function inodeCaller(guard: FileGuard, request: IncomingMessage, principal: Principal): InodeCaller {
-  const { user, address } = principal;
+  const [user, { address }] = [guard.ownerOf(principal), principal];
   if (guard.hasAllFiles(principal)) return { user, address };
   const authorize = async (access: InodeAccess): Promise<void> => {
     const { action, bucket, key } = access;
@@ -30,8 +30,9 @@ export function inodeCaller(guard: FileGuard, request: IncomingMessage, principa
       for (const accesses of choicesOf({ ...access, action: "stat", isTree: false }))
         if (await guard.allows(request, principal, accesses)) throw error;
       // inode-guard/denial-reveals-nothing
-      const why = `the permissions of ${user} or the bucket's policy deny it; \`althing user show\` lists permissions`;
-      throw new AlthingError("ACCESS_DENIED", `Cannot use this path in the bucket ${bucket}: ${why}`);
+      const why = `the permissions of ${principal.user} or the bucket's policy deny it`;
+      const next = "`althing user show` lists permissions";
+      throw new AlthingError("ACCESS_DENIED", `Cannot use this path in the bucket ${bucket}: ${why}; ${next}`);
     }
   };
   const isWriter = async (bucket: string, key: string): Promise<boolean> =>

@@ -8,7 +8,7 @@
  */
 import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
-import { isWholeUser, type Principal } from "../../access/principal.ts";
+import type { Principal } from "../../access/principal.ts";
 import { toBase64 } from "../../base/base64.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import type { Database } from "../../database/database.ts";
@@ -51,7 +51,9 @@ export function snapshotRoutes(source: SnapshotSource): readonly ApiRoute[] {
     const data = (await rows.get(hold))?.data;
     if (data === undefined || access.isAdministrator(principal)) return data?.at;
     // A narrowed token, such as that of a task, has only the holds that it has created.
-    if (isWholeUser(principal, data.user) || data.scope === access.sessionOwnerOf(principal)) return data.at;
+    const own = access.sessionOwnerOf(principal);
+    const owner = principal.restrictions.length === 0 ? data.scope?.split(" ", 1)[0] : data.scope;
+    if (owner === own) return data.at; // not `data.user`, which a later user can have as its name
     throw access.denial(principal, "use the held snapshot", "it belongs to another user, or to another token");
   };
   const quota = new UserQuota(HOLDS_MAX);
