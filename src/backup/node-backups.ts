@@ -89,6 +89,7 @@ export class NodeBackups {
     const hasKeyspace = (): boolean => keyspace.tabletCount > 0;
     this.jobs = new BackupJobs({
       ...{ ports, time, rows, hasKeyspace },
+      isDiskFull: () => keyspace.service.isFull?.() === true,
       calendar: async () => (await load()).calendar,
       wakeRunner: () => {
         if (meta.leader !== undefined) calls.notify(meta.leader, CallService.backups, EMPTY_BYTES);

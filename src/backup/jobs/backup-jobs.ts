@@ -50,6 +50,7 @@ export interface BackupJobsOptions {
   readonly calendar: () => Promise<Calendar>;
   /** False: there are no rows, and reading them would create the keyspace. */
   readonly hasKeyspace: () => boolean;
+  readonly isDiskFull: () => boolean;
   /** Asks the leader of the meta group to read the rows. */
   readonly wakeRunner: () => void;
 }
@@ -204,6 +205,11 @@ export class BackupJobs {
   async #insert(tx: DatabaseTransaction<JsonCompatible>, row: JobRow): Promise<JobRow | undefined> {
     const jobs = await this.#rows.jobs(tx);
     if (jobs.some(({ id }) => id === row.id)) return undefined; // a retry
+    // A full disk admits the rows of jobs only so that running ones can end.
+    if (this.#options.isDiskFull()) {
+      const message = `Cannot start the ${row.kind}: the disk of a node is full; nothing was changed`;
+      throw backupError("DISK_FULL", message, "find the node with `althing status`, and free space on it");
+    }
     const other = jobs.find((job) => isActive(job) && job.target === row.target);
     if (other === undefined) tx.put(jobKey(row.id), row);
     return other;

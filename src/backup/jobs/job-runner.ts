@@ -3,7 +3,7 @@
  * history. All state is in rows, so a new leader continues where the previous one stopped.
  * Leaves  one job to `job-run.ts`.
  */
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { BackupJobs } from "./backup-jobs.ts";
@@ -116,7 +116,10 @@ export class JobRunner {
     // The metrics must show a failing schedule even if the writes below fail.
     if (this.#isLeader) this.state = { jobs, schedules, holds: held };
     if (held.length + schedules.length > 0 || jobs.some(isActive)) await time.sync();
-    const kept = await holds.maintain(held, jobs, schedules);
+    const kept = await holds.maintain(held, jobs, schedules).catch((error: unknown) => {
+      if (!hasCode(error, "DISK_FULL")) throw error;
+      return held; // a full disk rejects heartbeats, but the restore that has filled it must be able to stop
+    });
     if (this.#isLeader) this.state = { jobs, schedules, holds: kept };
     for (const [id, run] of running) await run.sync(jobs.find((job) => job.id === id));
     for (const job of jobs) if (isActive(job) && !running.some(([id]) => id === job.id)) await this.#takeOver(job.id);
