@@ -3,6 +3,9 @@
  *
  * backup-job/fenced. Every write of a job's rows checks that no other node has taken over the job since.
  * backup-job/resumable. A job is run again after an error, a crash or a change of leader. It finds its checkpoints.
+ * backup-job/retry-limit. A job fails after `retryMs` of errors. The limit restarts at a checkpoint, and when the job
+ *     comes further than all its attempts on this node. An attempt may need long to reach that point again, so its time
+ *     up to its last progress report does not count. Delays always count, so a job that never comes further fails.
  * backup-job/stops-cleanly. The decision to stop is stored before anything is removed, so a job never resumes on
  *     checkpoints whose files are gone.
  * backup-job/true-outcome. A job succeeds if it has published its work, even if a later step or attempt has failed. If
@@ -45,6 +48,8 @@ export interface RunningJob extends Pick<JobRow, "id" | "target" | "schedule" | 
 }
 
 export interface JobKind {
+  /** `doneBytes` is no estimate, and has a fixed upper bound. So a new maximum shows that the job has come further. */
+  readonly hasExactProgress?: boolean;
   /** Resolves with the job's result. It is called again after errors for which `isTransient` is true. */
   run(job: RunningJob): Promise<JsonCompatible>;
   /**
@@ -59,7 +64,7 @@ export interface JobRunOptions {
   readonly time: ClusterTime;
   readonly rows: BackupRows;
   readonly kind: () => Promise<JobKind>;
-  /** A job fails after this long with errors and without a checkpoint. */
+  /** backup-job/retry-limit */
   readonly retryMs: number;
 }
 
@@ -87,7 +92,11 @@ export class JobRun {
   readonly #abandoned = new AbortController();
   /** The job is abandoned or canceled. */
   readonly #stopped = new AbortController();
-  #retries: Retries | undefined;
+  /** backup-job/retry-limit. Undefined: there was no error since the limit restarted. */
+  #failing: { readonly retries: Retries; deadlineMs: number } | undefined;
+  #furthestBytes = 0;
+  /** The last progress report of the current call of `JobKind.run`. */
+  #reported: { readonly atMs: number; readonly doneBytes: number } | undefined;
   #progress: JobView["progress"] = null;
   #phaseStart = { atMs: 0, doneBytes: 0 };
   #error: JobError | null = null;
@@ -145,14 +154,24 @@ export class JobRun {
     const { ports, retryMs } = this.#options;
     const { signal } = this.#stopped;
     for (;;) {
+      const startMs = ports.clock.monotonicMs();
       try {
         return await kind.run(this.#job(signal));
       } catch (error) {
         if (!isTransient(error) || signal.aborted) throw error;
         this.#error = jobErrorOf(error);
         this.#isDirty = true;
-        this.#retries ??= new Retries(ports, { ...BACKOFF, timeoutMs: retryMs, signal });
-        if (!(await this.#retries.wait())) throw error;
+        // backup-job/retry-limit
+        const { atMs, doneBytes } = this.#reported ?? { atMs: startMs, doneBytes: 0 };
+        if (kind.hasExactProgress === true && doneBytes > this.#furthestBytes) {
+          this.#furthestBytes = doneBytes;
+          this.#failing = undefined;
+        }
+        const nowMs = ports.clock.monotonicMs();
+        if (this.#failing !== undefined) this.#failing.deadlineMs += atMs - startMs;
+        this.#failing ??= { retries: new Retries(ports, { ...BACKOFF, signal }), deadlineMs: nowMs + retryMs };
+        if (nowMs >= this.#failing.deadlineMs || !(await this.#failing.retries.wait())) throw error;
+        this.#reported = undefined;
       }
     }
   }
@@ -218,7 +237,7 @@ export class JobRun {
       },
       checkpoint: async (name, value) => {
         await transaction((tx) => tx.put([...stepsKey(id), name], value));
-        this.#retries = undefined;
+        this.#failing = undefined;
         this.#error = null;
       },
       progress: (progress) => this.#noteProgress(progress),
@@ -229,6 +248,9 @@ export class JobRun {
   #noteProgress(progress: JobProgress): void {
     const { phase, doneBytes, totalBytes } = progress;
     const nowMs = this.#options.ports.clock.monotonicMs();
+    // The first report of an attempt may only repeat what earlier ones have done.
+    if (this.#reported !== undefined && doneBytes > this.#reported.doneBytes) this.#error = null;
+    this.#reported = { atMs: nowMs, doneBytes };
     if (phase !== this.#progress?.phase || doneBytes < this.#phaseStart.doneBytes)
       this.#phaseStart = { atMs: nowMs, doneBytes };
     const [ms, bytes] = [nowMs - this.#phaseStart.atMs, doneBytes - this.#phaseStart.doneBytes];

@@ -4,6 +4,8 @@
  *
  * restore-job/fixed-time. The backup and the point in time are chosen before the job starts, so that all its attempts
  *     read the same rows, whatever backups are added meanwhile.
+ * restore-job/no-leak. Only its job can remove the staged data of a restore. So the cleanup has no time limit, and the
+ *     job stays `stopping` during an outage.
  */
 import { assert } from "../../base/assert.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
@@ -28,7 +30,8 @@ export interface RestorePoint {
 
 export type RestoreRequest = RestorePoint & RestoredObject;
 
-const CLEAN_UP = { initialDelayMs: 200, maxDelayMs: 10_000, timeoutMs: 600_000 };
+/** restore-job/no-leak */
+const CLEAN_UP = { initialDelayMs: 200, maxDelayMs: 10_000 };
 
 const requestOf = ({ request }: RunningJob): RestoreRequest => request as unknown as RestoreRequest; // from the route
 
@@ -48,6 +51,7 @@ export function restoreKind(env: BackupEnvironment): JobKind {
   assert(env.destinations !== undefined, "a node that accepts restores can run them");
   const { sql, buckets } = env.destinations;
   return {
+    hasExactProgress: true,
     run: async (job) => {
       const request = requestOf(job);
       const { backup, at } = request;
@@ -55,7 +59,6 @@ export function restoreKind(env: BackupEnvironment): JobKind {
       const chain = await (await BackupCollection.open(access)).chainFor({ id: backup, at: timestamp(at) });
       const source = new ChainRows(chain);
       const phase = "bucket" in request ? "files" : "rows";
-      let done = 0;
       const resultOf = ({ name, count, warnings }: RestoreSummary): JsonCompatible => ({
         ...{ backup, at, name, count },
         warnings: [...chain.warnings(), ...warnings],
@@ -67,21 +70,14 @@ export function restoreKind(env: BackupEnvironment): JobKind {
           if (!(await job.checkpoints()).has("result")) await job.checkpoint("result", resultOf(summary));
           await job.commit();
         },
-        progress: (doneBytes, totalBytes) => job.progress({ phase, doneBytes: (done = doneBytes), totalBytes }),
+        progress: (doneBytes, totalBytes) => job.progress({ phase, doneBytes, totalBytes }),
       };
-      try {
-        if (!("bucket" in request)) {
-          const { name, rows, warnings } = await (await sql()).restore(request, source, control);
-          return resultOf({ name, count: rows, warnings });
-        }
-        const { name, objects, warnings } = await restoreBucket(buckets, request, source, control);
-        return resultOf({ name, count: objects, warnings });
-      } catch (error) {
-        // An attempt that came further than all earlier ones restarts the time limit for retries.
-        const before = job.signal.aborted ? done : Number((await job.checkpoints()).get("furthest") ?? 0);
-        if (done > before) await job.checkpoint("furthest", done);
-        throw error;
+      if (!("bucket" in request)) {
+        const { name, rows, warnings } = await (await sql()).restore(request, source, control);
+        return resultOf({ name, count: rows, warnings });
       }
+      const { name, objects, warnings } = await restoreBucket(buckets, request, source, control);
+      return resultOf({ name, count: objects, warnings });
     },
     cleanUp: (job) =>
       retry(env.ports, { ...CLEAN_UP, signal: job.signal, retryIf: isTransient }, async () => {
