@@ -7,6 +7,8 @@
  *     the manifest names the same files as its successor, and neither deletes a file that the other one needs.
  * backup-job/published-stays. A job that fails after it has written its manifest keeps its backup, which only retention
  *     removes. Older chains may have expired because of it, and the next increment may continue it.
+ * backup-job/durable. An earlier attempt may have ended between the rename of `contents` or the manifest and the sync
+ *     of its directory. So a later one syncs these files. It does not rewrite them, which a target may forbid.
  * backup-job/meta-after-rows. The meta group is copied after the timestamp was taken. A transaction in the backup may
  *     depend on an etcd key, such as the revision of a lock, and that key is then in the backup too.
  */
@@ -93,7 +95,7 @@ class BackupRun {
   }
 
   async run(): Promise<BackupResult> {
-    return await this.#complete((await this.#collection.manifest(this.#job.id)) ?? (await this.#write()));
+    return await this.#complete((await this.#collection.durableManifest(this.#job.id)) ?? (await this.#write()));
   }
 
   /**
@@ -102,7 +104,7 @@ class BackupRun {
    */
   async cleanUp(): Promise<BackupResult | undefined> {
     const [job, collection] = [this.#job, this.#collection];
-    const manifest = this.#saved.has("discarded") ? undefined : await collection.manifest(job.id);
+    const manifest = this.#saved.has("discarded") ? undefined : await collection.durableManifest(job.id);
     if (manifest !== undefined) return await this.#complete(manifest);
     await job.checkpoint("discarded", true);
     await collection.remove(job.id);

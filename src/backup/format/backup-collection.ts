@@ -125,6 +125,13 @@ export class BackupCollection {
     return isBackupId(id) ? await this.#read(manifestSchema, manifestName(id)) : undefined;
   }
 
+  /** As `manifest`, but completes an interrupted `publish` (backup-job/durable). */
+  async durableManifest(id: string): Promise<Manifest | undefined> {
+    const manifest = await this.manifest(id);
+    if (manifest !== undefined) await this.access.target.sync(manifestName(id));
+    return manifest;
+  }
+
   /** Fails with DATA_CORRUPT if the files of the backup were removed. */
   async #ifComplete(manifest: Manifest, isParent: boolean): Promise<Manifest | undefined> {
     const { id } = manifest;
@@ -221,7 +228,8 @@ export class BackupCollection {
       stored.delete(`${folder}${name}`);
     }
     const hasContents = stored.delete(contentsName(manifest.id)); // of an earlier attempt (backup-job/same-files)
-    if (!hasContents) await this.#write(contentsName(manifest.id), contents);
+    if (hasContents) await target.sync(contentsName(manifest.id));
+    else await this.#write(contentsName(manifest.id), contents);
     await fence?.();
     await this.#write(manifestName(manifest.id), manifest);
     // The files of attempts that were repeated. A target that forbids deletions keeps them.

@@ -35,3 +35,12 @@ test("backup-target/bounded-reads: a huge file is rejected, and a part ends with
   expect(await target.get("small", { offset: 2, length: 2 ** 31 })).toEqual(Uint8Array.of(99));
   expect(await target.get("small", { offset: 4, length: 1 })).toEqual(new Uint8Array(0));
 });
+
+test("DirectoryTarget.sync() creates nothing, and fails if the directory is gone", async () => {
+  const directory = mkdtempSync(path.join(tmpdir(), "althing-target-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const target = new DirectoryTarget(directory);
+  await target.put("backups/a", Uint8Array.of(1));
+  await target.sync("backups/a");
+  await expect(target.sync("data/a")).rejects.toMatchObject({ code: "UNREACHABLE" });
+});

@@ -39,6 +39,15 @@ export class DirectoryTarget implements BackupTarget {
     return this.#limited("write to", () => this.#put(name, parts));
   }
 
+  /** `put` has synced the bytes and the parent directories before the rename. */
+  sync(name: string): Promise<void> {
+    return this.#limited("write to", () =>
+      syncDirectory(path.dirname(path.join(this.url, name))).catch((error: unknown) => {
+        throw this.#failure("write to", error);
+      }),
+    );
+  }
+
   get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
     return this.#limited("read", () => this.#get(name, part));
   }

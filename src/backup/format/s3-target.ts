@@ -33,6 +33,11 @@ export class S3Target implements BackupTarget {
     (await this.#send("write to", name, { method: "PUT", body: bytes, headers })).close();
   }
 
+  /** A visible object is durable. */
+  sync(): Promise<void> {
+    return Promise.resolve();
+  }
+
   async get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
     const headers = part === undefined ? {} : { range: `bytes=${part.offset}-${part.offset + part.length - 1}` };
     try {

@@ -32,6 +32,8 @@ export interface BackupTarget {
   readonly url: string;
   /** backup-target/atomic-put. The parts are no longer in use when it resolves. */
   put(name: string, ...parts: readonly Uint8Array[]): Promise<void>;
+  /** Makes a file durable that is visible although its `put` has not resolved. Does not write or create the file. */
+  sync(name: string): Promise<void>;
   /**
    * The file, or a part of it, which is shorter if the file ends earlier. The caller owns the bytes. Undefined: there
    * is no such file. May fail with DATA_CORRUPT (backup-target/bounded-reads).

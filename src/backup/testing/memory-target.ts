@@ -15,7 +15,7 @@ export const syncCodec = (random: Pick<Random, "bytes">): BackupCodec => ({
 });
 
 /** Called before each operation. It may delay the operation, or fail it. */
-export type TargetFault = (operation: "put" | "get" | "list" | "delete", name: string) => Promise<void> | void;
+export type TargetFault = (operation: "put" | "sync" | "get" | "list" | "delete", name: string) => Promise<void> | void;
 
 export class MemoryTarget implements BackupTarget {
   readonly url: string;
@@ -40,6 +40,10 @@ export class MemoryTarget implements BackupTarget {
   async put(name: string, ...parts: readonly Uint8Array[]): Promise<void> {
     await this.#before("put", name);
     this.files.set(name, concatBytes(parts));
+  }
+
+  sync(name: string): Promise<void> {
+    return this.#before("sync", name);
   }
 
   async get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
