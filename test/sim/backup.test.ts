@@ -8,7 +8,7 @@ import type { BackupChain } from "../../src/backup/format/backup-chain.ts";
 import { BackupCollection } from "../../src/backup/format/backup-collection.ts";
 import { jobCode } from "../../src/backup/job-code.ts";
 import { DAY_MS } from "../../src/backup/jobs/backup-jobs.ts";
-import { HistoryHolds } from "../../src/backup/jobs/history-holds.ts";
+import { HEARTBEAT_MS, HistoryHolds } from "../../src/backup/jobs/history-holds.ts";
 import { jobKey } from "../../src/backup/jobs/job-rows.ts";
 import type { JobView } from "../../src/backup/jobs/job-views.ts";
 import { NodeBackups } from "../../src/backup/node-backups.ts";
@@ -17,15 +17,20 @@ import { verifyChain } from "../../src/backup/verify-backup.ts";
 import { assert } from "../../src/base/assert.ts";
 import { hexOf } from "../../src/base/bytes.ts";
 import { AlthingError } from "../../src/base/errors.ts";
+import { nodeId } from "../../src/base/ids.ts";
 import { type Timestamp, timestamp } from "../../src/base/timestamp.ts";
 import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import { holdRows, newSnapshot, rowsAt } from "../../src/database/held-snapshot.ts";
+import { collected } from "../../src/database/testing/memory-database.ts";
+import { byteValues } from "../../src/database/value-codec.ts";
+import type { ObjectStore } from "../../src/fs/objects/object-store.ts";
 import { nodeKernels } from "../../src/host/node-kernels.ts";
 import { type KeyRange, prefixRange } from "../../src/keyspace/key-range.ts";
 import { RowKind } from "../../src/keyspace/runs/block.ts";
 import { segmentCursor } from "../../src/keyspace/runs/row-merge.ts";
 import { versionExportWorks } from "../../src/keyspace/version-export.ts";
+import { RowDiskSpace } from "../../src/node/tablets/full-disk.ts";
 import { sleep } from "../../src/ports/clock.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import type { Fault } from "../../src/sim/faults/faults.ts";
@@ -34,6 +39,7 @@ import { withReaders } from "../../src/sim/sim-reader.ts";
 import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
 import { fakeRandom } from "../../src/sim/testing/fake-ports.ts";
 import { SqlRestore } from "../../src/sql/restore/sql-restore.ts";
+import { StagedRows } from "../../src/sql/restore/staged-rows.ts";
 import { LocalSqlServer } from "../../src/sql/session/sql-server.ts";
 import { defaultBatchSizes } from "../../src/sql/storage/batch-sizes.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
@@ -124,6 +130,14 @@ class World {
       if (job.finishedAtMs !== null) return job;
       assert(client.nowMs - startMs < 120_000, "the job ends", job);
     }
+  }
+
+  /** Backs up the cluster, and returns a function that starts a restore from that backup. */
+  async restorerOf(client: Client, object: object): Promise<() => Promise<string>> {
+    const { id: backup } = await this.backUp(client, "full");
+    const { at } = await (await this.open()).chainFor({});
+    const request = { backup, at, ...object };
+    return async () => (await this.call(client, ({ jobs }) => jobs.submit("restore", TARGET, request, SECRETS))).id;
   }
 
   sql(client: Client, text: string): Promise<unknown> {
@@ -439,6 +453,155 @@ test("a restore succeeds if the target is lost after it was published (backup-jo
     expect(await world.sql(client, "table u")).toEqual(await world.sql(client, "table t"));
   });
   await world.run(2, { ...calm, loads: [story] });
+});
+
+const TABLE = { database: "althing", table: { schema: "public", name: "t" }, newName: "u" };
+const outage = (): AlthingError => new AlthingError("UNREACHABLE", "Cannot reach it");
+
+test.each([
+  ["table", "failed"],
+  ["bucket", "canceled"],
+])("the restore of a %s ends as %s on a full disk, and removes its data", async (type, state) => {
+  const world = new World();
+  using isFull = vi.spyOn(RowDiskSpace.prototype, "isFull", "get");
+  using abandon = vi.spyOn(SqlRestore.prototype, "abandon");
+  const { load } = StagedRows.prototype;
+  using loading = vi.spyOn(StagedRows.prototype, "load");
+  const story = storyOf(async (client) => {
+    await world.sql(client, "create table t as select 1 as n");
+    await world.call(client, async (_, { node }) => {
+      const objects = node.files?.objects ?? expect.unreachable();
+      await objects.createBucket("photos", { owner: "" });
+      const about = { etag: "etag", headers: {}, metadata: {}, tags: {} };
+      for (const key of ["a/b", "c", "last"])
+        await objects.put({ bucket: "photos", key, content: { type: "inline", bytes: KEY }, ...about });
+      const stores = Object.getPrototypeOf(objects) as ObjectStore; // of all nodes
+      const { put } = stores;
+      const spy = vi.spyOn(stores, "put").mockImplementation(function (this: ObjectStore, object) {
+        return object.key === "last" ? Promise.reject(outage()) : put.call(this, object);
+      });
+      onTestFinished(() => spy.mockRestore());
+    });
+    const restore = await world.restorerOf(client, type === "table" ? TABLE : { bucket: "photos", newName: "copy" });
+    // The disk fills after the restore has begun to stage its data.
+    loading.mockImplementationOnce(async function (this: StagedRows, ...call) {
+      await client.sleep(8_000);
+      return await load.apply(this, call);
+    });
+    const id = await restore();
+    await client.sleep(5_000);
+    isFull.mockReturnValue(true);
+    await client.sleep(HEARTBEAT_MS); // the heartbeat of the backup's hold is rejected
+    if (state === "canceled") {
+      // The next leader takes over the job.
+      await world.call(client, async (_, { node: { group } }) => {
+        if (!group.isLeader) throw outage();
+        await group.transferLeader(nodeId(1 + (group.nodeId % 3)));
+      });
+      await world.call(client, ({ jobs }) => jobs.cancel(id));
+    }
+    expect(await world.ended(client, id)).toMatchObject({ state });
+    if (type === "table") expect(abandon).toHaveLastResolvedWith(true);
+    await world.call(client, async ({ jobs }, { database }) => {
+      const buckets = await collected(database.withValues(byteValues, "reserved").scan({ prefix: ["fs", "b"] }));
+      expect(buckets.map(([key]) => key.at(-1))).toEqual(["photos"]);
+      await expect(database.put("account/01", 1)).rejects.toMatchObject({ code: "DISK_FULL" });
+      await expect(jobs.submit("backup", TARGET, {}, SECRETS)).rejects.toMatchObject({ code: "DISK_FULL" });
+    });
+    isFull.mockReturnValue(false);
+  });
+  await world.run(2, { ...calm, loads: [story], durationMs: state === "failed" ? 85_000 : 50_000 });
+});
+
+/** Runs a restore whose attempts are `attempt`, on one node. `advance` reports one more byte every ten seconds. */
+async function scriptedRestore(
+  durationMs: number,
+  attempt: (number: number, advance: (bytes: number) => Promise<void>, env: NodeBackups["env"]) => Promise<void>,
+): Promise<JobView | undefined> {
+  const world = new World();
+  let ended: JobView | undefined;
+  using spy = vi.spyOn(SqlRestore.prototype, "restore");
+  const story = storyOf(async (client) => {
+    const restore = await world.restorerOf(client, TABLE);
+    const env = await world.call(client, async (backups) => backups.env);
+    spy.mockImplementation(async (_request, _source, control) => {
+      const advance = async (bytes: number): Promise<void> => {
+        for (let done = 1; done <= bytes; done++) {
+          await client.sleep(10_000);
+          control.progress(done, 100);
+        }
+      };
+      await attempt(spy.mock.calls.length, advance, env);
+      return { name: "u", rows: 0, warnings: [] };
+    });
+    const id = await restore();
+    await client.sleep(durationMs - 10_000);
+    ended = await world.call(client, ({ jobs }) => jobs.get(id));
+  });
+  await world.run(2, { ...calm, nodes: 1, loads: [story], durationMs });
+  return ended;
+}
+
+test("a restore shows its last error only until it advances again", async () => {
+  const errors: (string | undefined)[] = [];
+  await scriptedRestore(60_000, async (number, advance, { rows }) => {
+    if (number === 1) throw outage();
+    await advance(1);
+    errors.push((await rows.jobs()).at(-1)?.error?.code);
+    await advance(3);
+    errors.push((await rows.jobs()).at(-1)?.error?.code);
+  });
+  expect(errors).toEqual(["UNREACHABLE", undefined]);
+});
+
+test("a restore is retried after an error while it repeats earlier work (backup-job/retry-limit)", async () => {
+  const job = await scriptedRestore(170_000, async (number, advance) => {
+    if (number <= 2) await advance(9 - number); // longer than the limit
+    if (number <= 4) throw outage();
+  });
+  expect(job).toMatchObject({ state: "succeeded" });
+});
+
+test("a restore that came further has the full time for retries again (backup-job/retry-limit)", async () => {
+  const job = await scriptedRestore(140_000, async (number, advance, env) => {
+    // Two outages of 40 seconds. The second one also fails the next read of the job's rows.
+    if (number === 10) {
+      await advance(3);
+      vi.spyOn(env.rows.db, "scan").mockImplementationOnce(() => {
+        throw outage();
+      });
+    }
+    if (number < 14) throw outage();
+  });
+  expect(job).toMatchObject({ state: "succeeded" });
+});
+
+test("a restore that never comes further fails (backup-job/retry-limit)", async () => {
+  const job = await scriptedRestore(230_000, (_, advance) => advance(1).then(() => Promise.reject(outage())));
+  expect(job).toMatchObject({ state: "failed", error: { code: "UNREACHABLE" } });
+});
+
+test.each([
+  ["contents", "UNREACHABLE"],
+  ["backups/", "UNREACHABLE"],
+  ["backups/", "QUOTA_EXCEEDED"],
+] as const)("%s is synced if its put failed with %s after the rename (backup-job/durable)", async (part, code) => {
+  const world = new World();
+  const { put } = MemoryTarget.prototype;
+  const unsynced: string[] = [];
+  using _ = vi.spyOn(MemoryTarget.prototype, "put").mockImplementation(async function (this: MemoryTarget, ...call) {
+    await put.apply(this, call);
+    if (!call[0].includes(part)) return;
+    unsynced.push(call[0]);
+    throw new AlthingError(code, "Cannot sync the directory");
+  });
+  const synced: string[] = [];
+  world.fault = (operation, name) => void (operation === "sync" && synced.push(name));
+  const story = storyOf(async (client) => {
+    expect(await world.backUp(client, "full")).toMatchObject({ state: "succeeded" });
+  });
+  await world.run(2, { ...calm, nodes: 1, loads: [story] });
+  expect([unsynced.length, synced]).toEqual([1, unsynced]);
 });
 
 test("a manifest that arrives after its job has failed hides no other backup (backup/late-manifest)", async () => {
