@@ -32,7 +32,7 @@ export interface RunJobOptions {
   readonly sendKey?: boolean;
   /** Discards the completed tasks of an interrupted run. Use it if the functions read data that has changed. */
   readonly fresh?: boolean;
-  /** Tolerates an unreachable cluster as long as no path refers to it. */
+  /** If the cluster is unreachable, treats `BUCKET/FOLDER` as a local path instead of failing. */
   readonly clusterOptional?: boolean;
   readonly params?: Readonly<Record<string, string>>;
   /** The number of reduce tasks and output files, unless the job sets it. */

@@ -43,12 +43,15 @@ export async function run(context: CommandContext, file: string | undefined, opt
   const { output, env, signal } = context;
   const { input, param = [], executors, memory, taskTimeout } = options;
   const { urls, source, credentials } = endpointsOf(context, options);
+  // If a cluster that the user has named is down, the path of a bucket must not become a local path.
+  const hasProfile = (options.profile ?? env["ALTHING_PROFILE"] ?? "") !== "";
+  const isNamed = hasProfile || source === "--endpoints" || source === "ALTHING_ENDPOINTS";
   const startedMs = performance.now();
   const progress = new ProgressLine();
   const result = await runJobFile(programOf(file, options), {
     params: Object.fromEntries(param.map(paramOf)),
     endpoints: source === "the default" ? [] : urls,
-    clusterOptional: options.endpoints === undefined,
+    clusterOptional: !isNamed,
     env,
     credentials,
     network: options.network === true,
