@@ -71,7 +71,7 @@ export interface CopyKeys {
 const HOLE_BYTES_MAX = 5 * 2 ** 30;
 
 /** Before a copy reads its source: holes are free, so one request could otherwise write or digest terabytes. */
-export function checkHoles(content: Content, { from, to }: { readonly from: number; readonly to: number }): void {
+function checkHoles(content: Content, { from, to }: { readonly from: number; readonly to: number }): void {
   let [at, holeBytes] = [0, 0];
   for (const extent of content.type === "blobs" ? content.extents : []) {
     if (isHole(extent)) holeBytes += Math.max(0, Math.min(to, at + extent.byteCount) - Math.max(from, at));

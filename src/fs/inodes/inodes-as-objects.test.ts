@@ -101,6 +101,26 @@ it("multipart/bounded-extents: a copied part shares few extents, and does not re
     { blobBytes: 8 },
   ));
 
+it("multipart/bounded-extents: copied parts exceed neither the size of a part nor the extents of a file", () =>
+  inWorld(
+    async (world, paths) => {
+      const { store } = world;
+      const options = { headers: {}, metadata: {}, tags: {}, owner: "ada" };
+      const upload = { ...world.nameOf("copy"), uploadId: await store.startUpload(world.nameOf("copy"), options) };
+      const copy = (partNumber: number) => store.copyPart(world.nameOf("sparse"), { ...upload, partNumber });
+      const file = await paths.create("sparse");
+      await paths.write(file, ...Array.from({ length: 8 }, (_, i) => [2 * i + 1, "x"] as const));
+      const parts = (await Promise.all([1, 2, 3].map(copy))).map(({ partNumber, etag }) => ({ partNumber, etag }));
+      await paths.truncate(file, 5 * 2 ** 30 + 1);
+      expect(await outcomeOf(copy(4))).toBe("REQUEST_TOO_LARGE");
+      expect(await outcomeOf(store.completeUpload(upload, parts))).toBe("REQUEST_TOO_LARGE");
+      await store.completeUpload(upload, parts.slice(1));
+      expect(await paths.read("copy")).toBe("\0x".repeat(16));
+      await expectAllFreed(world);
+    },
+    { blobBytes: 8, partBytesMin: 5, fileExtentsMax: 40 },
+  ));
+
 it("appends reach every link, leave a hole alone, and are rejected for a symbolic link", () =>
   inWorld(
     async (world, paths) => {

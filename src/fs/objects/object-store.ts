@@ -17,6 +17,8 @@ import type { BucketLock, Retention, VersionLock } from "./retention.ts";
 
 /** The parts of a multipart upload, as in S3. */
 export const PARTS_MAX = 10_000;
+/** The size of a part, or of an object that one request writes, as in S3. */
+export const PUT_BYTES_MAX: number = 5 * 1024 ** 3;
 /** The size of an object, as in S3. */
 export const OBJECT_BYTES_MAX: number = 5 * 1024 ** 4;
 

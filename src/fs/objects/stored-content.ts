@@ -79,11 +79,11 @@ export interface Assembled<C> {
 
 export class Layouts {
   readonly blobs: SharedBlobs;
+  readonly fileExtentsMax: number;
   readonly #newId: () => string;
   readonly #clock: StepClock;
   readonly #extentsMax: number;
   readonly #rowExtents: number;
-  readonly #fileExtentsMax: number;
   readonly #loading = new Map<string, Promise<Assembled<readonly Extent[]>>>();
   readonly #known = new Map<string, Assembled<readonly Extent[]>>();
   #knownExtents = 0;
@@ -100,14 +100,14 @@ export class Layouts {
     this.#newId = newId;
     this.#clock = clock;
     this.#extentsMax = limits.extentsMax ?? EXTENTS_MAX;
-    this.#fileExtentsMax = limits.fileExtentsMax ?? FILE_EXTENTS_MAX;
+    this.fileExtentsMax = limits.fileExtentsMax ?? FILE_EXTENTS_MAX;
   }
 
   /** layout/bounded-extents. Why a change must be rejected. One that adds no extent never is. */
   excessOf(before: StoredContent, after: StoredContent): string | undefined {
-    if (extentCountOf(after) <= Math.max(this.#fileExtentsMax, extentCountOf(before))) return undefined;
+    if (extentCountOf(after) <= Math.max(this.fileExtentsMax, extentCountOf(before))) return undefined;
     const next = "write larger ranges, or rewrite the file from start to end";
-    return `it would have more than ${this.#fileExtentsMax} extents and holes; nothing was changed; ${next}`;
+    return `it would have more than ${this.fileExtentsMax} extents and holes; nothing was changed; ${next}`;
   }
 
   /** Returns the content to store in a version's row. A long list moves into its own rows. */

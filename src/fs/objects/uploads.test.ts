@@ -188,6 +188,24 @@ describe("an upload", () => {
     expect(checksum?.value).toBe(sumOf("crc32c", utf8("3456789abc01234yz")));
   });
 
+  test("has the same copied part after a retry, and may end with a copy of an empty object", async () => {
+    const world = new Upload();
+    await world.begin();
+    await world.until(world.put("long", "0123456789abcdef"));
+    await world.until(world.put("empty", ""));
+    const copy = async (partNumber: number, key: string) => {
+      const { etag } = await world.until(world.store.copyPart(world.nameOf(key), { ...world.upload, partNumber }));
+      return { partNumber, etag };
+    };
+    const replaced = await copy(1, "long");
+    await world.until(world.put("long", "fedcba9876543210"));
+    const chosen = [await copy(1, "long"), await copy(2, "empty")];
+    expect(chosen[0]).not.toEqual(replaced);
+    await copy(1, "long"); // an earlier attempt that ends late
+    await world.until(world.store.completeUpload(world.upload, chosen));
+    expect(await world.text("a")).toBe("fedcba9876543210");
+  });
+
   test("of 5 TiB fits into the limits of the database, and a copy of it is small", async () => {
     const world = new ObjectWorld({ tuning: {} });
     await world.bucket();

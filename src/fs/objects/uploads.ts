@@ -14,7 +14,7 @@
  *     stored. Before that they may have been merged with others, or the object may have been deleted and put again with
  *     the same bytes.
  * multipart/bounded-extents. A part of a fragmented file gets new blobs. Otherwise its extents might not fit into its
- *     row, nor those of 10,000 such parts into the memory of the completion.
+ *     row. The completion keeps only the extents of the chosen parts, and no more than a file may have.
  * multipart/stepwise-removal. The rows of parts are removed in steps after the upload's own row, because there may be
  *     10,000. By then they no longer count as references.
  * multipart/parts-counted. Parts count in the bytes of their bucket, and so in its quota, until they become an object
@@ -25,7 +25,7 @@ import { toBase64 } from "../../base/base64.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
 import { extentsAround } from "../contents/extent-steps.ts";
-import { checkHoles, reencrypt } from "../encryption/encrypted-writes.ts";
+import { reencrypt } from "../encryption/encrypted-writes.ts";
 import { type DigestSeal, isCustomerMark } from "../encryption/object-encryption.ts";
 import { NameTree } from "../namespace/name-tree.ts";
 import type { RowReader } from "../namespace/transaction-rows.ts";
@@ -52,6 +52,7 @@ import {
   ObjectStoreError,
   PARTS_MAX,
   type PartInfo,
+  PUT_BYTES_MAX,
   type UploadInfo,
   type UploadName,
 } from "./object-store.ts";
@@ -202,7 +203,7 @@ export class Uploads {
     { range, ...source }: Parameters<ObjectStore["copyPart"]>[0],
     upload: Parameters<ObjectStore["copyPart"]>[1],
   ): Promise<PartInfo | "blobs-replaced"> {
-    const { reads, versions, contents, blobBytes, partBytesMin, newId, kernels, encryption } = this.#parts;
+    const { reads, versions, contents, blobBytes, partBytesMin, kernels, encryption } = this.#parts;
     const { partNumber } = upload;
     checkPartNumber(partNumber);
     const { row, content, header } = await reads.submit({
@@ -220,9 +221,13 @@ export class Uploads {
     });
     const size = content.type === "inline" ? content.bytes.length : content.byteCount;
     const { from, to } = range ?? { from: 0, to: size };
-    if (from >= to || to > size) {
+    if (range !== undefined && (from >= to || to > size)) {
       const why = `bytes ${from} to ${to} are not in the source, which has ${size}`;
       throw new ObjectStoreError("invalid-part", `Cannot copy a part: ${why}`);
+    }
+    if (to - from > PUT_BYTES_MAX) {
+      const why = `it would have ${to - from} bytes, and at most ${PUT_BYTES_MAX} are allowed; copy a smaller range`;
+      throw new ObjectStoreError("object-too-large", `Cannot copy a part: ${why}`);
     }
     const { customerKey } = source;
     encryption.keyOf(row.attributes.encryption, customerKey, source.key);
@@ -235,8 +240,8 @@ export class Uploads {
       return await this.putPart(upload, { ...copy, partNumber, encryption: key });
     }
     const extents = cutExtents(around.extents, around, blobBytes);
-    if (header.checksum !== undefined) checkHoles(content, { from, to });
-    const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]); // the bytes were not read
+    // The bytes are not read. A request that is repeated, and that its first attempt may overtake, has the same ETag.
+    const etag = etagOfParts(kernels, [{ byteCount: 0, etag: `${upload.uploadId} ${row.etag} ${from} ${to}` }]);
     const checksum =
       header.checksum && (await this.#sum(contents.read(content, from, to, customerKey), header.checksum));
     const part = { partNumber, etag, encryption: key, ...(checksum !== undefined && { checksum }) };
@@ -293,12 +298,8 @@ export class Uploads {
         const hasSums =
           (header.checksum ?? declared ?? chosen.find((part) => part.checksum !== undefined)) !== undefined;
         const seal = await this.#sealOf(mark, upload, hasSums);
-        const all = new Map<number, StoredPart>();
-        for await (const [key, value] of work.rows.scan(partsOf(upload.uploadId))) {
-          const number = key.at(-1) as number; // `partKey` ends in it
-          all.set(number, seal.open(decodePart(number, value)));
-        }
-        const parts = this.#chosenParts(chosen, all);
+        const { named, unused } = await this.#readParts(work, upload, chosen, seal);
+        const parts = this.#chosenParts(chosen, named);
         const checksum = this.#checkedSum(header, parts, declared);
         const extents = parts.flatMap((part) => part.extents);
         await this.#count(work, upload, -bytesIn(extents));
@@ -316,11 +317,38 @@ export class Uploads {
           uploadId: upload.uploadId,
         };
         const row = await versions.add(work, target, version, conditions);
-        for (const { partNumber } of parts) all.delete(partNumber);
-        await this.#end(work, upload.uploadId, header, { bucket: upload.bucket, unused: [...all.keys()] });
+        await this.#end(work, upload.uploadId, header, { bucket: upload.bucket, unused });
         return seal.open({ ...resultOf(target.bucket, row), ...checksumIn(row) });
       },
     });
+  }
+
+  /** multipart/bounded-extents. `unused`: the numbers of the parts that are not chosen. */
+  async #readParts(
+    { rows }: QueuedChange,
+    { uploadId }: UploadName,
+    chosen: readonly ChosenPart[],
+    seal: DigestSeal,
+  ): Promise<{ readonly named: ReadonlyMap<number, StoredPart>; readonly unused: readonly number[] }> {
+    const { fileExtentsMax } = this.#parts.versions.layouts;
+    const numbers = new Set(chosen.map(({ partNumber }) => partNumber));
+    const named = new Map<number, StoredPart>();
+    const unused: number[] = [];
+    let extentCount = 0;
+    for await (const [key, value] of rows.scan(partsOf(uploadId))) {
+      const number = key.at(-1) as number; // `partKey` ends in it
+      if (!numbers.has(number)) {
+        unused.push(number);
+        continue;
+      }
+      const part = seal.open(decodePart(number, value));
+      named.set(number, part);
+      extentCount += part.extents.length;
+      if (extentCount <= fileExtentsMax) continue;
+      const why = `the object would have more than ${fileExtentsMax} extents; upload some parts instead of copying them`;
+      throw new ObjectStoreError("object-too-large", `Cannot complete the upload: ${why}`);
+    }
+    return { named, unused };
   }
 
   /** As in S3, an upload with SSE-C can be listed and completed without its key, unless checksums are needed. */

@@ -12,7 +12,7 @@ import type {
   ObjectStore,
   StoredObject,
 } from "../../fs/objects/object-store.ts";
-import { ObjectStoreError } from "../../fs/objects/object-store.ts";
+import { ObjectStoreError, PUT_BYTES_MAX } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { field, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
@@ -22,7 +22,6 @@ import { customerKeyOf, encryptionHeaders, markHeaders, namesKey, requestedKey }
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
-import { PUT_BYTES_MAX } from "./object-operations.ts";
 import { type S3Context, type S3Request, type S3Response, versionOf, xmlResponse } from "./s3-request.ts";
 
 /** A concurrent writer may change the source during a copy; after this many attempts the client gets the error. */

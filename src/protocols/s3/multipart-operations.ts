@@ -12,6 +12,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   PARTS_MAX,
+  PUT_BYTES_MAX,
   type UploadInfo,
   type UploadName,
 } from "../../fs/objects/object-store.ts";
@@ -36,7 +37,7 @@ import { bareEtag, requiredTime, writeConditions } from "./conditions.ts";
 import { customerKeyOf, encryptionHeaders, markHeaders, requestedKey } from "./encryption.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
-import { PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
+import { storeBody } from "./object-operations.ts";
 import {
   locationOf,
   nameOf,

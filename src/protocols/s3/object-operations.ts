@@ -11,6 +11,7 @@ import {
   type NewObject,
   type ObjectInfo,
   PARTS_MAX,
+  PUT_BYTES_MAX,
   type StoredObject,
 } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
@@ -35,8 +36,6 @@ import {
 } from "./s3-request.ts";
 import { readTags, tagsDocument } from "./tags.ts";
 
-/** The largest object that one request may write; larger ones are uploaded in parts. */
-export const PUT_BYTES_MAX: number = 5 * 1024 ** 3;
 const LISTED_PARTS_MAX = 1_000;
 const XML_BYTES_MAX = 64 * 1024;
 

@@ -4,7 +4,7 @@
  * Source  "POST Object" and "Browser-based uploads using POST" of the Amazon S3 API reference.
  */
 import { withKey } from "../../fs/encryption/encrypted-writes.ts";
-import type { BucketSettings } from "../../fs/objects/object-store.ts";
+import { type BucketSettings, PUT_BYTES_MAX } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { field, plainDocument } from "../aws/xml-writer.ts";
@@ -13,7 +13,7 @@ import { checksumHeaders } from "./checksums.ts";
 import { encryptionHeaders, requestedKey } from "./encryption.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
-import { PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
+import { storeBody } from "./object-operations.ts";
 import { checkPostPolicy } from "./post-policy.ts";
 import {
   type ByteSource,
