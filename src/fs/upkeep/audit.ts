@@ -24,7 +24,7 @@ import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { INDEX_PARTS } from "../../storage/blobs/blob-index.ts";
 import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
 import { settledIn } from "../contents/blob-ids.ts";
-import { type SessionProgress, slotOfBlob } from "../contents/blob-nodes.ts";
+import { BLOB_SLOTS, type SessionProgress, slotOfBlob } from "../contents/blob-nodes.ts";
 import { blobCount } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
 import { blobOfPiece } from "../erasure/shard-ids.ts";
@@ -78,9 +78,11 @@ export interface AuditResult {
   readonly undecided: ReadonlySet<number>;
   /** The unreferenced copies and shards of these sessions. */
   readonly undecidedPieces: readonly BlobId[];
+  /** Intact copies that other nodes should have instead, and that may still get their first reference. */
+  readonly unsettled: readonly BlobId[];
   /** Referenced blobs that other nodes should have instead. */
   readonly surplus: readonly BlobId[];
-  /** There are more orphans or surplus replicas than fit into their lists. */
+  /** There are more orphans, unsettled copies or surplus replicas than fit into their lists. */
   readonly hasMore: boolean;
 }
 
@@ -135,6 +137,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
   for await (const page of references()) for (const extent of page) await note(extent);
   const orphans: BlobId[] = [];
   const undecidedPieces: BlobId[] = [];
+  const unsettled: BlobId[] = [];
   const surplus: BlobId[] = [];
   let orphanBytes = 0;
   let hasMore = false;
@@ -150,7 +153,11 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
         if (orphans.length < listMax) orphans.push(piece);
         else hasMore = true;
         orphanBytes += bodyBytes;
-      } else if (live.has(id.session) && settled.get(id.session) === undefined) {
+      } else if (live.has(id.session)) {
+        const canMove = slot < BLOB_SLOTS && !mustHave(slot) && store.isIntact(piece);
+        if (canMove && unsettled.length < listMax) unsettled.push(piece);
+        else if (canMove) hasMore = true;
+        if (settled.get(id.session) !== undefined) continue;
         undecided.add(id.session);
         if (undecidedPieces.length < listMax) undecidedPieces.push(piece);
       }
@@ -172,6 +179,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
     orphanBytes,
     undecided,
     undecidedPieces,
+    unsettled,
     surplus,
     hasMore,
   };

@@ -2,10 +2,11 @@
  * The replication report for operators: whether all files are fully replicated, and whether a node may leave.
  *
  * blob-upkeep/safe-removal. A node may leave only if it has no blobs, or if it owns no slot and every owner has audited
- *     its disk under the current slot table and lacks nothing. This includes the owners of shards. While a backup
- *     holds the blobs, a node that responds must also have handed over its own copies and shards
- *     (blob-upkeep/held-handover, `held-repair.ts`). The only owner of a slot never leaves, even if it is empty: a blob
- *     that is written during the removal would be lost.
+ *     its disk under the current slot table and lacks nothing. This includes the owners of shards. A node that
+ *     responds must also have handed over its own copies (blob-upkeep/unsettled-handover, blob-upkeep/held-handover),
+ *     and its shards while a backup holds the blobs (`held-repair.ts`). The only owner of a slot never leaves, even if
+ *     it is empty: a blob that is written during the removal would be lost. Neither does a node whose absent disk may
+ *     have only copies: no other node accepts that disk.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -54,6 +55,10 @@ export class FilesReporter {
       );
     if ((await sessionCount()) === 0) return;
     const [own] = await this.#statesOf([leaving]);
+    if (placement.copiesNeeded === 1 && (own?.state?.absentDisks ?? 0) > 0) {
+      const next = "bring it back, or remove it from `blobDirs` and restart the node";
+      throw rejection(`a disk that has failed or is not mounted may have the only copies of files; ${next}`);
+    }
     if (own?.state?.blobs === 0) return;
     const owners = new Set(slotOwners.flat());
     for (const node of (await erasure?.shardNodes()) ?? []) owners.add(node);
@@ -74,10 +79,13 @@ export class FilesReporter {
     }
     if (own?.state === undefined || owners.size < placement.copiesNeeded) return; // its copies cannot move
     const { auditedVersion, surplus, converting } = own.state;
-    if ((auditedVersion !== placement.version || surplus + converting > 0) && (await holds()).length > 0)
+    const hasCopies = auditedVersion !== placement.version || surplus > 0;
+    if ((hasCopies || converting > 0) && (await holds()).length > 0)
       throw rejection(
         "it is still moving contents that the next backup may need; try again in a few minutes, or after that backup",
       );
+    const next = "try again in a few minutes; if its disk is too full for that, stop the node first";
+    if (hasCopies) throw rejection(`it is still moving its copies of files to other nodes; ${next}`);
   }
 
   #statesOf(nodes: readonly NodeId[]): Promise<readonly NodeCopies[]> {

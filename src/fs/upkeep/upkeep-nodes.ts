@@ -22,6 +22,8 @@ export interface UpkeepState {
   readonly bytes: number;
   /** Replicas with wrong checksums that have not been replaced yet. */
   readonly damaged: number;
+  /** Disks of `blobDirs` that have failed or are not mounted. No other count includes their blobs. */
+  readonly absentDisks: number;
   /** Blobs that this node should have but still lacks. Other nodes have them. */
   readonly missing: number;
   /** Blobs that files need and no node has intact. */

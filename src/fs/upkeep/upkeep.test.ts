@@ -23,6 +23,7 @@ const ids = [1, 2, 3, 4].map(nodeId);
 class Site {
   readonly world = new BlobWorld(fakeKernels);
   readonly fetched: string[] = [];
+  absentDisks = 0;
   upkeep!: Upkeep;
   fetcher!: CopyFetcher;
 }
@@ -120,6 +121,7 @@ function start(self: NodeId, one: Site): void {
     isConnected: (node) => !silent.has(node),
     losses: () => 0,
     store: async () => one.world.store,
+    absentDisks: () => one.absentDisks,
     fetcher: one.fetcher,
     references: async function* () {
       yield named.slice(0, 1);
@@ -231,12 +233,12 @@ it("updates the metrics between audits", async () => {
 });
 
 describe("FilesReporter", () => {
-  const reporter = (): FilesReporter => {
+  const reporter = (copiesNeeded = 2): FilesReporter => {
     const placement = {
       version,
       owners: () => owners.map(nodeId),
       substitutes: () => [],
-      copiesNeeded: 2,
+      copiesNeeded,
       allNodes: ids,
     };
     const state = async (node: NodeId): Promise<UpkeepState> => {
@@ -290,10 +292,31 @@ describe("FilesReporter", () => {
     expect(placesOf(blob(1))).toEqual([]);
   });
 
+  it("blob-upkeep/unsettled-handover: contents that are committed after a removal have followed the drain", async () => {
+    live.add(7);
+    progress = [{ session: 7, nextSingle: 2, nextRun: FIRST_RUN, open: [1] }];
+    await put(1, blob(1));
+    await untilAudited();
+    [owners, version] = [[2, 3, 4], 2];
+    lagging.add(1);
+    await untilAudited();
+    expect(await rejection(1)).toMatch(/still moving its copies/);
+    lagging.clear();
+    for (let i = 0; i < 2; i++) await untilAudited();
+    expect([await rejection(1), placesOf(blob(1))]).toEqual(["removable", [2, 3, 4]]);
+  });
+
   it("blob-upkeep/held-handover: garbage that no backup holds is not moved", async () => {
     await put(4, blob(1));
     await untilAudited();
     expect([placesOf(blob(1)), site(1).fetched]).toEqual([[], []]);
+  });
+
+  it("blob-upkeep/safe-removal: a node stays while its absent disk may have only copies", async () => {
+    for (let i = 0; i < 2; i++) await untilAudited();
+    site(4).absentDisks = 1;
+    await expect(reporter(1).checkRemovable(nodeId(4))).rejects.toThrow("is not mounted may have the only copies");
+    expect(await rejection(4)).toBe("removable");
   });
 
   it("names an irreparable blob as the reason that a node stays", async () => {
@@ -467,6 +490,7 @@ describe("Upkeep", () => {
       live.add(9); // the audits under way have asked before
       for (const node of ids) await put(node, blob(5, 9));
     };
+    owners = [1, 2, 3, 4]; // or a later audit would move a copy (blob-upkeep/unsettled-handover)
     await untilAudited();
     expect(placesOf(blob(5, 9))).toEqual([1, 2, 3, 4]);
   });
@@ -520,6 +544,7 @@ describe("Upkeep", () => {
   });
 
   it("blob-upkeep/surplus: forgets a copy that waits for its owners when its file is deleted", async () => {
+    await site(4).world.store.delete([blob(0, 99)]); // it would wait too (blob-upkeep/unsettled-handover)
     await put(4, blob(1));
     name(blob(1));
     silent.add(3);

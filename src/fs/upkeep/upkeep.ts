@@ -17,6 +17,8 @@
  *     then.
  * blob-upkeep/held-handover. While a backup holds the blobs, a node that owns no slot treats its unreferenced copies as
  *     surplus. They may be the contents of deleted files, which the next increment needs after the node has left.
+ * blob-upkeep/unsettled-handover. It always treats the copies of uncommitted contents as surplus. No audit tells the
+ *     new owners about them, and their transaction may commit after the node has left.
  * blob-upkeep/end-old-sessions. A node ends its old sessions even if no client writes through it any more. Otherwise
  *     the blobs that its last process left would stay forever. It does so after all other work, because a full disk
  *     rejects the new session, and shards must still move off that disk.
@@ -68,6 +70,7 @@ export interface UpkeepOptions {
   /** How often a connection with another node has broken. */
   readonly losses: () => number;
   readonly store: () => Promise<StoredBlobs | undefined>;
+  readonly absentDisks?: () => number;
   readonly fetcher: Pick<CopyFetcher, "fetch" | "hasBacklog">;
   /** All blobs that metadata reference, at one snapshot. */
   readonly references: () => AsyncIterable<readonly Extent[]>;
@@ -103,8 +106,8 @@ const CHECK_MS = 60_000;
 const FIRST_VERSION = 1;
 /** How often the slot table is polled within `checkMs`. Draining a node waits for the audit that follows. */
 const POLLS = 12;
-/** How often a node checks within `checkMs` while buckets are erasure-coded. Encoding a blob takes several checks. */
-const ERASURE_CHECKS = 10;
+/** How often a node checks within `checkMs` while it encodes or hands over blobs. Both take several checks. */
+const BUSY_CHECKS = 10;
 /** A fraction of `checkMs`: a reader that got its extents just before the deletion has a second to register. */
 const READER_SHARE = 1 / 60;
 const AUDIT_EVERY_MS: number = 24 * 60 * 60_000;
@@ -134,6 +137,8 @@ export class Upkeep {
   #surplus: Pick<AuditResult, "surplus" | "version"> = { surplus: [], version: 0 };
   /** blob-upkeep/undecided-session: sessions and their nodes. */
   #undecided: ReadonlyMap<number, number> = new Map();
+  /** This node owned no slot at its last audit. */
+  #isDrained = false;
   /** blob-upkeep/second-audit. */
   #needsSecondAudit = false;
   /** blob-upkeep/disk-change: how many there have been, and how many the last complete audit has covered. */
@@ -163,8 +168,12 @@ export class Upkeep {
         if (hasFiles) await options.renewSession(); // blob-upkeep/end-old-sessions
         return isBusy === true ? "busy" : "idle";
       },
-      intervalMs: () =>
-        jittered(shards?.isActive === true || this.#converting > 0 ? checkMs / ERASURE_CHECKS : checkMs),
+      intervalMs: () => {
+        const isLeaving = this.#isDrained && this.#surplus.surplus.length > 0; // its removal waits
+        return jittered(
+          isLeaving || shards?.isActive === true || this.#converting > 0 ? checkMs / BUSY_CHECKS : checkMs,
+        );
+      },
       backlog: () => this.#missing.size + this.#surplus.surplus.length + this.#converting,
     });
     this.#metricsTask = new BackgroundTask(ports, {
@@ -219,12 +228,14 @@ export class Upkeep {
       converting: this.#converting,
       bytes: stats?.liveBytes ?? 0,
       damaged: stats?.damaged ?? 0,
+      absentDisks: this.#options.absentDisks?.() ?? 0,
       missing: this.#missing.size,
       lost: this.#lost,
       // Not the sum: the audit also finds the blobs that this node has released and a backup or a reader retains.
       orphanBytes: Math.max(this.#orphanBytes, this.#options.releasedBytes()),
       garbageBytes: stats === undefined ? 0 : stats.bytes - stats.liveBytes,
-      surplus: this.#surplus.surplus.length,
+      // blob-upkeep/safe-removal: also between the audits that list them in parts
+      surplus: this.#surplus.surplus.length || Number(this.#isDrained && this.#hasMore),
       auditedVersion: this.#auditedVersion,
       auditedMsAgo: this.#audited === undefined ? -1 : Math.round(clock.monotonicMs() - this.#audited.atMs),
     };
@@ -346,7 +357,9 @@ export class Upkeep {
       signal,
       shards,
     });
-    const held = slots.includes(true) ? [] : await this.#heldCopies(result.orphans);
+    this.#isDrained = !slots.includes(true);
+    // blob-upkeep/unsettled-handover
+    const unreferenced = this.#isDrained ? [...result.unsettled, ...(await this.#heldCopies(result.orphans))] : [];
     if (changes !== this.#diskChanges.count) return true; // blob-upkeep/disk-change
     const { missing, damaged, named, isTruncated, orphans, orphanBytes } = result;
     this.#missing.clear();
@@ -360,7 +373,7 @@ export class Upkeep {
     const counts = { named, missing: missing.length, lost: this.#lost, orphans: orphans.length, orphanBytes };
     const level = this.#lost > lostBefore ? "warn" : hasWork ? "info" : "debug"; // blob-upkeep/lost repeats audits
     ports.observer.observe({ type: "files-audited", level, ...counts, surplus: result.surplus.length, situation });
-    this.#surplus = { surplus: [...result.surplus, ...held], version: result.version };
+    this.#surplus = { surplus: [...result.surplus, ...unreferenced], version: result.version };
     this.#hasMore = result.hasMore;
     this.#undecided = new Map([...live].filter(([session]) => result.undecided.has(session)));
     await this.#deleteOrphans(result);

@@ -202,6 +202,7 @@ export class NodeFiles implements BlobExport {
       isConnected,
       losses: () => calls.losses,
       store,
+      absentDisks: () => local.disks.filter(({ state }) => state === "failed" || state === "waiting").length,
       fetcher: contents.fetcher,
       shards: erasure.upkeep,
       heldRepair,
