@@ -25,7 +25,8 @@
 
 import { assert } from "../base/assert.ts";
 import { BytesError, fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
-import { AlthingError } from "../base/errors.ts";
+import { Deferred } from "../base/deferred.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Incarnation, incarnation, logIndex, nodeId as nodeIdOf } from "../base/ids.ts";
 import { checkReadableVersion, supportedVersions, type VersionRange } from "../config/cluster-version.ts";
 import { type ConsensusEngine, consensusEngines } from "../config/node-config.ts";
@@ -34,7 +35,7 @@ import type { RemovedList } from "../group/peers/removed-nodes.ts";
 import type { Disk, DiskLock } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
 import { SALT_BOUND } from "../storage/wal/record-header.ts";
-import { readSmallFile, replaceFile } from "./small-files.ts";
+import { isTransientDiskError, readSmallFile, replaceFile } from "./small-files.ts";
 
 /** The format of everything in the directory, including keyspace rows. Earlier formats were never released. */
 export const DATA_FORMAT = 14;
@@ -72,6 +73,7 @@ export class StoredIdentity {
   readonly #disk: Disk;
   #current: Identity;
   #last: Promise<unknown> = Promise.resolve();
+  readonly #failed = new Deferred<unknown>();
 
   constructor(disk: Disk, identity: Identity) {
     this.#disk = disk;
@@ -80,6 +82,11 @@ export class StoredIdentity {
 
   get current(): Identity {
     return this.#current;
+  }
+
+  /** Resolves with the error of a failed disk, which must stop the node. The caller of that change may only retry. */
+  get failed(): Promise<unknown> {
+    return this.#failed.promise;
   }
 
   markJoined(): Promise<void> {
@@ -120,7 +127,9 @@ export class StoredIdentity {
     const change = this.#last.then(async () => {
       this.#current = await write(this.#current);
     });
-    this.#last = change.catch(() => undefined); // the caller gets the error
+    this.#last = change.catch((error: unknown) => {
+      if (hasCode(error, "DISK_FAILED") && !isTransientDiskError(error)) this.#failed.resolve(error);
+    });
     return change;
   }
 }

@@ -232,7 +232,7 @@ export class NodeRuntime {
     await peers.listen(config.peerListen);
     const parts = { identity: stored, floor, peers, lag, wal, recovery, registry, hasIntactLog, groups };
     const runtime = new NodeRuntime(ports, config, { ...parts, scope: scope.move() });
-    void watermarks.failed.then((error) => runtime.fail(error));
+    for (const { failed } of [watermarks, stored]) void failed.then((error) => runtime.fail(error));
     watermarks.reportTo(peers);
     try {
       await runtime.host.removeLeftovers();

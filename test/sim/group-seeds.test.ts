@@ -80,6 +80,8 @@ const found: readonly Run[] = [
   { variant: "leases", nodes: 5, seed: 1_152, durationMs: 20_000, consensus: "paxos" },
   // Rot damaged a batch 12 ms after its sync, during a crash. No log can detect this (sim-disk/rot-spares-tail).
   { variant: "storm", nodes: 3, seed: 6_459, durationMs: 20_000, consensus: "paxos" },
+  // A node continued after a failed sync of its identity file.
+  { variant: "sessions", nodes: 3, seed: 408_133, durationMs: 20_000, consensus: "raft" },
 ];
 
 async function run({ variant, nodes, seed, durationMs, consensus }: Run): Promise<ReadonlyMap<string, number>> {
