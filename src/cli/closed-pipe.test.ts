@@ -14,3 +14,17 @@ test.each(["EIO", "EPIPE"])("a server keeps its exit code if its last line fails
   const { status } = spawnSync(process.execPath, ["--input-type=module", "--eval", script]);
   expect(status).toBe(exitCodes.conflict);
 });
+
+test.each([
+  ["before", exitCodes.closedPipe],
+  ["after", exitCodes.conflict],
+])("a one-shot command does not report success if its output is closed %s its end", (when, expected) => {
+  const script = `
+    import { endOnClosedPipe } from ${urlOf("./closed-pipe.ts")};
+    import { runCommand } from ${urlOf("./context.ts")};
+    endOnClosedPipe();
+    const close = () => process.stdout.emit("error", Object.assign(new Error("closed"), { code: "EPIPE" }));
+    await runCommand("one-shot", {}, async () => (${when === "before"} && close(), "conflict"));
+    close();`;
+  expect(spawnSync(process.execPath, ["--input-type=module", "--eval", script]).status).toBe(expected);
+});

@@ -1,6 +1,7 @@
 /**
  * Handles EPIPE, as in `… | head -1`. A one-shot command exits quietly; a server continues, to close its files.
- * A server also continues after EIO, which a terminal returns once it is closed.
+ * A server also continues after EIO, which a terminal returns once it is closed. A command that has not finished exits
+ * as if by SIGPIPE, because its remaining statements or files are skipped.
  */
 import { exitCodes } from "./exit-codes.ts";
 
@@ -11,7 +12,7 @@ export function endOnClosedPipe(): void {
   const onError = (error: Error & { readonly code?: string }): void => {
     if (server.hasStarted && (error.code === "EPIPE" || error.code === "EIO")) return;
     if (error.code !== "EPIPE") throw error;
-    process.exit(exitCodes.success);
+    process.exit(process.exitCode ?? exitCodes.closedPipe);
   };
   process.stdout.on("error", onError);
   process.stderr.on("error", onError);

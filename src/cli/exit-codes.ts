@@ -1,4 +1,4 @@
-/** Scripts depend on these exit codes, so a meaning never changes. 130 is the shell's 128 + SIGINT. */
+/** Scripts depend on these exit codes, so a meaning never changes. The last are 128 + SIGINT and 128 + SIGPIPE. */
 export const exitCodes = {
   success: 0,
   failure: 1,
@@ -10,6 +10,7 @@ export const exitCodes = {
   unreachable: 7,
   timeout: 8,
   interrupted: 130,
+  closedPipe: 141,
 } as const;
 
 export type ExitName = keyof typeof exitCodes;
@@ -25,6 +26,7 @@ const meanings: Readonly<Record<ExitName, string>> = {
   unreachable: "no node is reachable",
   timeout: "timeout",
   interrupted: "interrupted",
+  closedPipe: "the output was closed before the command had finished",
 };
 
 /** The table that `--help` prints below the commands. */

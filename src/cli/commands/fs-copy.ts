@@ -49,14 +49,17 @@ class Transfer {
       if (!isNew) this.#unchanged++;
       this.#context.output.record({ ...record, copied: isNew });
     } catch (error) {
-      const isFileError =
-        error instanceof CliFailure ||
-        hasErrno(error) ||
-        (error instanceof AlthingError && "localPath" in error.details);
-      if (!isFileError || this.#context.signal.aborted) throw error;
-      this.#failed++;
-      this.#context.output.failure(toFailure(error));
+      this.fail(error);
     }
+  }
+
+  /** Reports the error of a local file or directory, and throws any other. */
+  fail(error: unknown): void {
+    const isFileError =
+      error instanceof CliFailure || hasErrno(error) || (error instanceof AlthingError && "localPath" in error.details);
+    if (!isFileError || this.#context.signal.aborted) throw error;
+    this.#failed++;
+    this.#context.output.failure(toFailure(error));
   }
 
   end(): ExitName {
@@ -91,6 +94,7 @@ export async function put(
     const transfer = new Transfer(context, connection, ["Storing", "stored"]);
     const { job } = transfer;
     const found: { readonly source: string; readonly to: string; readonly isFolder: boolean }[] = [];
+    const sourceOf = new Map<string, string>();
     for (const source of sources) {
       if (source === "-") {
         const { etag } = await files.write(target, counted(openStdin(), job.progress), { signal: context.signal });
@@ -105,7 +109,15 @@ export async function put(
         });
       }
       const name = source.endsWith("/") ? "" : path.basename(path.resolve(source));
-      found.push({ source, to: destinationPath(target, source === "." ? "" : name, isFolder), isFolder });
+      const to = destinationPath(target, source === "." ? "" : name, isFolder);
+      const other = isFolder ? undefined : sourceOf.get(to);
+      if (other !== undefined) {
+        throw new CliFailure("usage", `Cannot store both ${other} and ${source} as ${to}; no local file was stored`, {
+          next: "end the destination with /, or store files with the same name separately",
+        });
+      }
+      sourceOf.set(to, source);
+      found.push({ source, to, isFolder });
     }
     const counting = new AbortController();
     void measure(
@@ -117,7 +129,7 @@ export async function put(
     );
     const all = async function* (): AsyncGenerator<LocalFile, void, undefined> {
       for (const { source, to, isFolder } of found) {
-        if (isFolder) yield* filesIn(files, source, to, context);
+        if (isFolder) yield* filesIn(files, source, to, context, transfer);
         else yield { local: source, path: to };
       }
     };
@@ -142,14 +154,16 @@ async function* filesIn(
   folder: string,
   to: string,
   context: CommandContext,
+  transfer: Transfer,
 ): AsyncGenerator<LocalFile, void, undefined> {
   const existing = new Map<string, FileInfo>();
   for await (const entry of files.list(to, { delimiter: "/", signal: context.signal })) {
     if (entry.type === "file") existing.set(entry.path, entry);
   }
-  for (const entry of await readdir(folder, { withFileTypes: true })) {
+  const entries = await readdir(folder, { withFileTypes: true }).catch((error: unknown) => transfer.fail(error));
+  for (const entry of entries ?? []) {
     const [local, name] = [path.join(folder, entry.name), `${to}${entry.name}`];
-    if (entry.isDirectory()) yield* filesIn(files, local, `${name}/`, context);
+    if (entry.isDirectory()) yield* filesIn(files, local, `${name}/`, context, transfer);
     else if (isPartial(entry.name)) continue;
     else if (entry.isFile() || (entry.isSymbolicLink() && !(await isDirectoryLink(local)))) {
       yield { local, path: name, existing: existing.get(name) };

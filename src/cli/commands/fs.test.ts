@@ -1,7 +1,19 @@
 /** `althing fs` against a real protocol server over an object store in memory. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { link, mkdir, mkdtemp, open, readdir, readFile, readlink, rm, symlink, writeFile } from "node:fs/promises";
+import {
+  link,
+  mkdir,
+  mkdtemp,
+  open,
+  readdir,
+  readFile,
+  readlink,
+  rm,
+  stat,
+  symlink,
+  writeFile,
+} from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
@@ -168,6 +180,23 @@ test("get does not replace a link to a file descriptor, as /dev/stdout is when i
   expect(await readlink(at("stdout"))).toBe(`/dev/fd/${redirected.fd}`);
 });
 
+test("put rejects two files with one destination, and continues after a directory that it cannot read", async () => {
+  await mkdir(at("tree"));
+  await mkdir(Buffer.concat([Buffer.from(at("tree", "a")), Buffer.of(0xff)])); // not UTF-8
+  for (const name of ["b", "c"]) await writeFile(at("tree", name), name);
+  expect(await run("put", at("tree", "b"), at("tree", "c"), "box/both")).toMatchObject({ code: 2 });
+  expect(await run("cat", "box/both")).toMatchObject({ code: 4 });
+  expect(await run("put", "-r", at("tree"), "box")).toMatchObject({ code: 1 });
+  expect(await ok("ls", "box/tree/")).toMatch(/ b\n.* c\n$/);
+});
+
+test.each([0o400, 0o750])("download/keeps-mode: get replaces a file with the mode %i", async (mode) => {
+  await ok("append", "box/secret", "new");
+  await writeFile(at("secret"), "old", { mode });
+  await ok("get", "box/secret", at("secret"));
+  expect([await readFile(at("secret"), "utf8"), (await stat(at("secret"))).mode & 0o777]).toEqual(["new", mode]);
+});
+
 test("rm -r of a bucket that keeps data does not suggest itself", async () => {
   await ok("append", "box/a", "x");
   await ok("snapshot", "box", "monday");
@@ -232,6 +261,18 @@ describe("a folder", () => {
     expect(sent).toBeLessThan(20 * 1024 * 1024);
     expect((await readFile(at("out"))).equals(await readFile(at("site", "large")))).toBe(true);
     expect((await readdir(folder)).sort()).toEqual(["out", "site"]);
+  });
+
+  test("is complete after short writes to the local disk", async () => {
+    await ok("append", "box/log", "its ETag does not verify this text");
+    await using handle = await open(at("other"), "w");
+    const handles = Object.getPrototypeOf(handle) as { write(...args: [Uint8Array, number, number, number]): unknown };
+    const write = Reflect.get(handles, "write");
+    using _ = vi.spyOn(handles, "write").mockImplementation(function (this: typeof handles, bytes, from, count, to) {
+      return write.call(this, bytes, from, Math.min(count, 5), to);
+    });
+    await ok("get", "box/log", at("out"));
+    expect(await readFile(at("out"), "utf8")).toBe("its ETag does not verify this text");
   });
 
   test("download/own-partial-file is not written through a link that has the name of the partial file", async () => {

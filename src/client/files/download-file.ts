@@ -5,6 +5,7 @@
  *     `.althing-….part` in the same directory.
  * download/resumes. An interrupted download resumes. After its contents, the partial file has one byte per range, which
  *     is 1 if the range is complete. Its name depends on the ETag, so ranges of different versions are never mixed.
+ * download/keeps-mode. A file that is replaced keeps its permission bits, which also protect the partial file.
  * download/own-partial-file. That name is predictable, and the directory may be shared, as `/tmp` is. So a download
  *     resumes only in a regular file of its user that has no other name, and otherwise creates a new one.
  */
@@ -46,7 +47,9 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
     .digest("hex")
     .slice(0, 16);
   const partial = path.join(directory, `.althing-${id}.part`);
-  const handle = await openPartial(partial);
+  const replaced = await stat(local).catch(() => undefined);
+  const mode = replaced?.isFile() === true ? replaced.mode & 0o777 : undefined; // download/keeps-mode
+  const handle = await openPartial(partial, mode === undefined ? 0o666 : mode | 0o600);
   try {
     await fetchRanges(job, file, handle);
     await handle.truncate(size);
@@ -57,6 +60,8 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
         details: { localPath: local, next: "retry" },
       });
     }
+    // Some file systems have fixed permissions, and reject any change.
+    if (mode !== undefined && mode !== ((await handle.stat()).mode & 0o777)) await handle.chmod(mode);
   } finally {
     await handle.close();
   }
@@ -66,12 +71,12 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
 }
 
 /** download/own-partial-file. In a sticky directory, the removal of another user's file fails. */
-async function openPartial(partial: string): Promise<FileHandle> {
+async function openPartial(partial: string, mode: number): Promise<FileHandle> {
   const found = await lstat(partial).catch(() => undefined); // `open` reports the cause
   if (found?.isFile() === true && found.nlink === 1 && found.uid === (process.getuid?.() ?? found.uid))
     return await open(partial, constants.O_RDWR | constants.O_NOFOLLOW);
   if (found !== undefined) await unlink(partial);
-  return await open(partial, "wx+");
+  return await open(partial, "wx+", mode);
 }
 
 /** download/resumes */
@@ -99,7 +104,9 @@ async function fetchRanges(
       const to = Math.min(at + PART_BYTES, size);
       const { bytes } = await service.open({ path: of, from: at, to, ifMatch: etag }, { signal });
       for await (const chunk of bytes) {
-        await handle.write(chunk, 0, chunk.length, at);
+        // A disk that fills up causes a short write, and only the next one fails.
+        for (let done = 0; done < chunk.length; )
+          done += (await handle.write(chunk, done, chunk.length - done, at + done)).bytesWritten;
         at += chunk.length;
         progress.transferred(chunk.length);
       }

@@ -16,7 +16,8 @@ describe("--help", () => {
     expect([code, stderr]).toEqual([0, ""]);
     for (const word of ["dev", "node", "status", "doctor", "member", "backup", "restore", "kv", "demo", "sim"])
       expect(stdout).toMatch(new RegExp(`^  ${word}\\b`, "m"));
-    for (const exit of [0, 1, 2, 3, 4, 5, 6, 7, 8, 130]) expect(stdout).toMatch(new RegExp(`^ +${exit}  \\w`, "m"));
+    for (const exit of [0, 1, 2, 3, 4, 5, 6, 7, 8, 130, 141])
+      expect(stdout).toMatch(new RegExp(`^ +${exit}  \\w`, "m"));
   });
 
   // Start-up time can only be measured on a quiet machine. The number of loaded files can be checked on any.
