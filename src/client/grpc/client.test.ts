@@ -88,6 +88,12 @@ async function failureOf(call: Promise<unknown>): Promise<GrpcError> {
 
 const DEAD = "http://127.0.0.1:1";
 
+test("a call moves on from a node that stops during the handshake", async () => {
+  const settingsAndGoaway = Buffer.from("000000040000000000" + "000008070000000000" + "0000000000000000", "hex");
+  const stopping = await listen(createServer((socket) => socket.on("error", () => undefined).write(settingsAndGoaway)));
+  expect(await connect(stopping, await serve(answer(["hello"]))).unary(write, "x")).toBe("hello");
+});
+
 describe("one endpoint", () => {
   test("completes a unary call", async () => {
     const endpoint = await serve(answer(["hello"]));

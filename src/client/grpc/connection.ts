@@ -106,12 +106,12 @@ export class GrpcConnection {
           settle(() => reject(new Error("the connection was closed during the handshake"))),
         );
       });
+      session.setLocalWindowSize(WINDOW_BYTES); // throws if a GOAWAY has followed the SETTINGS
     } catch (error) {
       session.on("error", () => undefined);
       session.destroy();
       throw new GrpcError(grpcCode.unavailable, reasonOf(error), { progress: "not-sent", endpoint, cause: error });
     }
-    session.setLocalWindowSize(WINDOW_BYTES);
     return new GrpcConnection(endpoint, session, credentials);
   }
 

@@ -50,6 +50,8 @@ type Driver = Client & {
 type CopyConnection = Connection & { sendCopyFail(message: string): void };
 
 const CANCEL_REQUEST_CODE = 80_877_102;
+/** A node that ignores a cancel request for this long loses the connection. */
+export const CANCEL_MS = 5_000;
 
 export class PgSession {
   /** The node of this session. */
@@ -157,7 +159,8 @@ export class PgSession {
     const request = Buffer.alloc(16);
     for (const [i, value] of [16, CANCEL_REQUEST_CODE, processID, secretKey].entries())
       request.writeInt32BE(value | 0, i * 4);
-    connect({ host, port })
+    // A suspended node never closes the connection, which would keep this process alive.
+    connect({ host, port, signal: AbortSignal.timeout(CANCEL_MS) })
       .on("error", () => undefined)
       .end(request);
   }

@@ -5,7 +5,7 @@ import { checkKnownOptions } from "../../base/known-options.ts";
 import { tokensOf } from "../../database/transaction-control.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { Credentials } from "../credentials.ts";
-import { PgSession } from "./pg-session.ts";
+import { CANCEL_MS, PgSession } from "./pg-session.ts";
 import { EMPTY_RESPONSE, type SqlRequest, type SqlResponse } from "./sql-service.ts";
 import { type SqlConnection, SqlSessions, throwIfCancelled } from "./sql-sessions.ts";
 
@@ -20,8 +20,6 @@ export interface SqlLogin {
 
 /** The first login also loads the node's SQL modules. */
 const CONNECT_MS = 10_000;
-/** A node that ignores a cancel request for this long loses the connection. */
-const CANCEL_MS = 5_000;
 
 /** Throws AlthingError REQUEST_INVALID. */
 export function checkSqlLogin(login: SqlLogin = {}): void {
