@@ -109,6 +109,15 @@ describe("query-thread/same-snapshot", () => {
     expect(await client.run(query)).toEqual(expected);
     expect(moved() - before).toBe(2);
   });
+
+  test("a COPY whose options do not fit its query releases its thread", async () => {
+    const { client, moved } = await setUp({ heavySlices: 0, threadsMax: 1, chunkBytes: 1 }, { batchSize: 1 });
+    const query = "select g from generate_series(1, 50) g";
+    expect((await client.run(`copy (${query}) to stdout (format csv, force_quote (typo))`)).join()).toMatch(/^42P10/);
+    const before = moved();
+    await client.run(query);
+    expect(moved() - before).toBe(1);
+  });
 });
 
 describe("query-thread/unobserved-restart", () => {

@@ -33,9 +33,13 @@ export async function copyTo(
 ): Promise<StatementRun> {
   if (files !== undefined) checkTarget(files.url, format.records === "parquet");
   const run = await runQuery(session, node, statement);
-  if (files === undefined)
+  if (files !== undefined) return { type: "done", tag: `COPY ${await copyToFile(session, run, format, files)}` };
+  try {
     return format.isBinary === true ? binaryCopyOut(session, run) : copyOut(session, run, format);
-  return { type: "done", tag: `COPY ${await copyToFile(session, run, format, files)}` };
+  } catch (error) {
+    await run.rows.close(); // no portal owns it yet
+    throw error;
+  }
 }
 
 async function runQuery(session: SessionContext, node: CopyStmt, enclosing: ParsedStatement): Promise<Rows> {
