@@ -143,6 +143,7 @@ export class TabletScrub {
     }
     const { cursor, ...before } = running;
     const visited = map().isBootstrapped ? await this.#visit(cursor, before, signal) : { pass: before, end: null };
+    if (!meta.isReadyLeader) return "idle"; // the next leader checks this tablet
     const { pass, end } = visited;
     const finished = { running: null, last: { ...pass, finishedAtMs: Math.floor(ports.clock.wallMs()) } };
     await this.#save(version, end === null ? finished : { running: { ...pass, cursor: end }, last });
@@ -159,7 +160,7 @@ export class TabletScrub {
 
   /** Checks the tablet that has the key `cursor`. Returns the new counts and the next key. */
   async #visit(cursor: string, pass: ScrubPass, signal: AbortSignal): Promise<{ pass: ScrubPass; end: string | null }> {
-    const { map, ports } = this.#options;
+    const { meta, map, ports } = this.#options;
     const key = Uint8Array.from(cursor.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
     for (let attempt = 1; ; attempt++) {
       const { descriptor } = map().at(key);
@@ -169,7 +170,8 @@ export class TabletScrub {
       const covers = outcome !== undefined && (outcome.end === null || outcome.end > cursor);
       const hasFinding = outcome !== undefined && (outcome.isInconsistent || outcome.outvoted.length > 0);
       const isComplete = covers && outcome.isComplete;
-      if (!isComplete && !(covers && hasFinding) && attempt < ATTEMPTS_MAX) {
+      // A check cancels that of another node, so a deposed leader starts no further one.
+      if (!isComplete && !(covers && hasFinding) && attempt < ATTEMPTS_MAX && meta.isReadyLeader) {
         await sleep(ports.clock, POLL_MS, signal);
         continue;
       }
