@@ -77,7 +77,7 @@ type Ports = { readonly outbound: Outbound; readonly clock: Pick<Clock, "wallMs"
 const REASON_CHARS_MAX = 500;
 const ID_CHARS_MAX = 200;
 const STATUS_TIMEOUT_MS = 10_000;
-/** One scan lists at most this many branches. The next one finds the rest. */
+/** One scan lists at most this many branches. Others are found when some of these have ended. */
 const LISTED_MAX = 10_000;
 /** For a keep-alive connection that the participant has just closed. Every request is idempotent. */
 const RESEND = { ...constantDelay(20), maxAttempts: 2 };
