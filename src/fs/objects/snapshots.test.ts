@@ -306,6 +306,16 @@ test("trash/one-place, trash/counted: the trash restores what was deleted, count
   expect(await world.until(world.store.usage("photos"))).toEqual({ bytes: 0, objects: 0 });
 });
 
+test("the trash removes a file whose path now belongs to a snapshot", async () => {
+  const world = await withBucket();
+  await world.until(world.store.changeBucket("photos", (old) => ({ ...old, trashDays: 1 })));
+  await world.until(world.put(".snapshot/monday/f", "text"));
+  await world.until(world.store.delete(world.nameOf(".snapshot/monday/f")));
+  await snapshot(world, "", "monday");
+  expect(await world.until(world.store.trash.removeSome("photos", {}))).toMatchObject({ removed: 1 });
+  expect(await world.until(world.store.usage("photos"))).toEqual({ bytes: 0, objects: 0 });
+});
+
 test("a bucket that had a trash leaves no rows", async () => {
   const world = await withBucket();
   await world.until(world.store.changeBucket("photos", (old) => ({ ...old, trashDays: 1 })));

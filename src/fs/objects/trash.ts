@@ -138,7 +138,8 @@ export class DatabaseTrash implements TrashStore {
       run: async (work) => {
         let count = 0;
         for (const { key, versionId } of due) {
-          const target = await targetIn(work.rows, { bucket, key });
+          // Not `targetIn`: the path may belong to a snapshot that was created after the deletion.
+          const target = { bucket: await bucketIn(work.rows, bucket), key };
           const row = await versions.peek(work.rows, inTrash(target), versionId);
           if (row === undefined) continue; // removed concurrently
           const left = await leaveToSnapshots(work.rows, row); // first, or the trash would count it and not the bucket
