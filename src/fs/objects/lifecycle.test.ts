@@ -257,6 +257,23 @@ describe("lifecycle/noncurrent-since-evaluation", () => {
     await resume();
     expect(await world.text("a", versionId)).toBe("restored");
   });
+
+  test.each([
+    { deleted: 5, keep: [2], left: [6, 4, 3] },
+    { deleted: 6, keep: [2], left: [5, 4, 3] },
+    { deleted: 5, keep: [3, 2], left: [6, 4, 3] },
+    { deleted: 5, keep: [2, 0], left: [6] },
+  ])("lifecycle/keeps-newer: version $deleted is deleted during a pass that keeps $keep", async (example) => {
+    const keeping = example.keep.map((keepNoncurrent) => rule({ expireNoncurrentAfterDays: 30, keepNoncurrent }));
+    const world = await worldWith(keeping, "enabled");
+    const ids: (string | null | undefined)[] = [];
+    for (let i = 0; i <= 6; i++) ids.push((await world.until(world.put("a", `${i}`))).versionId);
+    const resume = await pausedPass(world, 9);
+    await world.until(world.store.delete(world.nameOf("a"), { versionId: ids[example.deleted] ?? null }));
+    await resume();
+    const { versions } = await world.until(world.store.listVersions({ bucket: "photos", limit: 9 }));
+    expect(versions.map(({ versionId }) => ids.indexOf(versionId))).toEqual(example.left);
+  });
 });
 
 test("lifecycle/only-if-unchanged: a delete marker stays if a rename has hidden its older version from a page", async () => {

@@ -17,6 +17,8 @@
  *     seen and kept is still above it. Otherwise it may have become noncurrent just now, and was judged by the age of a
  *     version that is not its successor. For example, a page ends with the newest version and a client replaces it.
  *     The next page lists that version again, as an old one.
+ * lifecycle/keeps-newer. An old version is removed only while it has as many newer noncurrent versions as its rule
+ *     keeps. A client may have deleted one of them since the evaluation.
  * lifecycle/current-rules. A pass can take hours. Once the rules of a bucket have changed, it removes no more versions
  *     there, and the next pass applies the new rules. An upload is aborted only under the current rules.
  * lifecycle/buckets-isolated. A bucket whose rules fail, for example because it was deleted concurrently, does not
@@ -36,7 +38,7 @@ import { listTree, type TreeListing, type TreeListOptions } from "../namespace/t
 import { type BucketRow, type BucketTable, bucketIn } from "./bucket-table.ts";
 import { isRequestError } from "./change-queue.ts";
 import type { Garbage } from "./garbage.ts";
-import { isUploadDue, type LifecycleAction, verdictOn } from "./lifecycle-rules.ts";
+import { type AgingVersion, isUploadDue, type LifecycleAction, verdictOn } from "./lifecycle-rules.ts";
 import { LIFECYCLE_OWNER, VERSION } from "./object-keys.ts";
 import type { TimeBounds } from "./object-lock.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
@@ -73,6 +75,8 @@ interface Evaluated {
   readonly row: ObjectRow;
   /** lifecycle/noncurrent-since-evaluation. Undefined: `row` was the newest version. */
   readonly keptAbove: ObjectRow | undefined;
+  /** lifecycle/keeps-newer. The smallest `keepNoncurrent` of the rules that remove a noncurrent `row`, or 0. */
+  readonly newerMin: number;
   readonly verdict: Exclude<LifecycleAction, "keep">;
 }
 
@@ -203,8 +207,12 @@ export class Lifecycle {
     return true;
   }
 
-  /** lifecycle/only-if-unchanged, lifecycle/noncurrent-since-evaluation, lifecycle/current-rules */
-  async #apply({ name, row, keptAbove, verdict }: Evaluated, hasRules: (bucket: BucketRow) => boolean): Promise<void> {
+  /**
+   * lifecycle/only-if-unchanged, lifecycle/noncurrent-since-evaluation, lifecycle/keeps-newer,
+   * lifecycle/current-rules
+   */
+  async #apply(evaluated: Evaluated, hasRules: (bucket: BucketRow) => boolean): Promise<void> {
+    const { name, row, keptAbove, newerMin, verdict } = evaluated;
     const { changes, versions } = this.#options.parts;
     await changes.submit({
       objects: [name],
@@ -223,6 +231,7 @@ export class Lifecycle {
         }
         if (verdict === "remove") {
           if (found?.newest.number === row.number && (await versions.hasOlder(work.rows, found))) return;
+          if (found !== undefined && !(await versions.hasNewerNoncurrent(work.rows, found, row, newerMin))) return;
           await versions.deleteVersion(work, target, row.versionId);
           return;
         }
@@ -310,19 +319,19 @@ class RuleEvaluator {
   #evaluate(hasOlder: boolean): readonly Evaluated[] {
     if (this.#last === undefined) return [];
     const { key, row, newer, keptAbove, olderCount } = this.#last;
-    const verdict = verdictOn(
-      {
-        key,
-        tags: row.attributes.tags,
-        byteCount: byteCountOf(row.content),
-        modifiedMs: row.modifiedMs,
-        isDeleteMarker: row.isDeleteMarker,
-        ...(newer !== undefined && { noncurrent: { sinceMs: placedMs(newer), newerCount: olderCount - 1 } }),
-        isAlone: newer === undefined && !hasOlder,
-      },
-      this.#rules,
-      this.#nowMs,
-    );
-    return verdict === "keep" ? [] : [{ name: { bucket: this.#bucket, key }, row, keptAbove, verdict }];
+    const version: AgingVersion = {
+      key,
+      tags: row.attributes.tags,
+      byteCount: byteCountOf(row.content),
+      modifiedMs: row.modifiedMs,
+      isDeleteMarker: row.isDeleteMarker,
+      ...(newer !== undefined && { noncurrent: { sinceMs: placedMs(newer), newerCount: olderCount - 1 } }),
+      isAlone: newer === undefined && !hasOlder,
+    };
+    const verdict = verdictOn(version, this.#rules, this.#nowMs);
+    if (verdict === "keep") return [];
+    const due = this.#rules.filter((rule) => verdictOn(version, [rule], this.#nowMs) === verdict);
+    const newerMin = newer === undefined ? 0 : Math.min(...due.map(({ keepNoncurrent = 0 }) => keepNoncurrent));
+    return [{ name: { bucket: this.#bucket, key }, row, keptAbove, newerMin, verdict }];
   }
 }

@@ -22,7 +22,7 @@ import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { checkEncrypted } from "../encryption/object-encryption.ts";
 import type { NameTree, TreeLocation } from "../namespace/name-tree.ts";
-import type { RowReader } from "../namespace/transaction-rows.ts";
+import { allRows, type RowReader } from "../namespace/transaction-rows.ts";
 import { retainRow, SnapshotRows, snapshotsWith } from "../namespace/tree-snapshots.ts";
 import { type Amount, type Counted, countChange, difference } from "./bucket-counts.ts";
 import { type BucketRow, bucketIn } from "./bucket-table.ts";
@@ -277,6 +277,17 @@ export class ObjectVersions {
   async hasOlder(reader: RowReader, { location }: FoundObject): Promise<boolean> {
     for await (const _ of reader.scan({ ...versionsOf(location.key), limit: 1 })) return true;
     return false;
+  }
+
+  /** Whether at least `count` noncurrent versions are newer than `row`. */
+  async hasNewerNoncurrent(
+    reader: RowReader,
+    { location }: FoundObject,
+    row: ObjectRow,
+    count: number,
+  ): Promise<boolean> {
+    const span = { ...versionsOf(location.key), to: versionKey(location.key, row.number), limit: count };
+    return count === 0 || (await allRows(reader, span)).length === count;
   }
 
   async find(reader: RowReader, source: Source): Promise<FoundObject | undefined> {
