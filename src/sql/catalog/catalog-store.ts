@@ -64,6 +64,8 @@ export const CLUSTER = 0;
 const STORAGE_COUNTER = 1;
 /** Where the statistics of tables are stored, by database. */
 export const statisticsDatabase = 0xffff_fff1;
+/** Where the queues of notifications are stored, by database. */
+export const queuesDatabase = 0xffff_fffe;
 /** Where dropped storages are listed. */
 export const garbageDatabase = 0xffff_ffff;
 /** How many storage ids a process reserves per batch. */
@@ -263,8 +265,10 @@ export class CatalogStore {
             statement.update(garbageKey(storage), encodeCatalogValue({}));
         }
       }
-      for await (const page of transaction.statement().scan(prefixRange(objectKey(statisticsDatabase, oid))))
-        for (const [key] of page) statement.remove(key);
+      for (const reserved of [statisticsDatabase, queuesDatabase]) {
+        for await (const page of transaction.statement().scan(prefixRange(objectKey(reserved, oid))))
+          for (const [key] of page) statement.remove(key);
+      }
       statement.remove(objectKey(CLUSTER, oid));
       await statement.finish();
     });

@@ -1,6 +1,10 @@
 /** LISTEN and NOTIFY between sessions of two nodes. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
+import { Deferred } from "../../base/deferred.ts";
+import { databaseRange } from "../catalog/catalog-store.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
+import { SqlError } from "../sql-error.ts";
+import { SqlTransaction } from "../storage/sql-transaction.ts";
 
 async function setUp() {
   const server = new MemoryServer();
@@ -13,6 +17,17 @@ async function setUp() {
   };
   return { server, far, a, b, received: heard };
 }
+
+/** The number of rows in the queues of all databases, including their heads. */
+async function storedRows(server: MemoryServer): Promise<number> {
+  const transaction = new SqlTransaction(server.cluster.gateway, { level: "read-committed", lockTimeoutMs: 0 });
+  const pages = await server.cluster.collect(transaction.statement().scan(databaseRange(0xffff_fffe)));
+  transaction.rollBack();
+  return pages.flat().length;
+}
+
+const notifyMany = (count: number): string =>
+  `select count(pg_notify('news', g::text)) from generate_series(1, ${count}) g`;
 
 describe("NOTIFY", () => {
   test("a notification that was rolled back can be sent again, and a retained one is sent once", async () => {
@@ -83,6 +98,51 @@ describe("NOTIFY", () => {
     }
     expect(await heard(b)).toEqual(["news later 0", "news later 1", "news later 2"]);
     expect(b.received.notices).toEqual([]);
+  });
+
+  test("removes old rows as fast as large transactions add new ones", async () => {
+    const { server, a } = await setUp();
+    for (let i = 0; i < 3; i++) {
+      server.cluster.link.clock.wallOffsetMs += 11 * 60_000;
+      await a.run(notifyMany(1_500));
+    }
+    expect(await storedRows(server)).toBe(1 + 2 * 1_500);
+  });
+
+  test("DROP DATABASE removes the queue of that database only", async () => {
+    const { server, a } = await setUp();
+    await a.run("notify news");
+    await a.run("create database other");
+    const other = await server.connect(server.server, "other");
+    await other.run(notifyMany(300));
+    await server.until(other.session.close());
+    expect(await a.run("drop database other")).toEqual(["DROP DATABASE"]);
+    expect(await storedRows(server)).toBe(2);
+  });
+
+  test.each([
+    ["commits", ["old own", "news own", "news other", "old other"]],
+    ["fails", ["old other"]],
+  ])("is not lost if it is read before the session knows that its LISTEN %s (notify/no-loss)", async (how, all) => {
+    const { server, a, b, received: heard } = await setUp();
+    await b.run("listen old");
+    await b.run("begin; listen news; notify old, 'own'; notify news, 'own'");
+    const resumed = new Deferred<void>();
+    using commit = vi.spyOn(SqlTransaction.prototype, "commit");
+    commit.mockImplementationOnce(async function (this: SqlTransaction) {
+      await (how === "commits" ? this.commit() : this.rollBack());
+      await resumed.promise;
+      if (how === "fails") throw new SqlError("40001", "injected");
+    });
+    const ended = b.start("commit");
+    await server.cluster.pass(1_000);
+    await a.run("notify news, 'other'; notify old, 'other'");
+    await server.cluster.pass(1_000);
+    resumed.resolve();
+    await server.until(ended);
+    expect(await heard(b)).toEqual(all);
+    await a.run("notify old, 'later'");
+    expect(await heard(b)).toEqual(["old later"]);
   });
 
   test("has PostgreSQL's limits", async () => {

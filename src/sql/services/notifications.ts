@@ -19,7 +19,7 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
-import { decodeCatalogValue, encodeCatalogValue, objectKey } from "../catalog/catalog-store.ts";
+import { decodeCatalogValue, encodeCatalogValue, objectKey, queuesDatabase } from "../catalog/catalog-store.ts";
 import type { Oid } from "../catalog/relation.ts";
 import type { SqlListener } from "../contract/sql-session.ts";
 import { SqlError } from "../sql-error.ts";
@@ -60,17 +60,17 @@ interface Tail {
 
 /** The retention period. A node that cannot read for this long may miss notifications. */
 const RETENTION_MS = 10 * 60_000;
-/** The maximum number of old rows that one transaction removes. */
+/** How many more old rows a transaction may remove than it appends. */
 const CLEANUP_BATCH_ROWS = 1_000;
 const RETRY_MS = 200;
 const EMPTY_HEAD: Head = { first: 1, last: 0, old: 0, oldSinceMs: 0 };
 
-/** A reserved database OID in the catalog's key space, one below that of dropped storages. */
-const QUEUES = 0xff_ff_ff_fe;
-
 /** Number 0 is the head. */
 function queueKey(database: Oid, number: number): Uint8Array {
-  return concatBytes([objectKey(QUEUES, database), fixedBytes(8, (view) => view.setBigUint64(0, BigInt(number)))]);
+  return concatBytes([
+    objectKey(queuesDatabase, database),
+    fixedBytes(8, (view) => view.setBigUint64(0, BigInt(number))),
+  ]);
 }
 
 export class Notifications {
@@ -81,6 +81,8 @@ export class Notifications {
   readonly #tails = new Map<Oid, Tail>();
   /** The last row before each session's LISTEN. */
   readonly #before = new WeakMap<ListeningSession, number>();
+  /** notify/no-loss. While a LISTEN commits: its channels, and the notifications that wait for its outcome. */
+  readonly #committing = new WeakMap<ListeningSession, { channels: ReadonlySet<string>; held: Queued[] }>();
   readonly #abort = new AbortController();
 
   constructor(options: {
@@ -107,7 +109,7 @@ export class Notifications {
     let { first, last, old, oldSinceMs }: Head = bytes === undefined ? EMPTY_HEAD : decodeCatalogValue<Head>(bytes);
     const nowMs = this.#clock.wallMs();
     if (Math.abs(nowMs - oldSinceMs) >= RETENTION_MS) {
-      const end = Math.min(old + 1, first + CLEANUP_BATCH_ROWS);
+      const end = Math.min(old + 1, first + CLEANUP_BATCH_ROWS + notifications.length);
       for (; first < end; first++) statement.remove(queueKey(database.oid, first));
       if (first > old) [old, oldSinceMs] = [last, nowMs];
     }
@@ -119,15 +121,27 @@ export class Notifications {
     await statement.finish();
   }
 
-  /** notify/no-loss. Called before a LISTEN commits. */
-  async listen(session: ListeningSession): Promise<void> {
+  /** notify/no-loss. Called before a LISTEN commits, with the new channels. `settle` must follow. */
+  async listen(session: ListeningSession, channels: ReadonlySet<string>): Promise<void> {
     const { oid } = session.database;
     const { head } = await this.#head(oid);
     if (session.channels.size === 0) this.#before.set(session, head.last);
+    this.#committing.set(session, { channels, held: [] });
     if (this.#tails.has(oid)) return;
     const tail: Tail = { database: oid, position: head.last, reading: Promise.resolve() };
     this.#tails.set(oid, tail);
     void this.#follow(tail);
+  }
+
+  /**
+   * notify/no-loss. Called when a commit with LISTEN or UNLISTEN has succeeded or failed, and `session.channels` is
+   * final. The commit may have become visible earlier, so the reader may already have passed later notifications.
+   */
+  settle(session: ListeningSession): void {
+    const held = this.#committing.get(session)?.held ?? [];
+    this.#committing.delete(session);
+    if (session.channels.size === 0) this.forget(session);
+    for (const queued of held) if (session.channels.has(queued.channel)) session.listener.notification(queued);
   }
 
   /** Called after a commit with notifications, so that this node's sessions need not wait for the watch. */
@@ -198,8 +212,11 @@ export class Notifications {
 
   #emit(database: Oid, number: number, { channel, payload, processId }: Queued): void {
     for (const session of this.#listeners(database)) {
-      if (number <= (this.#before.get(session) ?? 0) || !session.channels.has(channel)) continue;
-      session.listener.notification({ processId, channel, payload });
+      const committing = this.#committing.get(session);
+      const isListening = session.channels.has(channel) || committing?.channels.has(channel) === true;
+      if (number <= (this.#before.get(session) ?? 0) || !isListening) continue;
+      if (committing === undefined) session.listener.notification({ processId, channel, payload });
+      else committing.held.push({ processId, channel, payload });
     }
   }
 

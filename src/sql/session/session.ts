@@ -268,6 +268,7 @@ export class Session implements SqlSession, SessionContext {
       yield* this.runner.commit(block, gid);
     } catch (error) {
       this.rollBack();
+      this.services.notifications.settle(this);
       throw error;
     }
     this.activity.counts.commits++;
@@ -276,7 +277,7 @@ export class Session implements SqlSession, SessionContext {
     if (channels !== undefined) {
       this.channels.clear();
       for (const channel of channels) this.channels.add(channel);
-      if (channels.size === 0) this.services.notifications.forget(this);
+      this.services.notifications.settle(this);
     }
     if (block.state.notifications.length > 0) yield* awaited(this.services.notifications.deliver(this));
     return "committed";

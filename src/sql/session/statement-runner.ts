@@ -501,7 +501,8 @@ export class StatementRunner implements StatementServices {
     const { notifications, channels, sagaWrites, files } = block.state;
     if (files !== undefined) yield* awaited(publishFiles(this.session, block));
     const notifyWorkers = sagaWrites && (yield* awaited(applySagaWrites(this.session, block)));
-    if (channels !== undefined && channels.size > 0) yield* awaited(services.notifications.listen(this.session));
+    if (channels !== undefined && channels.size > 0)
+      yield* awaited(services.notifications.listen(this.session, channels));
     if (notifications.length > 0)
       yield* awaited(services.notifications.write(this.session, block.transaction, notifications.all()));
     const fenced = this.session.advisoryLocks.fence(block);
