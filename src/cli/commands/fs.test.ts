@@ -197,6 +197,14 @@ test.each([0o400, 0o750])("download/keeps-mode: get replaces a file with the mod
   expect([await readFile(at("secret"), "utf8"), (await stat(at("secret"))).mode & 0o777]).toEqual(["new", mode]);
 });
 
+test("rm and cp need -r for a folder with files", async () => {
+  await ok("mkdir", "box/d");
+  await ok("append", "box/d/a", "a");
+  expect([(await run("rm", "box/d/")).code, (await run("cp", "box/d/", "box/e/")).code]).toEqual([5, 2]);
+  await ok("rm", "box/d/a", "box/d/");
+  expect(await run("stat", "box/d/")).toMatchObject({ code: 4 });
+});
+
 test("rm -r of a bucket that keeps data does not suggest itself", async () => {
   await ok("append", "box/a", "x");
   await ok("snapshot", "box", "monday");

@@ -115,6 +115,7 @@ export async function rm(
         removed = await files.remove(isBucket || path.endsWith("/") ? path : `${path}/`, { recursive, signal });
       else if (!isBucket) {
         await files.stat(path, { signal }); // fails if there is no such file
+        if (path.endsWith("/")) await requireEmpty(files, path, signal);
         await files.remove(path, { signal });
       }
       if (isBucket) await files.removeBucket(path, { signal }).catch(recursive ? explainRemains : undefined);
@@ -124,6 +125,16 @@ export async function rm(
       output.line(recursive ? `removed ${path}, ${removed} files` : `removed ${path}`);
     }
   });
+}
+
+/** Otherwise only the folder's marker would be removed, with the mode and the owner of its directory. */
+async function requireEmpty(files: Files, folder: string, signal: AbortSignal): Promise<void> {
+  for await (const { path } of files.list(folder, { signal })) {
+    if (path === folder) continue;
+    throw new CliFailure("conflict", `Cannot remove ${folder}: it is not empty`, {
+      next: "add -r to remove its files",
+    });
+  }
 }
 
 /** The usual hint for a bucket that is not empty would be the command that has just failed. */
@@ -170,6 +181,8 @@ export async function cp(
   { recursive = false, ...options }: RecursiveOptions,
 ): Promise<void> {
   const { output, signal } = context;
+  if (!recursive && from.endsWith("/"))
+    throw new CliFailure("usage", `Cannot copy ${from}: it is a folder`, { next: "add -r to copy its contents" });
   await withFiles(context, options, async ({ files }) => {
     const to = destinationPath(target, nameOf(from), recursive);
     const source = recursive && !from.endsWith("/") ? `${from}/` : from;

@@ -10,6 +10,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
 import { asText } from "../etcd/text.ts";
 import { CliFailure } from "../failure.ts";
+import type { SqlArgument } from "../grammar/sql.ts";
 import type { Output } from "../output.ts";
 import { plural } from "../show.ts";
 import { jsonRows } from "../sql/json-rows.ts";
@@ -21,8 +22,8 @@ import { printable, textWidth } from "../text-width.ts";
 import { afterWrongPassword } from "../users/password.ts";
 
 interface SqlOptions extends ClientOptions {
-  readonly command?: readonly string[];
-  readonly file?: readonly string[];
+  readonly command?: readonly SqlArgument[];
+  readonly file?: readonly SqlArgument[];
   readonly user?: string;
   readonly database: string;
   readonly csv?: boolean;
@@ -34,12 +35,13 @@ const CONNECT_MS = 30_000;
 export async function sql(context: CommandContext, options: SqlOptions): Promise<void> {
   const { output, signal } = context;
   const client = await connectTo(context, options);
-  const shell = new SqlShell(client, output, options.csv === true);
+  const shell = new SqlShell(client, context, options.csv === true);
   const onAbort = (): void => client.cancel();
   signal.addEventListener("abort", onAbort);
   try {
-    const scripts = [...(options.command ?? [])];
-    for (const path of options.file ?? []) scripts.push(await textOfFile(path));
+    const given = [...(options.command ?? [])];
+    for (const { value, position } of options.file ?? []) given.push({ value: await textOfFile(value), position });
+    const scripts = given.sort((a, b) => a.position - b.position).map(({ value }) => value);
     if (scripts.length === 0 && !process.stdin.isTTY) scripts.push(await readStdinText(signal));
     if (scripts.length === 0) await runInteractive(shell, client, context);
     for (const text of scripts) await (isCommand(text) ? runCommand(shell, text.trim(), output) : shell.runAll(text));
@@ -113,14 +115,16 @@ function failureOf({ code, message, hint, fields }: SqlError): CliFailure {
 class SqlShell {
   readonly #client: PgSession;
   readonly #output: Output;
+  readonly #signal: AbortSignal;
   readonly #isCsv: boolean;
   isTimed = false;
   /** Prints each value on its own line, without truncation. */
   isExpanded = false;
 
-  constructor(client: PgSession, output: Output, isCsv: boolean) {
+  constructor(client: PgSession, { output, signal }: CommandContext, isCsv: boolean) {
     this.#client = client;
     this.#output = output;
+    this.#signal = signal;
     this.#isCsv = isCsv;
   }
 
@@ -131,6 +135,7 @@ class SqlShell {
   }
 
   async run(statement: string): Promise<void> {
+    this.#signal.throwIfAborted(); // a cancel request between two statements has no effect
     const from = performance.now();
     try {
       for (const result of await this.#client.query(statement)) this.#show(result);

@@ -1,9 +1,19 @@
 /** The grammar of `sql`. */
 import type { Command } from "commander";
-import { collect } from "../parse.ts";
 import { clientCommand, oneShot } from "./command.ts";
 
+/** A value of `-c` or `-f`, with its position among the values of both. */
+export interface SqlArgument {
+  readonly value: string;
+  readonly position: number;
+}
+
 export function defineSql(program: Command): void {
+  let position = 0;
+  const collect = (value: string, earlier: readonly SqlArgument[] = []): readonly SqlArgument[] => [
+    ...earlier,
+    { value, position: position++ },
+  ];
   clientCommand(program.command("sql"))
     .description("run SQL statements or files, or open an interactive shell")
     .option("-c, --command <sql>", "run this SQL and exit; repeatable", collect)

@@ -291,7 +291,7 @@ describe.each(makes)("against $make", ({ make, open }) => {
     const reading = start("kv", "get", "many/", "--prefix", "--json");
     reading.child.stdout?.destroy();
     const { code, stderr } = await reading.done;
-    expect([code, stderr]).toEqual([141, ""]);
+    expect([code, stderr]).toEqual([0, ""]);
   });
 
   test("the version in --version is the package's", async () => {

@@ -4,6 +4,7 @@
  */
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -282,6 +283,29 @@ test("althing sql: -c, -f, a pipe, --json, --csv, commands of the shell, and err
   await expect(shell("", "-c", "\\d nothing")).rejects.toThrow('relation "nothing" does not exist');
   expect(await shell("select current_database() as d", "-d", "postgres", "--csv")).toBe("d\npostgres\n");
   await expect(shell("", "-c", "select 1 / 0")).rejects.toThrow("division by zero (22012)");
+  writeFileSync(file, "delete from shell");
+  const dryRun = await shell(
+    "",
+    "--csv",
+    "-c",
+    "begin",
+    "-f",
+    file,
+    "-c",
+    "rollback",
+    "-c",
+    "select count(*) from shell",
+  );
+  expect(dryRun).toMatch(/^count\n2\n/);
+  // The signal arrives while the command waits for its file, so no statement can be cancelled
+  const pipe = join(dir, "shell.pipe");
+  await promisify(execFile)("mkfifo", [pipe]);
+  const stopped = promisify(execFile)(process.execPath, [program, "sql", "--endpoints", node.address, "-f", pipe]);
+  const writer = await open(pipe, "w");
+  stopped.child.kill("SIGTERM");
+  await writer.writeFile("select pg_sleep(0.2); delete from shell").finally(() => writer.close());
+  await expect(stopped).rejects.toMatchObject({ code: 130 });
+  expect(await shell("select count(*) from shell", "--csv")).toBe("count\n2\n");
   const latin1 = Buffer.from("insert into shell values (3, 'Müller')", "latin1");
   writeFileSync(file, latin1);
   await expect(shell("", "-f", file)).rejects.toThrow("it is not UTF-8 text");
