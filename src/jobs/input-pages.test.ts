@@ -1,5 +1,5 @@
 /** Input that is packed, damaged, or changes while a task reads it. */
-import { appendFile, mkdir, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
+import { appendFile, mkdir, mkdtemp, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { constants, gzipSync, zstdCompressSync } from "node:zlib";
@@ -77,5 +77,15 @@ test("a local directory is listed through symbolic links, and a cycle ends", asy
     const files = await new LocalStorage().list(path);
     expect(files.map((file) => file.path)).toEqual([at("input/a"), at("input/linked/ü")]);
   }
+  await rm(directory, { recursive: true });
+});
+
+test("an output keeps the mode of the empty directory that it replaces", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "althing-mode-"));
+  const [staged, output] = [join(directory, "staged"), join(directory, "output")];
+  await mkdir(staged);
+  await mkdir(output, { mode: 0o700 });
+  await new LocalStorage().renameFolder(staged, output);
+  expect((await stat(output)).mode & 0o777).toBe(0o700);
   await rm(directory, { recursive: true });
 });

@@ -1,7 +1,7 @@
 /** Local files. Reads are synchronous: a task has nothing else to do, and a cached page costs less than a promise. */
 
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
-import { copyFile, mkdir, open, readdir, realpath, rename, rm, stat, unlink } from "node:fs/promises";
+import { chmod, chown, copyFile, mkdir, open, readdir, realpath, rename, rm, stat, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import { errnoOf } from "../host/disk-error.ts";
@@ -75,6 +75,12 @@ export class LocalStorage implements JobStorage {
 
   async renameFolder(from: string, to: string): Promise<void> {
     await mkdir(dirname(to), { recursive: true });
+    const [replaced, made] = [await statOf(to), await statOf(from)];
+    if (replaced?.isDirectory() === true && made !== undefined) {
+      // The user may have prepared a private directory. A group that this user is not in cannot be kept.
+      if (replaced.gid !== made.gid) await chown(from, -1, Number(replaced.gid)).catch(() => undefined);
+      if (replaced.mode !== made.mode) await chmod(from, Number(replaced.mode) & 0o7777);
+    }
     await sync(from);
     try {
       await rename(from, to); // replaces only an empty directory
