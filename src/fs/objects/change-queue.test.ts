@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import { sleep } from "../../ports/clock.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
@@ -35,7 +36,7 @@ function rig() {
       await sleep(clock, 1);
     }
   };
-  return { clock, sizes, client };
+  return { clock, sizes, client, queue };
 }
 
 test("fs-write/gather: clients that got their results together send the next changes together with the others", async () => {
@@ -53,4 +54,12 @@ test("fs-write/gather: a single client never waits", async () => {
   await alone;
   expect(sizes).toEqual([1, 1, 1, 1, 1]);
   expect(clock.timerCount).toBe(0);
+});
+
+test("fs-write/bisect-failure: on a full disk, a deletion does not fail with the write in its batch", async () => {
+  const { clock, queue } = rig();
+  const runs = [() => Promise.reject(new AlthingError("DISK_FULL", "Cannot write")), () => Promise.resolve()];
+  const outcomes = Promise.allSettled(runs.map((run) => queue.submit({ objects: [], run })));
+  await clock.advance(2 * COMMIT_MS);
+  expect((await outcomes).map(({ status }) => status)).toEqual(["rejected", "fulfilled"]);
 });

@@ -19,7 +19,7 @@
  *     one transaction reads all folders and objects in one call, and writes two objects
  *     it commits; then two callers get their results, and the third one PreconditionFailed
  */
-import { AlthingError, type ErrorCode, isCoreError } from "../../base/errors.ts";
+import { AlthingError, type ErrorCode, hasCode, isCoreError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { SpeculativeReads } from "../../database/speculative-reads.ts";
@@ -218,7 +218,8 @@ export class ChangeQueue {
       }
     } catch (error) {
       if (work !== undefined && work.released.length > 0 && mayHaveCommitted(error)) contents.requestAudit();
-      if (batch.length === 1 || !isRequestError(error)) {
+      // A full disk rejects a whole transaction, but admits its deletions.
+      if (batch.length === 1 || !(isRequestError(error) || hasCode(error, "DISK_FULL"))) {
         for (const { reject } of batch) reject(error);
         return;
       }
