@@ -126,6 +126,14 @@ test("shows a run as parked whose saga or version no process knows", async () =>
   const why = "no process has registered payout, version 7, only version 1";
   expect((await run("list", "--status", "parked")).stdout).toContain(why);
   expect((await run("show", "z1")).stdout).toContain(`parked: ${why}`);
+  expect(await run("resume", "--all", "--status", "parked")).toMatchObject({
+    code: 5,
+    stderr: expect.stringContaining(why),
+  });
+});
+
+test("an empty --namespace does not select the default one", async () => {
+  expect(await run("list", "--namespace", "")).toMatchObject({ code: 2, stdout: "" });
 });
 
 test("pauses and resumes all runs that fit", async () => {

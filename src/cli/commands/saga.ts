@@ -217,12 +217,15 @@ async function changeAll(
 ): Promise<void> {
   const { output } = context;
   await withSagas(context, options, async (engine) => {
-    let count = 0;
+    let [count, stuck] = [0, 0];
     for await (const view of selectRuns(engine, id, options)) {
       try {
         if ((await work(engine.run(view.id))) === "skipped") continue;
       } catch (error) {
         if (id !== undefined || !hasCode(error, "CONFLICT")) throw error;
+        if (view.status !== "parked" || (await engine.run(view.id).status()).status !== "parked") continue;
+        output.note(error.message);
+        stuck++;
         continue;
       }
       count++;
@@ -230,6 +233,8 @@ async function changeAll(
       output.line(`${view.id} ${text}`);
     }
     if (id === undefined) output.note(`${plural(count, "run")}`);
+    if (stuck > 0)
+      throw new CliFailure("conflict", `Cannot change ${plural(stuck, "parked run")}; the reasons are above`);
   });
 }
 

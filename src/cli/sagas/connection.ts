@@ -106,8 +106,9 @@ async function openJournal(
 ): Promise<OpenJournal> {
   const url = options.endpoints ?? context.env["ALTHING_ENDPOINTS"] ?? "";
   const isInPostgres = /^postgres(ql)?:/.test(url);
-  const given = options.namespace ?? context.env["ALTHING_SAGA_NAMESPACE"] ?? "";
-  const namespace = given === "" ? DEFAULT_NAMESPACE : given;
+  const usual = context.env["ALTHING_SAGA_NAMESPACE"] ?? "";
+  // An empty flag is an error: it may come from an unset variable, and must not select another namespace.
+  const namespace = options.namespace ?? (usual === "" ? DEFAULT_NAMESPACE : usual);
   checkNamespace(namespace, isInPostgres);
   if (isInPostgres) {
     const postgres = await PgLink.open(url);

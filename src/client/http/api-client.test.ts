@@ -198,3 +198,9 @@ describe("ApiClient", () => {
     expect(client.here().endpoints).toEqual([good]);
   });
 });
+
+test("an id of dots does not become a request to another route", async () => {
+  const client = connect([await serve(answer({}))]);
+  await expect(client.post("users/alice/tokens/../remove", {}, anyResponse)).rejects.toThrow("Cannot use . or ..");
+  await expect(client.get("users/a..?after=/../", anyResponse)).resolves.toEqual({});
+});

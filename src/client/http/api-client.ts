@@ -95,6 +95,9 @@ export class ApiClient {
 
   async #send<T>(request: HttpRequest, idempotent: boolean, schema: ResponseSchema<T>): Promise<T> {
     const signal = this.#signal;
+    // The URL parser would resolve such a name, and `users/alice/tokens/../remove` is another request.
+    if (/^[^?]*\/\.\.?(?:[/?]|$)/.test(request.path))
+      throw new AlthingError("REQUEST_INVALID", "Cannot use . or .. as a name or an id; nothing was changed");
     const { pathname, search } = new URL(request.path, "http://localhost"); // percent-encodes the path
     const deadline = clock.monotonicMs() + this.timeoutMs;
     const remainingMs = (): number => Math.max(1, deadline - clock.monotonicMs());
