@@ -107,6 +107,10 @@ test("parameters that would be stored as something else are rejected", async () 
     await expect(node.sql`select 1 = any(${ids})`).rejects.toThrow("an iterable that is not an array");
   await expect(node.sql`listen news`).rejects.toThrow("needs a PostgreSQL driver");
   await expect(node.kv.put("\ud800", "")).rejects.toThrow("lone surrogate");
+  for (const limit of [Number.NaN, Number.POSITIVE_INFINITY, -1]) {
+    await expect(node.files.setTrashDays("b", limit)).rejects.toThrow("neither a non-negative integer nor null");
+    await expect(node.files.setQuota("b", { bytes: limit })).rejects.toThrow("neither a non-negative integer nor null");
+  }
 });
 
 test("a parameter whose toJSON returns undefined is NULL, as in pg", async () => {

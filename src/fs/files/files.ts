@@ -137,6 +137,7 @@ export class Files {
    */
   async setQuota(path: string, quota: Partial<Quota>, options?: WaitOptions): Promise<void> {
     checkKnownOptions("set the quota", quota, ["bytes", "files"]);
+    for (const limit of [quota.bytes, quota.files]) checkLimit(`set the quota of ${path}`, limit ?? null);
     await this.#call("quota", { path, ...quota }, options);
   }
 
@@ -184,6 +185,7 @@ export class Files {
 
   /** Sets the retention of the trash. Files that are already in it keep their expiry time. */
   async setTrashDays(bucket: string, days: number | null, options?: WaitOptions): Promise<void> {
+    checkLimit(`set the trash of ${bucket}`, days);
     await this.#call("trash-days", { bucket, days }, options);
   }
 
@@ -498,6 +500,13 @@ function checkRead(path: string, options: ReadOptions): void {
     if (at === undefined || (Number.isSafeInteger(at) && at >= 0)) continue;
     throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: a range has non-negative integers, not ${at}`);
   }
+}
+
+/** JSON would turn NaN and Infinity into null, which removes a quota or the trash. */
+function checkLimit(action: string, limit: number | null): void {
+  if (limit === null || (Number.isSafeInteger(limit) && limit >= 0)) return;
+  const why = `${String(limit)} is neither a non-negative integer nor null; nothing was changed`;
+  throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${why}`);
 }
 
 const signalOf = ({ signal }: WaitOptions): FileCallOptions => (signal === undefined ? {} : { signal });
