@@ -516,6 +516,11 @@ export class StatementRunner implements StatementServices {
       );
       notifyWorkers?.();
       if (block.changedRows !== undefined) services.analyzer.committed(database.oid, block.changedRows);
+    } catch (error) {
+      // The session cannot know which of its temporary tables exist, and the rows of dropped ones will be collected.
+      const hasChanged = block === this.session.block && block.state.temporary !== this.setup.temporary.committed;
+      if (hasChanged && error instanceof SqlError && hasState(error, "40003")) this.session.terminate(error);
+      throw error;
     } finally {
       if (block.transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown
     }

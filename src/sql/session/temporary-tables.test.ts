@@ -42,6 +42,21 @@ test("temporary/no-dangling: a temporary table disappears with a type that anoth
   ]);
 });
 
+test("a session ends if it does not know whether it has dropped a temporary table", async () => {
+  const server = new MemoryServer();
+  const [a, b] = [await server.connect(), await server.connect()];
+  for (const session of [a, b]) await session.run("create temp table t (n int); insert into t values (1)");
+  await a.run("begin; truncate t");
+  await b.run("begin; insert into t values (2)");
+  for (const session of [a, b]) {
+    server.cluster.link.onSend = ({ type }) => (/commit|record|decide/.test(type) ? "lost-response" : undefined);
+    expect((await session.run("commit")).join()).toMatch(/^40003 /);
+  }
+  server.cluster.link.onSend = () => undefined;
+  expect((await a.run("table t")).join()).toMatch(/^40003 /);
+  expect(await b.run("select min(n) from t")).toEqual(["1"]);
+});
+
 /** The storages that are still listed after the cleaners have run. */
 async function listedIn(server: MemoryServer): Promise<number> {
   const { cluster } = server;
