@@ -235,7 +235,7 @@ export class Upkeep {
       orphanBytes: Math.max(this.#orphanBytes, this.#options.releasedBytes()),
       garbageBytes: stats === undefined ? 0 : stats.bytes - stats.liveBytes,
       // blob-upkeep/safe-removal: also between the audits that list them in parts
-      surplus: this.#surplus.surplus.length || Number(this.#isDrained && this.#hasMore),
+      surplus: Math.max(this.#surplus.surplus.length, Number(this.#isDrained && this.#hasMore)),
       auditedVersion: this.#auditedVersion,
       auditedMsAgo: this.#audited === undefined ? -1 : Math.round(clock.monotonicMs() - this.#audited.atMs),
     };

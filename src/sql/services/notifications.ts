@@ -134,8 +134,8 @@ export class Notifications {
   }
 
   /**
-   * notify/no-loss. Called when a commit with LISTEN or UNLISTEN has succeeded or failed, and `session.channels` is
-   * final. The commit may have become visible earlier, so the reader may already have passed later notifications.
+   * Called when a commit with LISTEN or UNLISTEN has succeeded or failed, and `session.channels` is final. The commit
+   * may have become visible earlier, so the reader may already have passed later notifications (notify/no-loss).
    */
   settle(session: ListeningSession): void {
     const held = this.#committing.get(session)?.held ?? [];

@@ -303,7 +303,8 @@ test("althing sql: -c, -f, a pipe, --json, --csv, commands of the shell, and err
   const stopped = promisify(execFile)(process.execPath, [program, "sql", "--endpoints", node.address, "-f", pipe]);
   const writer = await open(pipe, "w");
   stopped.child.kill("SIGTERM");
-  await writer.writeFile("select pg_sleep(0.2); delete from shell").finally(() => writer.close());
+  await writer.writeFile("select pg_sleep(0.2); delete from shell");
+  await writer.close();
   await expect(stopped).rejects.toMatchObject({ code: 130 });
   expect(await shell("select count(*) from shell", "--csv")).toBe("count\n2\n");
   const latin1 = Buffer.from("insert into shell values (3, 'Müller')", "latin1");
