@@ -166,11 +166,13 @@ export class Schedules {
 
   /** Its runs continue. A schedule that is still declared returns. Resolves with false if there is none. */
   async delete(id: string, options: WaitOptions = {}): Promise<boolean> {
+    let existed = false; // also if an attempt has committed, and is repeated because its response was lost
     return await this.#call(`delete the schedule ${id}`, id, options, () =>
       this.#ports.journal.share(async (rows) => {
         const text = await rows.get(SCHEDULES + id);
         if (text !== undefined) writeSchedule(rows, id, scheduleIn(id, text), undefined);
-        return text !== undefined;
+        existed ||= text !== undefined;
+        return existed;
       }),
     );
   }
