@@ -3,7 +3,7 @@
 import type { GrpcClient } from "../client/grpc/client.ts";
 import { server } from "./closed-pipe.ts";
 import { type ExitName, exitCodes } from "./exit-codes.ts";
-import { toFailure } from "./failure.ts";
+import { CliFailure, toFailure } from "./failure.ts";
 import { Output } from "./output.ts";
 
 export interface GlobalOptions {
@@ -72,6 +72,9 @@ export async function runCommand(
   let exit: Exclude<CommandResult, undefined | void>;
   if (kind === "server") server.hasStarted = true;
   try {
+    // Some system calls would take it for the working directory, and others for a missing one.
+    if ("dir" in options && options.dir === "")
+      throw new CliFailure("usage", "Cannot use the directory: --dir must be a non-empty string");
     exit = (await command(context)) ?? "success";
     if (stop.signal.aborted && kind === "one-shot") exit = "interrupted";
   } catch (error) {

@@ -31,7 +31,7 @@ export function endpointsOf(context: CommandContext, options: ClientOptions): En
   const { env, output } = context;
   const endpoints = resolveEndpoints(options, env, process.cwd());
   const { profile, credentials } = endpoints;
-  const isTokenNamed = (options.tokenFile ?? env["ALTHING_TOKEN"] ?? env["ALTHING_TOKEN_FILE"]) !== undefined;
+  const isTokenNamed = [options.tokenFile, env["ALTHING_TOKEN"], env["ALTHING_TOKEN_FILE"]].some(Boolean);
   const isImplicit = profile?.isDev === true && credentials.token !== undefined && !isTokenNamed;
   if (isImplicit && !warned.has(context) && isOtherUsersKey(env["AWS_ACCESS_KEY_ID"] ?? "", profile)) {
     warned.add(context);

@@ -79,7 +79,8 @@ export class LocalStorage implements JobStorage {
     if (replaced?.isDirectory() === true && made !== undefined) {
       // The user may have prepared a private directory. A group that this user is not in cannot be kept.
       if (replaced.gid !== made.gid) await chown(from, -1, Number(replaced.gid)).catch(() => undefined);
-      if (replaced.mode !== made.mode) await chmod(from, Number(replaced.mode) & 0o7777);
+      // The rename needs write permission for the directory itself.
+      if (replaced.mode !== made.mode) await chmod(from, (Number(replaced.mode) & 0o7777) | 0o700);
     }
     await sync(from);
     try {

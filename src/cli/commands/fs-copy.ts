@@ -112,6 +112,7 @@ export async function put(
       const to = destinationPath(target, source === "." ? "" : name, isFolder);
       const other = isFolder ? undefined : sourceOf.get(to);
       if (other !== undefined) {
+        if (path.resolve(other) === path.resolve(source)) continue; // two patterns of the shell match it
         throw new CliFailure("usage", `Cannot store both ${other} and ${source} as ${to}; no local file was stored`, {
           next: "end the destination with /, or store files with the same name separately",
         });

@@ -7,7 +7,7 @@ import type { RunView } from "../../saga/journal.ts";
 import { encodePayload, plainPayload } from "../../saga/payload.ts";
 import type { TimelineRow } from "../../saga/timeline.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { CliFailure } from "../failure.ts";
+import { CliFailure, toFailure } from "../failure.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { jsonOrText, matchingRuns, type RunFilter, selectRuns } from "../sagas/select-runs.ts";
 import { plural, showTime } from "../show.ts";
@@ -224,7 +224,7 @@ async function changeAll(
       } catch (error) {
         if (id !== undefined || !hasCode(error, "CONFLICT")) throw error;
         if (view.status !== "parked" || (await engine.run(view.id).status()).status !== "parked") continue;
-        output.note(error.message);
+        output.failure(toFailure(error));
         stuck++;
         continue;
       }

@@ -104,6 +104,7 @@ describe("wrong usage", () => {
     ["a missing configuration file", ["node", "--config", "/nowhere/a.json"], /the file does not exist/],
     ["an invalid node address", ["node", "--listen", "7400"], /listen must be host:port/],
     ["an empty directory name", ["node", "--dir", ""], /--dir must be a non-empty string/],
+    ["an empty directory name for a new cluster", ["init", "a", "--dir", ""], /--dir must be a non-empty string/],
     ["invalid initial members", ["node", "--initial-cluster", "a,b"], /"a" is not ID=HOST:PEERPORT/],
   ])("%s", async (_, args, message, input = "") => {
     const { code, stdout, stderr } = await runCli(args, { input });
