@@ -40,3 +40,23 @@ test("withLease() repeats a waiting call at the endpoint that its renewals have 
   expect(client.lockCalls).toEqual([FIRST, SECOND]);
   await held;
 });
+
+/** The process is suspended while it waits, and reads the grant of its lock only after the lease has expired. */
+class SuspendedClient extends GrpcClient {
+  #ttl = 3;
+
+  override async unary<Response>(method: unknown, _request: unknown): Promise<Response> {
+    if (method === lock.lock) this.#ttl = 0;
+    return await Promise.resolve({ id: 1n, ttl: this.#ttl } as Response);
+  }
+}
+
+test("withLease() rejects a grant that it reads after the lease has expired", async () => {
+  const client = new SuspendedClient([FIRST], { timeoutMs: 5_000 });
+  const context = { signal: new AbortController().signal } as CommandContext;
+  const failure = (reason: string): CliFailure => new CliFailure("failure", reason);
+  const held = withLease(context, client, { ttl: 3, what: "lock", failure }, ({ id, acquire }) =>
+    acquire(() => client.unary(lock.lock, { lease: id })),
+  );
+  await expect(held).rejects.toThrow("the lease expired");
+});

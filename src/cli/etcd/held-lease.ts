@@ -21,7 +21,8 @@ interface HeldLease {
   /**
    * Sends a Lock or Campaign call, and sends it again whenever the renewals move to another endpoint. A node that is
    * cut off from its cluster never responds, while the renewed lease would keep its key ahead of all later clients.
-   * Earlier calls stay open, because cancelling them may delete the key.
+   * Earlier calls stay open, because cancelling them may delete the key. Resolves only after a further renewal: a
+   * process that was suspended may read the response when its lease has expired, and another client holds the key.
    */
   readonly acquire: <R>(send: () => Promise<R>) => Promise<R>;
 }
@@ -48,12 +49,23 @@ export async function withLease<T>(
     Promise.reject(failure(reason ?? "the lease was revoked")),
   );
   lost.catch(() => undefined); // it also rejects after `work` has ended
+  const confirm = async (): Promise<void> => {
+    const grant = { ttl: granted, sentAt: performance.now() };
+    const renewal = await keepLease(client, id, AbortSignal.any([signal, holding.signal]), grant)
+      .next()
+      .catch((error: unknown) => Promise.reject(failure(failureReason(error))));
+    signal.throwIfAborted();
+    if (renewal.done === true || renewal.value <= 0) throw failure("the lease expired");
+  };
   const acquire = async <R>(send: () => Promise<R>): Promise<R> => {
     const { promise, resolve, reject } = Promise.withResolvers<R>();
     onMove = () => void send().then(resolve, reject);
     onMove();
     try {
-      return await Promise.race([promise, lost]);
+      const response = await Promise.race([promise, lost]);
+      onMove = undefined;
+      await Promise.race([confirm(), lost]);
+      return response;
     } finally {
       onMove = undefined;
     }
