@@ -2,7 +2,13 @@
  * The file API over HTTP: routes, streams and headers of a node, and what the client does when nodes fail. Over real
  * sockets.
  */
-import { createServer, request as httpRequest, type IncomingHttpHeaders, type Server } from "node:http";
+import {
+  createServer,
+  request as httpRequest,
+  type IncomingHttpHeaders,
+  type Server,
+  type ServerResponse,
+} from "node:http";
 import type { AddressInfo } from "node:net";
 import { connect as connectSocket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -215,6 +221,19 @@ describe("HttpFiles", () => {
     const another = filesAt([dying, nodes[1]?.address ?? ""]);
     await files.write("box/a", "abcdefghij");
     await expect(another.text("box/a")).rejects.toMatchObject({ code: "CHECK_FAILED" });
+  });
+
+  it("http-files/download-failover: concurrent downloads do not return to the node that broke them off", async () => {
+    await files.write("box/a", "0123456789");
+    const responses: ServerResponse[] = [];
+    const dying = await strangeNode((_, response) => {
+      response.writeHead(200, { "content-length": 10, etag: `"781e5e245d69b566979b86e28d23f2c7"` });
+      response.write("01234");
+      if (responses.push(response) >= 2) setTimeout(() => responses.forEach((one) => void one.destroy()), 20);
+    });
+    const client = filesAt([dying, nodes[1]?.address ?? ""]);
+    expect(await Promise.all([client.text("box/a"), client.text("box/a")])).toEqual(["0123456789", "0123456789"]);
+    expect(responses).toHaveLength(2);
   });
 
   it.each([

@@ -187,7 +187,7 @@ export class HttpFiles implements FileService {
         if (at === before && response !== first) throw unreadable(path, error);
       }
       if (at === to) return;
-      this.#failover.advance();
+      this.#failover.advance(response.endpoint);
       response = await this.#get({ path, from: at, to, ifMatch }, signal);
     }
   }

@@ -147,7 +147,7 @@ export class HttpInodes implements InodeService {
         const why = `every node failed at offset ${at}; a replica may be damaged`;
         throw new AlthingError("UNREACHABLE", `Cannot read ${path}: ${why}`, { cause });
       }
-      this.#failover.advance();
+      this.#failover.advance(response.endpoint);
       const next = await this.#openRead({ ...request, from: at, to }, signal);
       ({ response } = next);
       if (next.found.attributes.etag === attributes.etag) continue;

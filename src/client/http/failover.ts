@@ -50,9 +50,9 @@ export class Failover {
     return this.endpoints[this.#preferred] ?? "";
   }
 
-  /** Makes the next request start at the following endpoint. */
-  advance(): void {
-    this.#preferred = (this.#preferred + 1) % this.endpoints.length;
+  /** Makes the next request start after `failed`, unless a concurrent request has already left that endpoint. */
+  advance(failed: string = this.endpoint): void {
+    if (failed === this.endpoint) this.#preferred = (this.#preferred + 1) % this.endpoints.length;
   }
 
   /**

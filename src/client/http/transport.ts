@@ -51,6 +51,7 @@ export interface HttpRequest {
 
 /** A response whose headers have arrived. The caller must call one of `bytes`, `chunks` and `close`. */
 export interface HttpResponse {
+  readonly endpoint: string;
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   /** Available after the last chunk. */
@@ -185,7 +186,7 @@ function createOrigin({ protocol, hostname, port, host }: URL, { credentials }: 
 class TimeoutError extends Error {}
 
 class Exchange implements HttpResponse {
-  readonly #endpoint: string;
+  readonly endpoint: string;
   readonly #request: HttpRequest;
   readonly #outgoing: ClientRequest;
   readonly #options: TransportOptions;
@@ -193,7 +194,7 @@ class Exchange implements HttpResponse {
   #incoming!: IncomingMessage;
 
   constructor(endpoint: string, request: HttpRequest, outgoing: ClientRequest, options: TransportOptions) {
-    this.#endpoint = endpoint;
+    this.endpoint = endpoint;
     this.#request = request;
     this.#outgoing = outgoing;
     this.#options = options;
@@ -260,7 +261,7 @@ class Exchange implements HttpResponse {
         const body = new Uint8Array(joined.buffer, joined.byteOffset, length);
         const { status } = this;
         if (status >= 200 && status < 300) resolve(body);
-        else reject(responseError(this.#endpoint, status, body));
+        else reject(responseError(this.endpoint, status, body));
       });
     });
   }
@@ -306,7 +307,7 @@ class Exchange implements HttpResponse {
   }
 
   #failure(cause: unknown): AlthingError {
-    const endpoint = this.#endpoint;
+    const endpoint = this.endpoint;
     const { signal, method, readOnly = method === "GET" } = this.#request;
     if (signal?.aborted === true) {
       const message = `Cannot complete the request to ${endpoint}: its signal was aborted`;
