@@ -35,18 +35,20 @@ export class RemoteKv implements KvService {
   async *watch(request: WatchRequest, caller: AbortSignal): AsyncGenerator<WatchResponse, void, undefined> {
     this.#requireOpen();
     const signal = AbortSignal.any([caller, this.#closing.signal]);
+    let endpoint: string | undefined;
     try {
       const stream = await this.#client.stream(api.watch, { signal });
+      ({ endpoint } = stream);
       stream.send(request);
       yield* stream;
     } catch (error) {
       if (signal.aborted) return;
-      const isBroken =
-        error instanceof GrpcError && error.progress !== "not-sent" && error.code === grpcCode.unavailable;
+      // Without an endpoint, no node has accepted a connection.
+      const isBroken = endpoint !== undefined && error instanceof GrpcError && error.code === grpcCode.unavailable;
       if (!isBroken) throw publicError(error);
     }
     if (signal.aborted) return;
-    this.#client.avoid();
+    this.#client.avoid(endpoint);
     await sleep(clock, RECONNECT_MS, signal);
   }
 

@@ -386,3 +386,17 @@ test("a call tries every endpoint, although a concurrent call has changed the pr
   reject();
   expect(await slow).toBe("ok");
 });
+
+test("a call that waits for the connection attempt of another call keeps its own deadline and signal", async () => {
+  const client = connect(await listen(createServer((socket) => void closers.push(() => socket.destroy()))));
+  const patient = failureOf(client.unary(read, "x")).then(() => "the first call has failed earlier");
+  const stop = new AbortController();
+  const waiting = [{ timeoutMs: 20 }, { signal: stop.signal }].map((options) =>
+    failureOf(client.unary(write, "x", options)),
+  );
+  stop.abort();
+  expect(await Promise.race([Promise.all(waiting), patient])).toMatchObject([
+    { progress: "not-sent", message: expect.stringContaining("no response within") },
+    { progress: "not-sent", message: "cancelled" },
+  ]);
+});

@@ -11,6 +11,7 @@
 
 import { constantDelay } from "../../base/backoff.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
+import { withDeadline } from "../../ports/deadline.ts";
 import { Retries } from "../../ports/retry.ts";
 import { REMOVED_TEXT } from "../../protocols/grpc/status-mapping.ts";
 import { clock } from "../clock.ts";
@@ -89,9 +90,9 @@ export class GrpcClient {
     return this.endpoints[this.#preferred] ?? "";
   }
 
-  /** Makes the next call start with another endpoint, because a stream on this one broke. */
-  avoid(): void {
-    this.#preferred = (this.#preferred + 1) % Math.max(1, this.endpoints.length);
+  /** Makes the next call start with another endpoint, because a stream on `failed` broke. Many may break at once. */
+  avoid(failed: string = this.endpoint): void {
+    if (failed === this.endpoint) this.#preferred = (this.#preferred + 1) % Math.max(1, this.endpoints.length);
   }
 
   close(): void {
@@ -152,10 +153,10 @@ export class GrpcClient {
   async #connect(endpoint: string, options: CallOptions): Promise<GrpcConnection> {
     // If that attempt fails, each call makes its own, because their signals and deadlines differ.
     const connecting = this.#connecting.get(endpoint);
-    if (connecting !== undefined) await connecting.catch(() => undefined);
+    const left = connecting === undefined ? options : await awaitAttempt(connecting, endpoint, options);
     const known = this.#connections.get(endpoint);
     if (known?.usable === true) return known;
-    const opening = this.#open(endpoint, options).finally(() => this.#connecting.delete(endpoint));
+    const opening = this.#open(endpoint, left).finally(() => this.#connecting.delete(endpoint));
     this.#connecting.set(endpoint, opening);
     return await opening;
   }
@@ -170,6 +171,19 @@ export class GrpcClient {
     this.#connections.set(endpoint, opened);
     return opened;
   }
+}
+
+/** Waits for the connection attempt of another call, within `options`. Returns them with the remaining time. */
+async function awaitAttempt(attempt: Promise<unknown>, endpoint: string, options: CallOptions): Promise<CallOptions> {
+  const { signal, timeoutMs = Number.POSITIVE_INFINITY } = options;
+  const deadline = performance.now() + timeoutMs;
+  try {
+    await withDeadline(clock, "connect", options, () => attempt.catch(() => undefined));
+  } catch (cause) {
+    const message = signal?.aborted === true ? "cancelled" : `no response within ${Math.round(timeoutMs)} ms`;
+    throw new GrpcError(grpcCode.unavailable, message, { progress: "not-sent", endpoint, cause });
+  }
+  return { signal, timeoutMs: finiteTimeout(deadline - performance.now()) };
 }
 
 /** Infinity means a call without a deadline. */

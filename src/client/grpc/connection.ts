@@ -36,6 +36,7 @@ export interface CallOptions {
 
 /** A bidirectional stream. Flow control holds back responses until they are read. */
 export interface GrpcStream<Request, Response> extends AsyncIterable<Response> {
+  readonly endpoint: string;
   send(request: Request): void;
   /** Signals that no more requests follow. */
   finish(): void;
@@ -199,7 +200,7 @@ const QUEUE_MAX = 64;
 class Call<Request, Response> implements GrpcStream<Request, Response> {
   readonly #stream: http2.ClientHttp2Stream;
   readonly #method: GrpcMethod<Request, Response>;
-  readonly #endpoint: string;
+  readonly endpoint: string;
   readonly #parser = new MessageParser();
   readonly #queue: Response[] = [];
   #wake: () => void = () => undefined;
@@ -217,7 +218,7 @@ class Call<Request, Response> implements GrpcStream<Request, Response> {
   ) {
     this.#stream = stream;
     this.#method = method;
-    this.#endpoint = endpoint;
+    this.endpoint = endpoint;
     if (options.timeoutMs !== undefined) {
       const { timeoutMs } = options;
       const delayMs = Math.min(timeoutMs, TIMER_MS_MAX);
@@ -309,7 +310,7 @@ class Call<Request, Response> implements GrpcStream<Request, Response> {
       const value = headers[field];
       return typeof value === "string" ? decodeGrpcMessage(value) : undefined;
     };
-    const options = { progress: "rejected", endpoint: this.#endpoint, detail: textOf(DETAIL_FIELD) } as const;
+    const options = { progress: "rejected", endpoint: this.endpoint, detail: textOf(DETAIL_FIELD) } as const;
     const error = new GrpcError(code, textOf("grpc-message") ?? `status ${code}`, options);
     this.#status = { type: "failed", error };
   }
@@ -336,7 +337,7 @@ class Call<Request, Response> implements GrpcStream<Request, Response> {
   }
 
   #fail(code: number, message: string, progress: CallProgress): void {
-    this.#settle({ type: "failed", error: new GrpcError(code, message, { progress, endpoint: this.#endpoint }) });
+    this.#settle({ type: "failed", error: new GrpcError(code, message, { progress, endpoint: this.endpoint }) });
   }
 
   #settle(end: CallEnd): void {
