@@ -239,6 +239,7 @@ export class AlthingNode {
           masterKeys: tuning.masterKeys,
           timeBounds: () => timeBounds(group, ports.clock),
           replicationReport: () => replication?.report(),
+          isDiskFull: () => opened.service.isFull?.() === true,
         }),
       );
       const surveyor = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));

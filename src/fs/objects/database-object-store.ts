@@ -103,6 +103,8 @@ export interface ObjectStoreOptions {
   readonly requireSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
   /** The time according to a majority of the voters. Never rejects. Undefined: no majority has responded. */
   readonly timeBounds: () => Promise<TimeBounds | undefined>;
+  /** Whether the disk of any node is full. Default: never. */
+  readonly isDiskFull?: (() => boolean) | undefined;
   readonly tuning?: ObjectStoreTuning;
 }
 
@@ -168,6 +170,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly joined: JoinedWrites;
   readonly #parts: StoreParts;
   readonly #node: string;
+  readonly #isDiskFull: ObjectStoreOptions["isDiskFull"];
   /** For adding up the usage of a folder. */
   readonly #longReads: Database<Uint8Array>;
   readonly #buckets: BucketTable;
@@ -210,8 +213,9 @@ class DatabaseObjectStore implements OpenObjectStore {
       };
     };
     const { quotas, versions } = countingAs(node);
-    this.snapshots = new DatabaseSnapshots({ ...own, removeGarbage });
+    this.snapshots = new DatabaseSnapshots({ ...own, removeGarbage, checkSpace: (action) => this.#checkSpace(action) });
     this.#node = node;
+    this.#isDiskFull = options.isDiskFull;
     this.#buckets = new BucketTable(database, clock);
     this.#pending = new PendingSpace({ database, contents, clock, observer, tasks, node });
     this.#parts = {
@@ -324,6 +328,7 @@ class DatabaseObjectStore implements OpenObjectStore {
           `Cannot create the bucket ${name}: there are ${count} buckets already`,
         );
       }
+      this.#checkSpace(`create the bucket ${name}`);
       const { newId, clock } = this.#parts;
       const row = {
         id: newId(),
@@ -426,6 +431,8 @@ class DatabaseObjectStore implements OpenObjectStore {
         throw new AlthingError("REQUEST_INVALID", `Cannot disable versioning for ${name}: ${why}`);
       }
       checkLockSettings(name, row.settings, settings);
+      const grows = encodeBucket({ ...row, settings }).length > encodeBucket(row).length;
+      if (grows) this.#checkSpace(`add to the settings of ${name}`);
       const isNewQuota = JSON.stringify(settings.quota) !== JSON.stringify(row.settings.quota);
       const quotaNumber = row.quotaNumber + (isNewQuota ? 1 : 0);
       rows.put(bucketKey(name), encodeBucket({ ...row, settings, quotaNumber }));
@@ -682,6 +689,13 @@ class DatabaseObjectStore implements OpenObjectStore {
     } finally {
       this.#buckets.forget(name);
     }
+  }
+
+  /** A full disk admits the row of a bucket only so that snapshots, subscribers and settings can be removed. */
+  #checkSpace(action: string): void {
+    if (this.#isDiskFull?.() !== true) return;
+    const why = "the disk of a node is full; nothing was changed, and reads and deletions still work";
+    throw new AlthingError("DISK_FULL", `Cannot ${action}: ${why}`);
   }
 }
 

@@ -8,6 +8,7 @@
  * fs-garbage/counted-until-removed. A bucket counts the bytes of unused parts and retained rows until they are removed.
  * fs-garbage/skip-bad-entry. An entry that cannot be processed is logged and skipped, so it does not block the others.
  */
+import { hasCode } from "../../base/errors.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { NameTree } from "../namespace/name-tree.ts";
@@ -108,7 +109,7 @@ export class Garbage {
         },
       });
     } catch (error) {
-      if (entry === undefined || !isRequestError(error)) throw error;
+      if (entry === undefined || !(isRequestError(error) || hasCode(error, "DISK_FULL"))) throw error;
       this.#task.reportError(error);
       return [...entry, null]; // fs-garbage/skip-bad-entry: null is the smallest element
     }

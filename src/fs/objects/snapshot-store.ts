@@ -16,6 +16,8 @@ export interface SnapshotStoreOptions {
   /** A transaction that changes the row of a bucket. */
   readonly changeBucket: <R>(name: string, change: (rows: TransactionRows) => Promise<R>) => Promise<R>;
   readonly removeGarbage: () => void;
+  /** Fails with DISK_FULL while a disk is full. */
+  readonly checkSpace: (action: string) => void;
 }
 
 export class DatabaseSnapshots implements SnapshotStore {
@@ -26,7 +28,8 @@ export class DatabaseSnapshots implements SnapshotStore {
   }
 
   async create(bucket: string, folder: string, name: string): Promise<void> {
-    const { names, clock, changeBucket } = this.#options;
+    const { names, clock, changeBucket, checkSpace } = this.#options;
+    checkSpace(`create the snapshot ${name} of ${bucket}/${folder}`);
     await changeBucket(bucket, (rows) => createSnapshot(rows, names, { bucket, folder, name }, clock));
   }
 

@@ -126,12 +126,15 @@ export class DatabaseTrash implements TrashStore {
     { prefix, next, dueMs = Number.POSITIVE_INFINITY }: Parameters<TrashStore["removeSome"]>[1],
   ): ReturnType<TrashStore["removeSome"]> {
     const { versions, changes, stepRows = STEP } = this.#options;
-    const page = await this.list(bucket, {
-      limit: stepRows,
-      ...(prefix !== undefined && { prefix }),
-      ...(next !== undefined && { next }),
-    });
-    const due = page.objects.filter(({ untilMs }) => untilMs <= dueMs);
+    const page = wholeNames(
+      await this.list(bucket, {
+        limit: stepRows,
+        ...(prefix !== undefined && { prefix }),
+        ...(next !== undefined && { next }),
+      }),
+    );
+    // Oldest first: otherwise an older version is rewritten as the newest, which a full disk rejects.
+    const due = page.objects.filter(({ untilMs }) => untilMs <= dueMs).reverse();
     if (due.length === 0) return { removed: 0, next: page.next };
     const removed = await changes.alone({
       objects: [{ bucket, key: "" }],
@@ -163,6 +166,16 @@ export class DatabaseTrash implements TrashStore {
     const change = difference(left, { bytes: storedBytesOf(content), objects: 1 });
     await countChange(rows, countedBucket(bucket), this.#options.node, change);
   }
+}
+
+type TrashPage = Awaited<ReturnType<TrashStore["list"]>>;
+
+/** Leaves the last name to the next page if its versions continue there, unless it is the only name. */
+function wholeNames(page: TrashPage): TrashPage {
+  const last = page.objects.at(-1);
+  if (last === undefined || page.next !== `${last.versionId} ${last.key}`) return page;
+  const objects = page.objects.filter(({ key }) => key !== last.key);
+  return objects.length === 0 ? page : { objects, next: ` ${last.key}` };
 }
 
 const infoOf = (key: string, { content, modifiedMs, untilMs = 0, versionId }: ObjectRow): TrashedObject => ({

@@ -69,6 +69,7 @@ export interface NodeFilesOptions {
   readonly directory: Directory;
   readonly members: () => readonly Member[];
   readonly timeBounds: ObjectStoreOptions["timeBounds"];
+  readonly isDiskFull: ObjectStoreOptions["isDiskFull"];
   readonly calls: PeerCalls;
   readonly masterKeys?: MasterKeys | undefined;
   readonly database: Database;
@@ -180,6 +181,7 @@ export class NodeFiles implements BlobExport {
       node: String(self),
       requireSessions: requireSession,
       timeBounds: options.timeBounds,
+      isDiskFull: options.isDiskFull,
       tuning: options.tuning,
     });
     objects.beginLifecycle();

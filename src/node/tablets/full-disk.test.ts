@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { stagingName } from "../../fs/objects/bucket-names.ts";
-import { bucketKey, countKey, garbageKey } from "../../fs/objects/object-keys.ts";
+import { bucketKey, countKey, garbageKey, layoutKey, lineageKey, sharedKey } from "../../fs/objects/object-keys.ts";
 import { freesSpace } from "../../keyspace/full-disk-writes.ts";
 import { encodeTuple } from "../../keyspace/tuple.ts";
 import { CATALOG_STORAGE, storagePrefix } from "../../sql/storage/row-keys.ts";
@@ -50,6 +50,7 @@ test("makesRoom() knows the keys that SQL and the file system write when they de
   const keys = [storagePrefix(CATALOG_STORAGE), encodeTuple(countKey("b", "1")), encodeTuple(garbageKey("g"))];
   const others = [storagePrefix(CATALOG_STORAGE + 1), encodeTuple(["fs", "n", "b"]), utf8("k")];
   keys.push(encodeTuple(bucketKey(stagingName("job"))));
-  others.push(encodeTuple(bucketKey("restore")), encodeTuple(bucketKey("restored")));
+  keys.push(...[bucketKey("photos"), lineageKey("d"), sharedKey(1, 0), layoutKey("l")].map((key) => encodeTuple(key)));
+  others.push(...[0, 1, 256].map((part) => encodeTuple(layoutKey("l", part))));
   expect([...keys, ...others].filter((key) => freesSpace({ key, value: key }))).toEqual(keys);
 });
