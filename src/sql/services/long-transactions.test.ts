@@ -27,8 +27,6 @@ test("a transaction that stays open holds the GC horizon below its snapshot, unt
   }
   expect(await reader.run("select n from t; commit")).toEqual(["1", "COMMIT"]);
   await cluster.pass(MINUTE_MS);
-  await held();
-  await cluster.pass(HOLD_TTL_MS);
   expect(await held()).toBeUndefined();
 });
 

@@ -58,11 +58,14 @@ export class LongTransactions {
     if (this.#rounds === undefined) return "idle";
     const { older, newer } = this.#rounds;
     let oldest: Timestamp | undefined;
-    for (const transaction of this.#open()) {
+    const open = this.#open();
+    for (const transaction of open) {
       const start = this.#starts.get(transaction);
       if (start === undefined) this.#starts.set(transaction, transaction.past?.at ?? older);
       else if (oldest === undefined || start < oldest) oldest = start;
     }
+    // A full disk may be waiting for the release. A new reader of the past needs the hold until it has its own.
+    if (oldest === undefined && open.every(({ past }) => past === undefined)) void this.#hold?.holding.end();
     this.#holdAt(oldest);
     const next = await newSnapshot(this.#options.transactions).catch((error: unknown) => {
       this.#task.reportError(error);
