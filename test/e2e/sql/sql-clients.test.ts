@@ -3,10 +3,12 @@
  * and `node.sql`.
  */
 import { execFile } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { open } from "node:fs/promises";
+import { type AddressInfo, createConnection, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { pipeline } from "node:stream";
 import { promisify } from "node:util";
 import { eq, relations } from "drizzle-orm";
 import { drizzle } from "drizzle-orm/node-postgres";
@@ -297,14 +299,16 @@ test("althing sql: -c, -f, a pipe, --json, --csv, commands of the shell, and err
     "select count(*) from shell",
   );
   expect(dryRun).toMatch(/^count\n2\n/);
-  // The signal arrives while the command waits for its file, so no statement can be cancelled
-  const pipe = join(dir, "shell.pipe");
-  await promisify(execFile)("mkfifo", [pipe]);
-  const stopped = promisify(execFile)(process.execPath, [program, "sql", "--endpoints", node.address, "-f", pipe]);
-  const writer = await open(pipe, "w");
-  stopped.child.kill("SIGTERM");
-  await writer.writeFile("select pg_sleep(0.2); delete from shell");
-  await writer.close();
+  // The signal arrives while the command connects, so no statement can be cancelled
+  const { hostname, port } = new URL(url);
+  let signals = 0;
+  await using proxy = createServer((socket) => {
+    if (signals++ === 0) stopped.child.kill("SIGTERM");
+    pipeline(socket, createConnection(Number(port), hostname), socket, () => undefined);
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  const endpoint = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  const stopped = promisify(execFile)(process.execPath, [program, "sql", "--endpoints", endpoint, "-f", file]);
   await expect(stopped).rejects.toMatchObject({ code: 130 });
   expect(await shell("select count(*) from shell", "--csv")).toBe("count\n2\n");
   const latin1 = Buffer.from("insert into shell values (3, 'Müller')", "latin1");
