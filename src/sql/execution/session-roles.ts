@@ -104,8 +104,12 @@ export class SessionRoles implements RoleRules, RoleClient {
 
   get replacedRole(): string | undefined {
     const owner = this.#session.settings.user;
+    return this.#isReplaced(owner) ? owner : undefined;
+  }
+
+  #isReplaced(owner: string): boolean {
     const ownerSerial = this.#assumed.get(owner) ?? 0;
-    return ownerSerial !== 0 && this.catalog.isReplaced({ owner, ownerSerial }) ? owner : undefined;
+    return ownerSerial !== 0 && this.catalog.isReplaced({ owner, ownerSerial });
   }
 
   /** The schemas of `search_path`, in which `$user` is the current user. */
@@ -138,7 +142,8 @@ export class SessionRoles implements RoleRules, RoleClient {
     const { database } = this.#session;
     const known = this.#authorities.get(user);
     if (known?.scope.appliesPolicies === appliesPolicies && known.scope.database === database) return known;
-    const isReplaced = user === this.replacedRole;
+    // In this order: the session has no settings yet while its startup options are checked.
+    const isReplaced = this.#isReplaced(user) && user === this.#session.settings.user;
     const authority = new Authority({ roles, database, appliesPolicies }, isReplaced ? DROPPED_ROLE : user);
     if (this.#authorities.size >= AUTHORITIES_MAX) this.#authorities.clear();
     this.#authorities.set(user, authority);
