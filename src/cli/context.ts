@@ -72,7 +72,7 @@ export async function runCommand(
   let exit: Exclude<CommandResult, undefined | void>;
   if (kind === "server") server.hasStarted = true;
   try {
-    // Some system calls would take it for the working directory, and others for a missing one.
+    // An empty path resolves to the working directory, but passes the checks for a missing one.
     if ("dir" in options && options.dir === "")
       throw new CliFailure("usage", "Cannot use the directory: --dir must be a non-empty string");
     exit = (await command(context)) ?? "success";

@@ -1,4 +1,4 @@
-/** Scripts depend on these exit codes, so a meaning never changes. The last are 128 + SIGINT and 128 + SIGPIPE. */
+/** Scripts depend on these exit codes, so a meaning never changes. 130 is 128 + SIGINT, and 141 is 128 + SIGPIPE. */
 export const exitCodes = {
   success: 0,
   failure: 1,

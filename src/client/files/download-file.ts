@@ -5,7 +5,7 @@
  *     `.althing-….part` in the same directory.
  * download/resumes. An interrupted download resumes. After its contents, the partial file has one byte per range, which
  *     is 1 if the range is complete. Its name depends on the ETag, so ranges of different versions are never mixed.
- * download/keeps-mode. A file that is replaced keeps its permission bits, which also protect the partial file.
+ * download/keeps-mode. A replaced file keeps its permission bits. They also limit others' access to a new partial file.
  * download/own-partial-file. That name is predictable, and the directory may be shared, as `/tmp` is. So a download
  *     resumes only in a regular file of its user that has no other name, and otherwise creates a new one.
  */

@@ -5,8 +5,8 @@
  *     its disk under the current slot table and lacks nothing. This includes the owners of shards. A node that
  *     responds must also have handed over its own copies (blob-upkeep/unsettled-handover, blob-upkeep/held-handover),
  *     and its shards while a backup holds the blobs (`held-repair.ts`). The only owner of a slot never leaves, even if
- *     it is empty: a blob that is written during the removal would be lost. Neither does a node whose absent disk may
- *     have only copies: no other node accepts that disk.
+ *     it is empty: a blob that is written during the removal would be lost. With one copy of each blob, a node with a
+ *     failed or unmounted disk stays too, because no other node accepts that disk.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";

@@ -17,8 +17,8 @@
  *     then.
  * blob-upkeep/held-handover. While a backup holds the blobs, a node that owns no slot treats its unreferenced copies as
  *     surplus. They may be the contents of deleted files, which the next increment needs after the node has left.
- * blob-upkeep/unsettled-handover. It always treats the copies of uncommitted contents as surplus. No audit tells the
- *     new owners about them, and their transaction may commit after the node has left.
+ * blob-upkeep/unsettled-handover. A node that owns no slot treats its copies of uncommitted contents as surplus. No
+ *     audit tells the new owners about them, and their transaction may commit after the node has left.
  * blob-upkeep/end-old-sessions. A node ends its old sessions even if no client writes through it any more. Otherwise
  *     the blobs that its last process left would stay forever. It does so after all other work, because a full disk
  *     rejects the new session, and shards must still move off that disk.
@@ -234,7 +234,7 @@ export class Upkeep {
       // Not the sum: the audit also finds the blobs that this node has released and a backup or a reader retains.
       orphanBytes: Math.max(this.#orphanBytes, this.#options.releasedBytes()),
       garbageBytes: stats === undefined ? 0 : stats.bytes - stats.liveBytes,
-      // blob-upkeep/safe-removal: also between the audits that list them in parts
+      // blob-upkeep/safe-removal: at least 1 while a further audit may find more
       surplus: Math.max(this.#surplus.surplus.length, Number(this.#isDrained && this.#hasMore)),
       auditedVersion: this.#auditedVersion,
       auditedMsAgo: this.#audited === undefined ? -1 : Math.round(clock.monotonicMs() - this.#audited.atMs),
