@@ -1,11 +1,9 @@
 /**
  * The file system's buckets and objects, as database rows (`object-keys.ts`).
  * Owns    how requests become transactions.
- * Leaves  the effect of a change on an object's rows to `object-versions.ts`, group commit to `change-queue.ts`, and
- *         the bytes of objects to the `ContentStore`.
+ * Leaves  the effect of a change on an object's rows to `object-versions.ts`, group commit to `change-queue.ts`, changes
+ *         of buckets to `bucket-changes.ts`, and the bytes of objects to the `ContentStore`.
  */
-import { AlthingError } from "../../base/errors.ts";
-import { shellWord } from "../../base/shell-word.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { forLongReads } from "../../database/long-reads.ts";
@@ -23,40 +21,29 @@ import { MANAGED_MARK, ObjectEncryption } from "../encryption/object-encryption.
 import { NameTree } from "../namespace/name-tree.ts";
 import { storedRows, TransactionRows } from "../namespace/transaction-rows.ts";
 import { append, TOKENS_MAX } from "./appends.ts";
+import { BucketChanges } from "./bucket-changes.ts";
 import { countedIn } from "./bucket-counts.ts";
-import { checkBucketName, checkKeyOf, checkObjectKey } from "./bucket-names.ts";
+import { checkKeyOf, checkObjectKey } from "./bucket-names.ts";
 import type { RestoredBuckets } from "./bucket-restore.ts";
-import {
-  type BucketRow,
-  BucketTable,
-  bucketIn,
-  decodeBucket,
-  encodeBucket,
-  firstSettings,
-  isRestored,
-  keptOf,
-  trashOf,
-} from "./bucket-table.ts";
+import { type BucketRow, BucketTable, bucketIn, decodeBucket } from "./bucket-table.ts";
 import { ChangeQueue, type Needs } from "./change-queue.ts";
 import { checkRead, checkWrite } from "./conditions.ts";
 import { copy, rename } from "./copies.ts";
 import { FolderQuotas } from "./folder-quotas.ts";
 import { Garbage } from "./garbage.ts";
-import { addGarbage } from "./garbage-rows.ts";
 import { InodeIndex } from "./inode-index.ts";
 import { JoinedWrites } from "./joined-writes.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { idsOf } from "./new-ids.ts";
 import { deleteChange, putChange } from "./object-changes.ts";
 import { ObjectEvents } from "./object-events.ts";
-import { allBuckets, bucketKey, countKey, NAMES, rootDirectoryKey } from "./object-keys.ts";
+import { bucketKey, countKey, NAMES } from "./object-keys.ts";
 import { listObjects, listVersions } from "./object-lists.ts";
-import { checkLockSettings, ObjectLocks, requireObjectLock, type TimeBounds } from "./object-lock.ts";
+import { ObjectLocks, requireObjectLock, type TimeBounds } from "./object-lock.ts";
 import { decodeObject, infoOf, type ObjectRow } from "./object-row.ts";
 import {
   type AppendOptions,
   type BucketInfo,
-  type BucketSettings,
   type CopyOptions,
   type CopySource,
   type DeleteResult,
@@ -66,7 +53,6 @@ import {
   type ObjectName,
   type ObjectPage,
   type ObjectStore,
-  ObjectStoreError,
   type QuotaLimits,
   type ReadConditions,
   type StoredObject,
@@ -137,9 +123,6 @@ export interface ObjectStoreTuning {
   readonly pageRows?: number;
 }
 
-/** S3's limit for an account. */
-const BUCKETS_MAX = 10_000;
-
 const PART_BYTES_MIN = 5 * 1024 * 1024;
 
 /** The object store of a node, with its background tasks. */
@@ -170,10 +153,10 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly joined: JoinedWrites;
   readonly #parts: StoreParts;
   readonly #node: string;
-  readonly #isDiskFull: ObjectStoreOptions["isDiskFull"];
   /** For adding up the usage of a folder. */
   readonly #longReads: Database<Uint8Array>;
   readonly #buckets: BucketTable;
+  readonly #bucketChanges: BucketChanges;
   readonly #uploads: Uploads;
   readonly #garbage: Garbage;
   readonly #pending: PendingSpace;
@@ -193,6 +176,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     this.encryption = new ObjectEncryption({ keyring, contents, kernels, random });
     const layouts = new Layouts({ newId, clock }, new SharedBlobs(blobBytes), tuning);
     const removeGarbage = (): void => this.removeGarbage();
+    const buckets = new BucketTable(database, clock);
+    this.#buckets = buckets;
+    const { isDiskFull } = options;
+    this.#bucketChanges = new BucketChanges({ database, buckets, clock, names, newId, isDiskFull, removeGarbage });
     const own = {
       ...tuning,
       database,
@@ -201,7 +188,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       node,
       newId,
       changeBucket: <R>(name: string, change: (rows: TransactionRows) => Promise<R>) =>
-        this.#changeBuckets(name, change),
+        this.#bucketChanges.transaction(name, change),
     };
     const locks = new ObjectLocks(clock, options.timeBounds);
     const events = new ObjectEvents({ clock, random }, tuning.movedMax);
@@ -213,10 +200,12 @@ class DatabaseObjectStore implements OpenObjectStore {
       };
     };
     const { quotas, versions } = countingAs(node);
-    this.snapshots = new DatabaseSnapshots({ ...own, removeGarbage, checkSpace: (action) => this.#checkSpace(action) });
+    this.snapshots = new DatabaseSnapshots({
+      ...own,
+      removeGarbage,
+      checkSpace: (action) => this.#bucketChanges.checkSpace(action),
+    });
     this.#node = node;
-    this.#isDiskFull = options.isDiskFull;
-    this.#buckets = new BucketTable(database, clock);
     this.#pending = new PendingSpace({ database, contents, clock, observer, tasks, node });
     this.#parts = {
       database,
@@ -303,115 +292,16 @@ class DatabaseObjectStore implements OpenObjectStore {
     return this.#lifecycle.close();
   }
 
-  async createBucket(
-    name: string,
-    { owner, settings: given }: Parameters<ObjectStore["createBucket"]>[1],
-  ): Promise<void> {
-    checkBucketName(name);
-    const settings = { ...firstSettings, ...given };
-    checkLockSettings(name, firstSettings, settings);
-    await this.#changeBuckets(name, async (rows) => {
-      const stored = await rows.get(bucketKey(name));
-      if (stored !== undefined) {
-        const { owner: other } = await bucketIn(rows, name);
-        const [reason, why] =
-          other === owner
-            ? (["bucket-owned-by-you", "you have it already"] as const)
-            : (["bucket-exists", "another user owns it"] as const);
-        throw new ObjectStoreError(reason, `Cannot create the bucket ${name}: ${why}`);
-      }
-      let count = 0;
-      for await (const _ of rows.scan(allBuckets)) count++;
-      if (count >= BUCKETS_MAX) {
-        throw new ObjectStoreError(
-          "too-many-buckets",
-          `Cannot create the bucket ${name}: there are ${count} buckets already`,
-        );
-      }
-      this.#checkSpace(`create the bucket ${name}`);
-      const { newId, clock } = this.#parts;
-      const row = {
-        id: newId(),
-        createdMs: clock.wallMs(),
-        owner,
-        settings,
-        quotaNumber: 0,
-      };
-      rows.put(bucketKey(name), encodeBucket(row));
-    });
-  }
-
-  /** Implements `RestoredBuckets`. */
-  stageBucket(staging: string, name: string): Promise<string | undefined> {
-    return this.#changeBuckets(staging, async (rows) => {
-      if (await isRestored(rows, staging, name)) return undefined;
-      const staged = await rows.get(bucketKey(staging));
-      if (staged !== undefined) return decodeBucket(staged).id;
-      const { newId, clock } = this.#parts;
-      const row = { id: newId(), createdMs: clock.wallMs(), owner: "", settings: firstSettings, quotaNumber: 0 };
-      rows.put(bucketKey(staging), encodeBucket(row));
-      return row.id;
-    });
-  }
-
-  /** bucket-restore/atomic */
-  async publishBucket(
-    { staging, id }: { readonly staging: string; readonly id: string },
-    name: string,
-    old: Pick<BucketRow, "owner" | "settings">,
-    root?: Uint8Array,
-  ): Promise<void> {
-    await this.#changeBuckets(name, async (rows) => {
-      if (await isRestored(rows, staging, name)) return;
-      const row = await bucketIn(rows, staging, id); // an even older attempt may have created it again, empty
-      rows.put(
-        bucketKey(name),
-        encodeBucket({ ...row, ...old, quotaNumber: row.quotaNumber + 1, restoredAs: staging }),
-      );
-      rows.delete(bucketKey(staging));
-      await rows.get(rootDirectoryKey(name));
-      if (root !== undefined) rows.put(rootDirectoryKey(name), root);
-    }).finally(() => this.#buckets.forget(staging));
-  }
-
-  /** bucket-restore/atomic */
-  discardBucket(staging: string, discarded: string, name: string): Promise<boolean> {
-    return this.#changeBuckets(staging, async (rows) => {
-      const [staged, published] = [await rows.get(bucketKey(staging)), await rows.get(bucketKey(name))];
-      if (published !== undefined && decodeBucket(published).restoredAs === staging) return false;
-      if (staged === undefined) return true;
-      if ((await rows.get(bucketKey(discarded))) === undefined) {
-        rows.put(bucketKey(discarded), staged);
-        rows.delete(bucketKey(staging));
-      }
-      return true;
-    });
-  }
-
-  async deleteBucket(name: string): Promise<void> {
-    await this.#changeBuckets(name, async (rows) => {
-      const { id, snapshots = [], subscribers = [] } = await bucketIn(rows, name);
-      const { names } = this.#parts;
-      const notEmpty = (why: string): ObjectStoreError =>
-        new ObjectStoreError("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
-      if (snapshots.length > 0) throw notEmpty(`it has ${snapshots.length} snapshots; remove them first`);
-      const saga = subscribers.find((subscriber) => subscriber.saga !== undefined)?.saga;
-      if (saga !== undefined)
-        throw notEmpty(`it has the subscription ${saga}; run \`althing events delete ${shellWord(saga)}\``);
-      if (!(await names.isEmpty(rows, id))) {
-        throw notEmpty("it has objects, old versions or delete markers; delete them first");
-      }
-      if (!(await names.isEmpty(rows, trashOf(id)))) {
-        throw notEmpty("its trash is not empty; restore or remove what is in it first");
-      }
-      if (!(await names.isEmpty(rows, keptOf(id)))) throw notEmpty("deleted files are still open; close them first");
-      await rows.get(rootDirectoryKey(name));
-      rows.delete(rootDirectoryKey(name));
-      rows.delete(bucketKey(name));
-      addGarbage(rows, id, { type: "bucket" }); // its uploads and usage counters
-    });
-    this.#garbage.wake();
-  }
+  readonly createBucket: ObjectStore["createBucket"] = (name, options) =>
+    this.#bucketChanges.createBucket(name, options);
+  readonly changeBucket: ObjectStore["changeBucket"] = (...request) => this.#bucketChanges.changeBucket(...request);
+  readonly deleteBucket: ObjectStore["deleteBucket"] = (name) => this.#bucketChanges.deleteBucket(name);
+  readonly stageBucket: RestoredBuckets["stageBucket"] = (staging, name) =>
+    this.#bucketChanges.stageBucket(staging, name);
+  readonly publishBucket: RestoredBuckets["publishBucket"] = (...request) =>
+    this.#bucketChanges.publishBucket(...request);
+  readonly discardBucket: RestoredBuckets["discardBucket"] = (...request) =>
+    this.#bucketChanges.discardBucket(...request);
 
   listBuckets(): Promise<readonly BucketInfo[]> {
     return this.#buckets.list();
@@ -420,23 +310,6 @@ class DatabaseObjectStore implements OpenObjectStore {
   async bucket(name: string): ReturnType<ObjectStore["bucket"]> {
     const { id, createdMs, owner, settings } = await this.#buckets.get(name);
     return { name, id, createdMs, owner, settings };
-  }
-
-  async changeBucket(name: string, change: (settings: BucketSettings) => BucketSettings, id?: string): Promise<void> {
-    await this.#changeBuckets(name, async (rows) => {
-      const row = await bucketIn(rows, name, id);
-      const settings = change(row.settings);
-      if (settings.versioning === "never" && row.settings.versioning !== "never") {
-        const why = "the bucket has had versions; suspend them instead";
-        throw new AlthingError("REQUEST_INVALID", `Cannot disable versioning for ${name}: ${why}`);
-      }
-      checkLockSettings(name, row.settings, settings);
-      const grows = encodeBucket({ ...row, settings }).length > encodeBucket(row).length;
-      if (grows) this.#checkSpace(`add to the settings of ${name}`);
-      const isNewQuota = JSON.stringify(settings.quota) !== JSON.stringify(row.settings.quota);
-      const quotaNumber = row.quotaNumber + (isNewQuota ? 1 : 0);
-      rows.put(bucketKey(name), encodeBucket({ ...row, settings, quotaNumber }));
-    });
   }
 
   put(object: NewObject): Promise<WriteResult> {
@@ -675,27 +548,6 @@ class DatabaseObjectStore implements OpenObjectStore {
     const loaded = new Map<ObjectName, Uint8Array | undefined>();
     objects.forEach((object, i) => void loaded.set(object, files[i])); // each has a path
     return loaded;
-  }
-
-  /** Changes buckets in a separate transaction. */
-  async #changeBuckets<R>(name: string, change: (rows: TransactionRows) => Promise<R>): Promise<R> {
-    try {
-      return await this.#parts.database.transaction(async (tx) => {
-        const rows = new TransactionRows(tx, tx);
-        const result = await change(rows);
-        rows.flush();
-        return result;
-      });
-    } finally {
-      this.#buckets.forget(name);
-    }
-  }
-
-  /** A full disk admits the row of a bucket only so that snapshots, subscribers and settings can be removed. */
-  #checkSpace(action: string): void {
-    if (this.#isDiskFull?.() !== true) return;
-    const why = "the disk of a node is full; nothing was changed, and reads and deletions still work";
-    throw new AlthingError("DISK_FULL", `Cannot ${action}: ${why}`);
   }
 }
 
