@@ -259,7 +259,13 @@ describe("a folder", () => {
     let pieces = 0;
     contents.pace = () => (++pieces > 18 ? diskFull() : Promise.resolve());
     expect(await run("get", "box/large", at("out"))).toMatchObject({ code: 1 });
-    expect((await readdir(folder)).filter((name) => name.endsWith(".part"))).toHaveLength(1);
+    const partials = (await readdir(folder)).filter((name) => name.endsWith(".part"));
+    expect(partials).toHaveLength(1);
+    // download/keeps-mode, also while it resumes
+    await writeFile(at("out"), "old", { mode: 0o600 });
+    contents.pace = diskFull;
+    expect(await run("get", "box/large", at("out"))).toMatchObject({ code: 1 });
+    expect((await stat(at(partials[0] ?? ""))).mode & 0o777).toBe(0o600);
     sent = 0;
     contents.pace = (piece) => {
       sent += piece.length;

@@ -5,11 +5,12 @@
  *     `.althing-….part` in the same directory.
  * download/resumes. An interrupted download resumes. After its contents, the partial file has one byte per range, which
  *     is 1 if the range is complete. Its name depends on the ETag, so ranges of different versions are never mixed.
- * download/keeps-mode. A replaced file keeps its permission bits. They also limit others' access to a new partial file.
+ * download/keeps-mode. A replaced file keeps its permission bits. They also limit others' access to the partial file.
  * download/own-partial-file. That name is predictable, and the directory may be shared, as `/tmp` is. So a download
  *     resumes only in a regular file of its user that has no other name, and otherwise creates a new one.
  */
 import { createHash } from "node:crypto";
+import type { Stats } from "node:fs";
 import { constants, type FileHandle, lstat, mkdir, open, readlink, rename, rm, stat, unlink } from "node:fs/promises";
 import path from "node:path";
 import { AlthingError } from "../../base/errors.ts";
@@ -25,7 +26,8 @@ const CONCURRENT_RANGES = 8;
 export async function downloadFile(job: CopyJob, file: FileInfo, local: string): Promise<boolean> {
   const { progress } = job;
   const { size, etag } = file;
-  if (await isSpecial(local)) {
+  const replaced = await stat(local).catch(() => undefined); // the write reports the cause
+  if (replaced !== undefined && (await isSpecial(local, replaced))) {
     // download/atomic-rename would replace it
     throw new AlthingError(
       "REQUEST_INVALID",
@@ -47,10 +49,10 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
     .digest("hex")
     .slice(0, 16);
   const partial = path.join(directory, `.althing-${id}.part`);
-  const replaced = await stat(local).catch(() => undefined);
   const mode = replaced?.isFile() === true ? replaced.mode & 0o777 : undefined; // download/keeps-mode
   const handle = await openPartial(partial, mode === undefined ? 0o666 : mode | 0o600);
   try {
+    if (mode !== undefined) await setMode(handle, (await permissionsOf(handle)) & (mode | 0o600)); // if it is resumed
     await fetchRanges(job, file, handle);
     await handle.truncate(size);
     if ((await hasSameContents(handle, file)) === false) {
@@ -60,14 +62,20 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
         details: { localPath: local, next: "retry" },
       });
     }
-    // Some file systems have fixed permissions, and reject any change.
-    if (mode !== undefined && mode !== ((await handle.stat()).mode & 0o777)) await handle.chmod(mode);
+    if (mode !== undefined) await setMode(handle, mode);
   } finally {
     await handle.close();
   }
   await rename(partial, local); // download/atomic-rename
   progress.file();
   return true;
+}
+
+const permissionsOf = async (handle: FileHandle): Promise<number> => (await handle.stat()).mode & 0o777;
+
+/** Some file systems have fixed permissions, and reject any change. */
+async function setMode(handle: FileHandle, mode: number): Promise<void> {
+  if (mode !== (await permissionsOf(handle))) await handle.chmod(mode);
 }
 
 /** download/own-partial-file. In a sticky directory, the removal of another user's file fails. */
@@ -131,8 +139,7 @@ async function isUpToDate(local: string, file: FileInfo): Promise<boolean> {
 }
 
 /** A pipe, a device, or a link to a file descriptor: `/dev/stdout` looks like a file if it is redirected to one. */
-async function isSpecial(local: string): Promise<boolean> {
-  const existing = await stat(local).catch(() => undefined); // the write reports the cause
-  if (existing === undefined || existing.isDirectory()) return false;
+async function isSpecial(local: string, existing: Stats): Promise<boolean> {
+  if (existing.isDirectory()) return false;
   return !existing.isFile() || /^(?:\/proc\/self\/|\/dev\/)?fd\/\d+$/.test(await readlink(local).catch(() => ""));
 }
