@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { nodeId } from "./base/ids.ts";
+import { checkedMachine } from "./node/checked-machine.ts";
 import { fromUtf8, type MachineSnapshot, replicate, type StateMachine, utf8 } from "./raft.ts";
 
 /** Keeps the very arrays that it is given. */
@@ -124,6 +125,64 @@ test("restore() receives the chunks of the snapshot, also empty ones", async () 
   await node.group.checkpoint();
   await node.close();
   expect(await stateAfterRestart()).toEqual(items);
+});
+
+test("checkpoint() in the callback of submit() includes the other commands of the entry", async () => {
+  const node = await open();
+  const written = new Promise((resolve) => node.group.submit(utf8("a"), () => resolve(node.group.checkpoint())));
+  await Promise.all([written, node.group.propose(utf8("b"))]);
+  await node.close();
+  expect(await stateAfterRestart()).toEqual(["a", "b"]);
+});
+
+test("checkpoint() covers what was applied after the start of one that is in progress", async () => {
+  const released = Promise.withResolvers<void>();
+  await using node = await open({
+    snapshot: () => ({
+      async *chunks() {
+        yield await released.promise.then(() => utf8("state"));
+      },
+      close: () => undefined,
+    }),
+  });
+  await node.group.propose(utf8("a"));
+  const first = node.group.checkpoint();
+  await node.group.propose(utf8("b"));
+  const second = node.group.checkpoint();
+  released.resolve();
+  await Promise.all([first, second]);
+  expect(node.group.status().checkpoint).toBe(node.group.applied);
+});
+
+test("exportSnapshot() rejects a partially applied entry", async () => {
+  const exported = Promise.withResolvers<unknown>();
+  const exporting = async (): Promise<unknown> => node.group.exportSnapshot();
+  await using node = await open({
+    *applyInSlices() {
+      queueMicrotask(() => exported.resolve(exporting()));
+      yield;
+      return 0;
+    },
+  });
+  await expect(Promise.all([exported.promise, node.group.propose(utf8("a"))])).rejects.toThrow("partially applied");
+});
+
+test("exportSnapshot() in the callback of submit() includes the other commands of the entry", async () => {
+  await using node = await open();
+  const copy = new List();
+  const copying = async (): Promise<void> => await copy.restore(node.group.exportSnapshot().chunks);
+  const copied = new Promise((resolve) => node.group.submit(utf8("a"), () => resolve(copying())));
+  await Promise.all([copied, node.group.propose(utf8("b"))]);
+  expect(copy.query()).toEqual(["a", "b"]);
+});
+
+test("a state that is being restored cannot be read or exported", async () => {
+  const machine = checkedMachine(new List());
+  const restored = machine.restore(snapshotOf([utf8("a")]).chunks());
+  expect(() => machine.query(undefined)).toThrow("Cannot read: a snapshot is being installed");
+  expect(() => machine.snapshot()).toThrow("Cannot export the state: a snapshot is being installed");
+  await restored;
+  expect(machine.query(undefined)).toEqual(["a"]);
 });
 
 test("an exception of query() fails only that read", async () => {

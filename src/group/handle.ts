@@ -59,7 +59,10 @@ export interface ReplicatedGroup<Result, Query, QueryResult> {
    * returns. Many reads share one confirmation by the leader this way. `error` is undefined on success.
    */
   whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options?: CallOptions): void;
-  /** Reads the local replica without contacting the leader. The result may be stale. */
+  /**
+   * Reads the local replica without contacting the leader. The result may be stale. In a group of `replicate()`, throws
+   * CONFLICT while a snapshot is being installed; `read` waits instead.
+   */
   query(query: Query): QueryResult;
 
   readonly nodeId: NodeId;
@@ -90,7 +93,10 @@ export interface ReplicatedGroup<Result, Query, QueryResult> {
    * the caller's promise rejects with the same error code.
    */
   onCall(handler: (request: Uint8Array, from: NodeId, isForeign?: boolean) => Promise<Uint8Array>): void;
-  /** A consistent copy of the state, in chunks for `restore` of the same kind of machine. Close it after use. */
+  /**
+   * A consistent copy of the state, in chunks for `restore` of the same kind of machine. Close it after use. In a group
+   * of `replicate()`, throws CONFLICT while a snapshot is being installed or a log entry is partially applied.
+   */
   exportSnapshot(): { readonly index: LogIndex; readonly chunks: AsyncIterable<Uint8Array>; close(): void };
   /** Makes everything applied so far durable in the machine's own store, and trims the log. */
   checkpoint(): Promise<void>;

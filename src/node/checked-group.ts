@@ -36,7 +36,9 @@ export function checkedGroup<Result, Query, QueryResult>(
     submit(command, done, options) {
       check("propose", options);
       checkCallback("propose", "done", done);
-      group.submit(copyOfBytes("propose", "the command", command), (outcome) => notify(() => done(outcome)), options);
+      // The group reports outcomes between the commands of an entry, where a checkpoint would lose the later ones.
+      const report: typeof done = (outcome) => queueMicrotask(() => done(outcome));
+      group.submit(copyOfBytes("propose", "the command", command), report, options);
     },
     read: (query, options) =>
       new Promise((resolve, reject) => {
@@ -109,7 +111,10 @@ export function checkedGroup<Result, Query, QueryResult>(
     },
     async checkpoint() {
       check("write a checkpoint");
+      await Promise.resolve(); // the caller may be the machine's `apply`
+      const { applied } = group;
       await group.checkpoint();
+      if (group.status().checkpoint < applied) await group.checkpoint(); // the first call joined an earlier one
     },
   };
 }

@@ -30,27 +30,53 @@ export function copyOfMessage(action: string, name: string, value: unknown): Uin
   );
 }
 
-/** Exceptions of `apply`, `applyInSlices` and `entryApplied` become `MachineError`. */
+/**
+ * Exceptions of `apply`, `applyInSlices` and `entryApplied` become `MachineError`. The group reads only a complete state,
+ * but the application can call `query` and `exportSnapshot` at any time. These throw CONFLICT instead of returning a
+ * partial state.
+ */
 export function checkedMachine<Result, Query, QueryResult>(
   machine: StateMachine<Result, Query, QueryResult>,
 ): StateMachine<Result, Query, QueryResult> {
   const { results, durable } = machine;
+  let isRestoring = false;
+  let isMidEntry = false;
+  const checkRestored = (action: string): void => {
+    if (isRestoring) throw new AlthingError("CONFLICT", `Cannot ${action}: a snapshot is being installed; retry`);
+  };
   return {
     // The command is copied because the log retains it for other replicas, and the machine may keep and change it.
     apply: (command, point) => applying(point, () => synchronous(machine.apply(new Uint8Array(command), point))),
     applyInSlices(command, point, meter) {
+      isMidEntry = true; // this is called for every command, before `apply`
       const steps = applying(point, () => machine.applyInSlices?.(new Uint8Array(command), point, meter));
       return steps && applyingSlices(point, steps);
     },
-    entryApplied: (index) => applying({ index }, () => machine.entryApplied?.(index)),
-    query: (query) => machine.query(query),
+    entryApplied(index) {
+      isMidEntry = false;
+      applying({ index }, () => machine.entryApplied?.(index));
+    },
+    query(query) {
+      checkRestored("read");
+      return machine.query(query);
+    },
     results: {
       encode: (result) => copyOfBytes("save a result", "the value of results.encode()", results.encode(result)),
       decode: (bytes) => results.decode(bytes),
       isOver: (result, bytes) => results.isOver?.(result, bytes) ?? false,
     },
-    snapshot: () => checkedSnapshot(machine.snapshot()),
-    restore: (chunks) => machine.restore(originalChunks(chunks)),
+    snapshot() {
+      checkRestored("export the state");
+      if (isMidEntry)
+        throw new AlthingError("CONFLICT", "Cannot export the state: a log entry is partially applied; retry later");
+      return checkedSnapshot(machine.snapshot());
+    },
+    async restore(chunks) {
+      isRestoring = true;
+      await machine.restore(originalChunks(chunks));
+      isRestoring = false;
+      isMidEntry = false;
+    },
     ...(durable && { durable }),
   };
 }
