@@ -119,7 +119,10 @@ export class BoundedLoads implements Placement {
     return this.#capacity(node);
   }
 
-  /** Changes the inner placement. Remaining nodes keep their counts; those of removed nodes are dropped. */
+  /**
+   * Changes the inner placement. Remaining nodes keep their counts; those of removed nodes are dropped. Indexes change,
+   * so to release a key that was acquired earlier, find its node by id in the new `nodes`.
+   */
   with(...changes: readonly NodeChange[]): BoundedLoads {
     const inner = this.inner.with(...changes);
     const held = new Map(this.nodes.map(({ id }, node) => [id, this.#loads[node] ?? 0]));

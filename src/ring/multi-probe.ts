@@ -45,7 +45,7 @@ export class MultiProbe implements Placement {
     this.seed = checkInteger("seed", options.seed ?? 0, 0, 2 ** 32 - 1);
     const counts = this.nodes.map(({ weight }) => weight);
     this.#circle = circle ?? TokenCircle.hashed(this.nodes, counts, this.seed);
-    rejectEqualPoints(this.#circle, this.nodes);
+    rejectHiddenNodes(this.#circle, this.nodes);
   }
 
   static from(snapshot: Uint8Array): MultiProbe {
@@ -112,11 +112,19 @@ export class MultiProbe implements Placement {
   }
 }
 
-/** The second of two nodes with one point would get no keys. That hits 1 in 10,000 clusters of 1,000 nodes. */
-function rejectEqualPoints({ tokens, owners }: TokenCircle, nodes: readonly RingNode[]): void {
+/**
+ * The second of two nodes with equal points gets no keys from that point. A node without another point is rejected,
+ * which hits 1 in 10,000 clusters of 1,000 nodes of weight 1.
+ */
+function rejectHiddenNodes({ tokens, owners }: TokenCircle, nodes: readonly RingNode[]): void {
+  const hiddenPoints = new Map<number, number>();
   for (let i = 1; i < tokens.length; i++) {
     if (tokens[i] !== tokens[i - 1]) continue;
-    const [a, b] = [owners[i - 1], owners[i]].map((owner) => nodes[owner ?? 0]?.id);
+    const owner = owners[i] ?? 0;
+    const hidden = (hiddenPoints.get(owner) ?? 0) + 1;
+    hiddenPoints.set(owner, hidden);
+    if (hidden < (nodes[owner]?.weight ?? 0)) continue;
+    const [a, b] = [owners[i - 1], owner].map((node) => nodes[node ?? 0]?.id);
     const message = `Cannot use the nodes ${a} and ${b} together: their points are equal under this seed; choose another one`;
     throw new PlacementError("bad-node", message, { a, b });
   }

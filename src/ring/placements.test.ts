@@ -269,6 +269,10 @@ describe("two ids with one hash", () => {
     refuses("bad-node", () => new MultiProbe({ nodes }));
     expect(new MultiProbe({ nodes, seed: 1 }).nodes).toHaveLength(2);
   });
+  it("are accepted by multi-probe hashing if they have other points", () => {
+    const heavy = Array.from({ length: 200 }, (_, i) => ({ id: `n${i}`, weight: 1_000 })); // about 5 equal pairs
+    expect(new MultiProbe({ nodes: heavy }).nodes).toHaveLength(200);
+  });
 });
 
 describe("getN()", () => {
