@@ -1,3 +1,4 @@
+import { Cron } from "croner";
 import { expect, it } from "vitest";
 import { cronCalendar } from "./cron-calendar.ts";
 
@@ -17,4 +18,38 @@ it.each([
   const first = cronCalendar.next(pattern, zone, Date.parse(after)) ?? 0;
   const second = cronCalendar.next(pattern, zone, first) ?? 0;
   expect([first, second].map(cronCalendar.format)).toEqual(expected);
+});
+
+it.each([
+  ["* * 2 * 3 0#2", "America/New_York"],
+  ["* * 2 * 3 0L", "Europe/Berlin"],
+  ["0-59 0-59 23 24-30 3 +6", "America/Nuuk"],
+])("finds no time for %s in %s, where the clock skips all of them", (pattern, zone) => {
+  expect(cronCalendar.next(pattern, zone, Date.parse("2027-01-01"))).toBeUndefined();
+});
+
+it("skips gaps with the same results as croner's search", () => {
+  const changes = {
+    "America/New_York": ["2027-03-14T07:00Z", "2027-11-07T06:00Z"],
+    "Europe/Berlin": ["2027-03-28T01:00Z", "2027-10-31T01:00Z"],
+    "America/Nuuk": ["2027-03-28T01:00Z"],
+    "Australia/Lord_Howe": ["2027-10-02T15:30Z"],
+  };
+  const patterns = [
+    "*/20 2 * * *",
+    "*/20 2,3 * * *",
+    "*/20 2 * 3,10 0L",
+    "10 2 * * *",
+    "30 23 * * *",
+    "*/20 2 * 3 0#4",
+  ];
+  for (const [timezone, times] of Object.entries(changes)) {
+    for (const pattern of patterns) {
+      const cron = new Cron(pattern, { timezone, paused: true, fixedTimeRule: "no-wildcard" });
+      for (const ms of times.flatMap((time) => [-600, -10, 0, 10].map((min) => Date.parse(time) + min * 60_000))) {
+        const context = `${pattern} in ${timezone} after ${ms}`;
+        expect(cronCalendar.next(pattern, timezone, ms), context).toBe(cron.nextRun(new Date(ms))?.getTime());
+      }
+    }
+  }
 });
