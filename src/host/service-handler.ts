@@ -19,12 +19,16 @@ const BODY_BYTES_MAX = 1_048_576;
 export const serviceHandler =
   (respond: Respond): ((request: IncomingMessage, response: ServerResponse) => Promise<void>) =>
   async (request, response) => {
+    const send = (reply: Awaited<ReturnType<Respond>>): void => {
+      // Timeout middleware may have responded. `writeHead` would then throw, and the rejection would end the process.
+      if (!response.headersSent) response.writeHead(reply.status, reply.headers).end(reply.body);
+    };
     const pieces: Buffer[] = [];
     let size = 0;
     try {
       for await (const piece of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
         size += piece.length;
-        if (size > BODY_BYTES_MAX) return void response.writeHead(413, { connection: "close" }).end();
+        if (size > BODY_BYTES_MAX) return send({ status: 413, headers: { connection: "close" }, body: "" });
         pieces.push(piece);
       }
     } catch {
@@ -35,8 +39,7 @@ export const serviceHandler =
     const original: unknown = Reflect.get(request, "originalUrl");
     const target = typeof original === "string" ? original : url;
     const headers = Object.fromEntries(Object.entries(request.headers).map(([name, value]) => [name, String(value)]));
-    const reply = await respond({ method, target, headers, body: Buffer.concat(pieces) });
-    response.writeHead(reply.status, reply.headers).end(reply.body);
+    send(await respond({ method, target, headers, body: Buffer.concat(pieces) }));
   };
 
 export function warnOfError(error: unknown): void {
