@@ -91,7 +91,7 @@ export const nodeDefaults: Omit<NodeConfig, "id" | "name" | "peerListen" | "clie
 };
 
 /** The greatest node id that fits into a Paxos ballot. */
-const PAXOS_ID_MAX = 1_023;
+export const PAXOS_ID_MAX = 1_023;
 
 /** Checks the rules between fields. Throws CONFIG_INVALID. */
 export function checkNodeConfig(config: NodeConfig): void {

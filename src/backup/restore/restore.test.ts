@@ -201,10 +201,14 @@ test("a destination that cannot be renamed to is rejected before the backup is r
   }
 });
 
-test("a cluster is not restored with an acceptor", async () => {
-  const members = ["--consensus", "paxos", "--initial-cluster", "1=a:7401,2=b:7401,3=c:7401+acceptor"];
-  const { code, stderr } = await runInProcess(["restore", "cluster", at("backups"), "--dir", at("x"), ...members]);
-  expect([code, stderr]).toEqual([2, expect.stringContaining("Cannot restore an acceptor")]);
+test.each([
+  ["--consensus paxos --initial-cluster 1=a:7401,2=b:7401,3=c:7401+acceptor", "Cannot restore an acceptor"],
+  ["--consensus paxos --initial-cluster 1024=a:7401", "at most 1023 with Paxos"],
+  ["--cluster ", "--cluster: "],
+])("a cluster is not restored with %s", async (flags, text) => {
+  const command = ["restore", "cluster", at("backups"), "--dir", at("x"), ...flags.split(" ")];
+  const { code, stderr } = await runInProcess(command);
+  expect([code, stderr]).toEqual([2, expect.stringContaining(text)]);
 });
 
 test("a member that is removed again is named in the error", async () => {

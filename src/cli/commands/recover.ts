@@ -25,6 +25,7 @@ import { noopObserver } from "../../ports/observer.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { keyToJson } from "../../protocols/api/keys-json.ts";
 import { CERTS_DIRECTORY } from "../../server/certificates.ts";
+import { parseNodeConfig } from "../../server/config/node-config.ts";
 import { requireReplaceable, StagingDirectory } from "../backup/staging-directory.ts";
 import { OTHER_OPTIONS_NOTE, subscriberNotes } from "../backup/summary.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
@@ -52,6 +53,7 @@ const columns: readonly Column[] = [
 
 export async function recover(context: CommandContext, name: string, options: RecoverOptions): Promise<void> {
   const { output } = context;
+  parseNodeConfig({ cluster: options.cluster }, "--cluster"); // or no node could start on the result
   const from = path.resolve(name);
   await requireNode(from, name);
   const to = options.dir === undefined ? undefined : path.resolve(options.dir);

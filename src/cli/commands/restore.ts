@@ -11,12 +11,12 @@ import { createCluster, type RestoredMember } from "../../backup/restored-node.t
 import { hasCode } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { timestamp } from "../../base/timestamp.ts";
-import { type ConsensusEngine, nodeDefaults } from "../../config/node-config.ts";
+import { type ConsensusEngine, nodeDefaults, PAXOS_ID_MAX } from "../../config/node-config.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { readClusterSecret } from "../../server/config/cluster-secret.ts";
-import { initialMembersOf, parseInitialCluster } from "../../server/config/node-config.ts";
+import { initialMembersOf, parseInitialCluster, parseNodeConfig } from "../../server/config/node-config.ts";
 import { requireReplaceable, StagingDirectory } from "../backup/staging-directory.ts";
 import { OTHER_OPTIONS_NOTE, subscriberNotes, summaryJson, summaryText } from "../backup/summary.ts";
 import { type TargetOptions, withCollection } from "../backup/target-options.ts";
@@ -110,6 +110,7 @@ async function restoreChecked(
 function targetOf(directory: string, options: RestoreOptions): Target {
   const { consensus = nodeDefaults.consensus } = options;
   const cluster = options.cluster ?? `restored-${randomBytes(4).toString("hex")}`;
+  parseNodeConfig({ cluster }, "--cluster"); // or no node could start on the result
   if (options.initialCluster === undefined) {
     const plan = {
       ...planCluster({ directory, nodes: options.nodes, port: options.port, consensus }, undefined),
@@ -133,6 +134,8 @@ function targetOf(directory: string, options: RestoreOptions): Target {
       next: `restore the other members, then use ${hint("member add NAME --peer HOST:PORT --acceptor")}`,
     });
   }
+  if (consensus === "paxos" && members.some(({ id }) => id > PAXOS_ID_MAX))
+    throw new CliFailure("usage", `Cannot restore: the ids of members must be at most ${PAXOS_ID_MAX} with Paxos`);
   const placed = members.map((member) => ({ ...member, dir: `node-${member.id}` }));
   return { cluster, consensus, members: placed, local: undefined };
 }
