@@ -375,13 +375,25 @@ test("a job that exceeds timeoutMs is cancelled, and has no output", async () =>
   await expect(outputOf("timed-out", "", { timeoutMs: -1 })).rejects.toMatchObject({ code: "REQUEST_INVALID" });
 });
 
-test.each([{ taskTimeoutMs: 0.5 }, { maxAttempts: 0 }, { memoryMb: 1 }, { priority: 101 }, { splitMb: 0 }])(
-  "a job with %o is rejected",
-  async (options) => {
-    const message = expect.stringContaining(`\`${Object.keys(options).join()}\` is`);
-    await expect(outputOf("invalid", "", options)).rejects.toMatchObject({ code: "REQUEST_INVALID", message });
-  },
-);
+test("an empty input path is rejected, and does not name the working directory", async () => {
+  const cwd = await mkdtemp(join(directory, "cwd-"));
+  await writeFile(join(cwd, "unrelated.txt"), "a\n");
+  const expected = { code: "REQUEST_INVALID", message: expect.stringContaining("an empty path") };
+  await expect(runJobFile(oddJob, { input: "", output: "../of-cwd", cwd })).rejects.toMatchObject(expected);
+});
+
+test.each([
+  { taskTimeoutMs: 0.5 },
+  { maxAttempts: 0 },
+  { memoryMb: 1 },
+  { priority: 101 },
+  { splitMb: 0 },
+  { executors: Number.NaN },
+  { partitions: Number.NaN },
+])("a job with %o is rejected", async (options) => {
+  const message = expect.stringContaining(`\`${Object.keys(options).join()}\` is`);
+  await expect(outputOf("invalid", "", options)).rejects.toMatchObject({ code: "REQUEST_INVALID", message });
+});
 
 test.each([{ input: 5 }, { input: [undefined] }, { output: 5 }, { params: new Map([["a", "b"]]) }, { params: "a=b" }])(
   "a job with %o, which has another type, is rejected",

@@ -162,6 +162,10 @@ function checkSettings(options: RunJobOptions): void {
     new AlthingError("REQUEST_INVALID", `Cannot run the job: \`${name}\` is ${value}, and must be ${expected}`);
   const { splitMb = 1 } = options;
   if (!(splitMb > 0)) throw invalid("splitMb", splitMb, "above 0");
+  for (const name of ["executors", "partitions"] as const) {
+    const value = options[name] ?? 1;
+    if (!Number.isInteger(value)) throw invalid(name, value, "an integer");
+  }
   for (const [name, [min, max]] of Object.entries(settingRanges)) {
     const value = options[name as keyof typeof settingRanges] ?? min; // `entries` widens the type of the keys
     if (!Number.isInteger(value) || value < min || value > max)

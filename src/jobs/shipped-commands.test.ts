@@ -27,6 +27,7 @@ test("programs travel with the files that they name and with those that are adde
   await utimes(absolute.combiner, 1, 1);
   expect(packCommands(absolute), "job-resume/same-job").not.toEqual(before);
   expect(() => packCommands({ ...commands, files: ["missing"] })).toThrow("Cannot send missing");
+  expect(() => packCommands({ ...commands, files: [""] })).toThrow("Cannot send an empty path");
 });
 
 test.each([

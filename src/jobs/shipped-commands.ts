@@ -39,6 +39,8 @@ const LEVELS_MAX = 32;
 /** Fails with NOT_FOUND if an added file does not exist, and with REQUEST_INVALID for an unclosed quote. */
 export function packCommands(streaming: StreamingCommands): PackedProgram {
   const { mapper, reducer, combiner, directory, files: added = [] } = streaming;
+  // An unset shell variable must not upload the whole directory, with its hidden files.
+  if (added.includes("")) throw new AlthingError("NOT_FOUND", "Cannot send an empty path: name a file or a directory");
   // Also look inside a shell's command, and after `--flag=`.
   const words = [mapper, reducer, combiner].flatMap((command = "") => [
     ...splitCommand(command),

@@ -56,6 +56,8 @@ export class Storages {
 
   /** Local paths become absolute, because executors have their own working directories. */
   async locationOf(path: string): Promise<StorageLocation> {
+    // An unset shell variable must not name the working directory.
+    if (path === "") throw new AlthingError("REQUEST_INVALID", "Cannot run the job: it names an empty path");
     if (path.startsWith(KEYSPACE)) return { type: "keyspace", path: path.slice(KEYSPACE.length) };
     if (isSqlPath(path)) return { type: "keyspace", path };
     if (path.startsWith("s3://")) return { type: "s3", path };
