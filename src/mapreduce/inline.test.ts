@@ -598,3 +598,10 @@ test("a limit of Infinity for bad records is not null in the JSON that the nodes
   const { badRecords } = job({ input: lines(), map: () => undefined, badRecords: { max: Number.POSITIVE_INFINITY } });
   expect(JSON.stringify(badRecords)).toBe(`{"max":${Number.MAX_SAFE_INTEGER}}`);
 });
+
+test.each(["memoryBytes", "blockBytes", "fanIn"])("`engine.%s` may be undefined, but not NaN", (name) => {
+  const counting = job({ input: lines(), map: (line, emit) => emit(line, 1), reduce: sum() });
+  const textWith = (value: unknown) => runInline(counting, { input: "a\na\n", engine: { [name]: value } }).text;
+  expect(textWith(undefined)).toBe("a\t2\n");
+  expect(() => textWith(Number.NaN)).toThrow(`\`engine.${name}\` is NaN`);
+});

@@ -5,6 +5,7 @@
 
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { CRC32_POLYNOMIAL, crc32With } from "../base/crc.ts";
+import { AlthingError } from "../base/errors.ts";
 import { runToEnd } from "../base/slices.ts";
 import { WHOLE_FILE } from "../formats/text/record-reader.ts";
 import { Arena } from "./engine/arena.ts";
@@ -97,6 +98,18 @@ async function observedEncoder(format: OutputFormat, keep: FileEncoder["write"])
 
 const textIn = (arena: Arena): string => fromUtf8(arena.bytes.subarray(0, arena.length));
 
+function engineOptionsOf(given: Partial<EngineOptions>): EngineOptions {
+  const options = { ...defaultEngineOptions, ...given };
+  for (const name of ["memoryBytes", "blockBytes", "fanIn"] as const) {
+    options[name] = given[name] ?? defaultEngineOptions[name];
+    if (!(options[name] >= 0)) {
+      const reason = `\`engine.${name}\` is ${options[name]}, and must be a number of at least 0`;
+      throw new AlthingError("REQUEST_INVALID", `Cannot run the job inline: ${reason}`);
+    }
+  }
+  return options;
+}
+
 class InlineRun {
   readonly #job: AnyJob;
   readonly #options: EngineOptions & OutputOptions;
@@ -107,7 +120,7 @@ class InlineRun {
 
   constructor(job: AnyJob, { params = {}, engine = {} }: Pick<InlineOptions<unknown>, "params" | "engine">) {
     this.#job = job;
-    this.#options = { ...defaultEngineOptions, ...engine, openOutput: (name) => this.#openOutput(name) };
+    this.#options = { ...engineOptionsOf(engine), openOutput: (name) => this.#openOutput(name) };
     this.#params = params;
   }
 
