@@ -191,19 +191,29 @@ export function followRelations(
   table: Table,
   names: ReadonlyMap<Oid, string>,
 ): StoredExpression {
+  const copy = { ...table, name: names.get(table.oid) ?? table.name };
+  // The condition of a trigger names OLD and NEW, and never the table.
+  const isCondition = table.triggers?.some(({ condition }) => condition === stored) === true;
   return rewritten(stored, "expression", (node) => {
     const column = as(node, "ColumnRef");
-    if (column?.fields !== undefined && nameOf(column.fields.at(-2)) === table.name) {
-      column.fields = column.fields.slice(-1);
-      return true;
-    }
-    const text = relationTextIn(node);
-    const relation = text && relationOfText(catalog, text.sval ?? "", stored.searchPath);
-    const name = names.get(relation?.oid ?? 0);
-    if (text === undefined || relation === undefined || relation.kind === "schema" || name === undefined) return false;
-    text.sval = relationText(catalog.schemaOf(relation.schema)?.name ?? "", name);
-    return true;
+    if (column === undefined) return followRelationText(node, catalog, stored.searchPath, names);
+    return !isCondition && followOwnTable(column, copy, table.name);
   });
+}
+
+/** Adapts `'s'::regclass` and `nextval('s')` to the new `names` of relations. Returns whether it changed the node. */
+export function followRelationText(
+  node: Node,
+  catalog: Catalog,
+  path: readonly string[],
+  names: ReadonlyMap<Oid, string>,
+): boolean {
+  const text = relationTextIn(node);
+  const relation = text && relationOfText(catalog, text.sval ?? "", path);
+  const name = names.get(relation?.oid ?? 0);
+  if (text === undefined || relation === undefined || relation.kind === "schema" || name === undefined) return false;
+  text.sval = relationText(catalog.schemaOf(relation.schema)?.name ?? "", name);
+  return true;
 }
 
 type Find = (catalog: Catalog, path: readonly string[]) => CatalogObject | undefined;

@@ -14,14 +14,17 @@ import { FIRST_OID } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { findCollation } from "../catalog/collations.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
-import type { CatalogObject, Oid, Sequence, Table } from "../catalog/relation.ts";
+import type { CatalogObject, Oid, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import { uniqueName } from "../ddl/object-names.ts";
 import { followRelations } from "../ddl/stored-names.ts";
 import { expressionsOf, mapExpressions } from "../ddl/stored-sql.ts";
+import { planTriggerCondition } from "../dml/trigger-condition.ts";
+import { withinSteps } from "../query/bound/planning-steps.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
 import { keyFunctions } from "./key-functions.ts";
+import { type PolicyTable, restoredCondition } from "./restored-policies.ts";
 
 /** The fields of a table or sequence that define an OID, and those that refer to such an OID. */
 const OWN_OIDS = /^(oid|rowType|rowArrayType)$/;
@@ -102,17 +105,7 @@ export function restoredTable({ objects }: TableParts, target: TableTarget): rea
   const catalog = current.with(-1, restored);
   const context = target.context(catalog);
   const tables = restored.filter((it) => it.kind === "table");
-  for (const table of tables) {
-    for (const stored of expressionsOf({ ...table, triggers: [] })) {
-      try {
-        planStoredExpression(context, table, stored, { clause: "UPDATE" });
-      } catch (error) {
-        throw error instanceof SqlError
-          ? outside.unusable(`its expression ${stored.sql} fails (${error.message})`)
-          : error;
-      }
-    }
-  }
+  for (const table of tables) checkExpressions(context, table, outside);
   // restored-table/same-keys
   const now = tables.flatMap((table) => keyFunctions(catalog, context, table));
   const changed = objects
@@ -120,7 +113,39 @@ export function restoredTable({ objects }: TableParts, target: TableTarget): rea
     .find(({ what, definition }) => !now.some((it) => it.what === what && it.definition === definition));
   if (changed !== undefined)
     throw outside.unusable(`the ${changed.what} has changed, and an index or a partition key uses it`);
-  return restored;
+  const before = { context: target.context(old), names };
+  const after = { context, names: new Map(tables.map(({ oid, name }) => [oid, name])) };
+  return restored.map((table, i) => {
+    const original = objects[i];
+    if (table.kind !== "table" || original?.kind !== "table") return table;
+    return withPolicies({ ...before, table: original }, { ...after, table }, outside);
+  });
+}
+
+function checkExpressions(context: PlanContext, table: Table, outside: OutsideObjects): void {
+  const conditions = (table.triggers ?? []).map(({ condition }) => condition);
+  for (const stored of expressionsOf(table)) {
+    outside.bound(`expression ${stored.sql}`, () =>
+      conditions.includes(stored)
+        ? withinSteps(() => planTriggerCondition(context, table, stored))
+        : planStoredExpression(context, table, stored, { clause: "UPDATE" }),
+    );
+  }
+}
+
+/** restored-policy/same-references */
+function withPolicies(before: PolicyTable, after: PolicyTable, outside: OutsideObjects): Table {
+  const policies = after.table.policies?.map((policy) => {
+    const what = `policy "${policy.name}"`;
+    const follow = (stored: StoredExpression): StoredExpression => {
+      const now = outside.bound(what, () => restoredCondition(stored, before, after));
+      if (now !== undefined) return now;
+      const next = "choose another name with --new-name, or restore the whole database under another name";
+      throw outside.unusable(`a name in its ${what} would refer to something else`, next);
+    };
+    return { ...policy, using: policy.using && follow(policy.using), check: policy.check && follow(policy.check) };
+  });
+  return { ...after.table, ...(policies && { policies }) };
 }
 
 /** The table gets the requested name. Its parts follow that name, and avoid the names in use. */
@@ -165,10 +190,21 @@ class OutsideObjects {
     this.#target = target;
   }
 
-  unusable(reason: string): AlthingError {
+  unusable(
+    reason: string,
+    next = "create what it needs, or restore the whole database under another name",
+  ): AlthingError {
     const message = `Cannot restore table "${this.#target.name}": ${reason}; nothing was changed`;
-    const next = "create what it needs, or restore the whole database under another name";
     return new AlthingError("REQUEST_INVALID", message, { details: { next } });
+  }
+
+  /** Runs `bind` for the part `what` of the table. */
+  bound<T>(what: string, bind: () => T): T {
+    try {
+      return bind();
+    } catch (error) {
+      throw error instanceof SqlError ? this.unusable(`its ${what} fails (${error.message})`) : error;
+    }
   }
 
   #found<T>(found: T | undefined, what: string): T {

@@ -177,6 +177,88 @@ test("restored-table/same-keys: a function or collation of an index or a partiti
   expect(await outcome("checked")).toBe("restored");
 });
 
+/** Restores the table under a new name. Returns "restored" or the error, which must precede the first row. */
+async function outcomeOf(
+  { server, backup }: Awaited<ReturnType<typeof start>>,
+  name: string,
+  newName = `${name}_before`,
+): Promise<string> {
+  const storages = async (): Promise<ReadonlySet<number>> =>
+    new Set((await allRows(server)).map(([key]) => storageOfKey(key)));
+  const before = await storages();
+  try {
+    await restore(server, sourceOf(backup), { ...table(name), newName });
+    return "restored";
+  } catch (error) {
+    expect([...(await storages())].filter((it) => it > 0 && !before.has(it))).toEqual([]);
+    return String(error);
+  }
+}
+
+const withPolicy = (condition: string, command = "all"): string => `create role ann;
+  create table members (tenant int, name text); insert into members values (1, 'ann'), (2, 'bo');
+  create table docs (tenant int); insert into docs values (1), (2); grant all on docs, members to ann;
+  alter table docs enable row level security; create policy p on docs for ${command} using (${condition})`;
+
+test.each([
+  "docs.tenant = 1",
+  "public.docs.tenant = 1",
+  "exists (select from members m where m.tenant = docs.tenant and name = current_user)",
+  "tenant in (select docs.tenant from members docs where docs.name = 'ann')",
+  "docs.tenant in (select tenant from members docs_before where name = 'ann')",
+  "to_jsonb(docs) ->> 'tenant' = '1' and exists (select where to_jsonb(docs.*) ->> 'tenant' = '1')",
+  "tenant = 1 and exists (select from pg_roles where rolname = current_user)",
+  "tenant = 1 and 'docs'::regclass::text = 'docs_before' and exists (table althing.public.members)",
+])("restored-policy/same-references: USING (%s) admits the same rows under a new name", async (condition) => {
+  const started = await start(withPolicy(condition));
+  const { sql } = started;
+  expect(await outcomeOf(started, "docs")).toBe("restored");
+  expect(await sql.run("drop table docs; set role ann; table docs_before")).toEqual(["DROP TABLE", "SET", "1"]);
+  expect(await sql.run("set role ann; insert into docs_before values (2)")).toContainEqual(
+    expect.stringMatching(/^42501 new row/),
+  );
+});
+
+test("restored-policy/same-references: a subquery on the policy's own table reads the restored table", async () => {
+  const started = await start(`${withPolicy("tenant = (select min(docs.tenant) from docs)", "delete")};
+    create policy reads on docs for select using (true)`);
+  await started.sql.run("delete from docs where tenant = 1");
+  expect(await outcomeOf(started, "docs")).toBe("restored");
+  expect(await started.sql.run("set role ann; delete from docs_before returning tenant")).toEqual(["SET", "1"]);
+});
+
+test("restored-policy/same-references: a name that would capture a reference is rejected", async () => {
+  const started = await start(withPolicy("exists (select from members m where m.tenant = docs.tenant)"));
+  expect(await outcomeOf(started, "docs", "m")).toMatch(/a name in its policy "p" would refer to something else/);
+  await started.sql.run("drop table docs, members");
+  expect(await outcomeOf(started, "docs", "members")).toMatch(/a name in its policy "p" would refer/);
+});
+
+test("a policy or a trigger condition that cannot be bound is rejected", async () => {
+  const started = await start(`${withPolicy("tenant in (select tenant from members)")};
+    create function ok(n int) returns bool return n > 0;
+    create function pass() returns trigger language plpgsql as 'begin return new; end';
+    create table checked (n int); insert into checked values (1); create policy p on checked with check (ok(n));
+    create table new (n int); insert into new values (1);
+    create trigger t before update on new for each row when (ok(new.n) and old.* <> new.*) execute function pass()`);
+  expect(await outcomeOf(started, "new", "copy")).toBe("restored");
+  expect(await started.sql.run("update copy set n = 2")).toEqual(["UPDATE 1"]);
+  await started.sql.run("drop table docs, members, checked, new, copy; drop function ok");
+  expect(await outcomeOf(started, "docs", "docs")).toMatch(/policy "p" fails .*"members" does not exist/);
+  expect(await outcomeOf(started, "checked")).toMatch(/policy "p" fails .*ok\(integer\) does not exist/);
+  expect(await outcomeOf(started, "new")).toMatch(/ok\(integer\) does not exist/);
+});
+
+test.each(["t", "u"])("a whole-row reference in a constraint follows the table to the name %s", async (name) => {
+  const started = await start(`create table t (n int,
+    check (to_jsonb(t.*) ->> 'n' <> '1'), check (to_jsonb(t) ->> 'n' <> '2'))`);
+  await started.sql.run("drop table t");
+  expect(await outcomeOf(started, "t", name)).toBe("restored");
+  for (const n of [1, 2])
+    expect(await started.sql.run(`insert into ${name} values (${n})`)).toEqual([expect.stringMatching(/^23514/)]);
+  expect(await started.sql.run(`insert into ${name} values (3)`)).toEqual(["INSERT 0 1"]);
+});
+
 test("a restore fails if the receiving database is dropped just before the table is published", async () => {
   const { server, backup } = await start("create table t (n int)");
   await (await server.connect()).run("create database other");

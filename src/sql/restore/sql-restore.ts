@@ -192,7 +192,7 @@ export class SqlRestore implements SqlRestorer {
       current,
       newOid,
       name: into.name,
-      context: (catalog) => this.#context(catalog),
+      context: (catalog) => ({ ...this.#context(catalog), database: into.database }),
     });
     const database = async (): Promise<number> => {
       const found = (await store.databases()).find((it) => it.name === into.database);
@@ -226,8 +226,8 @@ export class SqlRestore implements SqlRestorer {
 
   #context(catalog: CatalogVersion): PlanContext {
     const environment = defaultEnvironment(this.#services, catalog, new Budget(this.#services));
-    const { functions: sessionFunctions } = this.#services.system;
-    return { catalog, searchPath: [], environment, parameterTypes: [], sessionFunctions };
+    const { functions: sessionFunctions, findTable: findVirtualTable } = this.#services.system;
+    return { catalog, searchPath: [], environment, parameterTypes: [], sessionFunctions, findVirtualTable };
   }
 }
 

@@ -109,13 +109,15 @@ export async function alterPolicy(ddl: DdlContext, statement: AlterPolicyStmt): 
   return "ALTER POLICY";
 }
 
-interface Resolved {
+export interface Resolved {
   /** The columns, by the location of their references. `isOwn`: of the row to which the policy applies. */
   readonly columns: ReadonlyMap<number, { readonly variable: Variable; readonly isOwn: boolean }>;
+  /** The locations of the references that name the table of that row, as in `t.a`, `t.*` and `t`. */
+  readonly ownRows: ReadonlySet<number>;
   readonly relations: ReadonlyMap<object, Oid>;
 }
 
-function resolve(context: PlanContext, table: Table, node: Node, text: string): Resolved {
+export function resolvePolicy(context: PlanContext, table: Table, node: Node, text: string): Resolved {
   const columns = new Map<number, { readonly variable: Variable; readonly isOwn: boolean }>();
   const relations = new Map<object, Oid>();
   const onRelation = (range: object, oid: Oid): void => void relations.set(range, oid);
@@ -124,8 +126,13 @@ function resolve(context: PlanContext, table: Table, node: Node, text: string): 
   binding.onReference = (variable, location) => {
     if (binding.text === text) columns.set(location, { variable, isOwn: row.includes(variable) });
   };
-  withinSteps(() => bindPolicy(binding, table, row, node));
-  return { columns, relations };
+  const own = { ...table }; // distinct from the same table in a subquery
+  const ownRows = new Set<number>();
+  binding.onTable = ({ relation }, location) => {
+    if (relation === own) ownRows.add(location);
+  };
+  withinSteps(() => bindPolicy(binding, own, row, node));
+  return { columns, ownRows, relations };
 }
 
 const namesToNodes = (...names: readonly string[]): Node[] => names.map((sval) => ({ String: { sval } }));
@@ -133,7 +140,7 @@ const namesToNodes = (...names: readonly string[]): Node[] => names.map((sval) =
 /** Checks the expression (policy/qualified-columns). */
 function stored(ddl: DdlContext, table: Table, given: Node): StoredExpression {
   const node = JSON.parse(JSON.stringify(given)) as Node; // a copy, because trees are shared
-  const { columns, relations } = resolve(ddl.plan, table, node, ddl.text);
+  const { columns, relations } = resolvePolicy(ddl.plan, table, node, ddl.text);
   const aliases = new Set<string | undefined>();
   visit(node, (inner) => void aliases.add(as(inner, "RangeVar")?.alias?.aliasname ?? as(inner, "RangeVar")?.relname));
   visit(node, (inner) => {
@@ -181,7 +188,7 @@ function renamed(
 ): StoredExpression {
   const after = ddl.change.catalog;
   const { node, text } = parseStored(old.sql);
-  const { columns } = resolve({ ...ddl.plan, catalog: before, searchPath: old.searchPath }, table, node, text);
+  const { columns } = resolvePolicy({ ...ddl.plan, catalog: before, searchPath: old.searchPath }, table, node, text);
   const now = follow(old, { table, part: "policy" }, (reference) => {
     const found = columns.get(reference.location ?? -1);
     const holder = after.relationOf(found?.variable.tableOid ?? 0);
@@ -202,7 +209,7 @@ function renamed(
   try {
     const parsed = parseStored(now.sql);
     const context = withOwnNames({ ...ddl.plan, searchPath: old.searchPath });
-    const resolved = resolve(context, after.tableOf(table.oid) ?? table, parsed.node, parsed.text);
+    const resolved = resolvePolicy(context, after.tableOf(table.oid) ?? table, parsed.node, parsed.text);
     // An alias in a subquery may capture the references to the renamed table.
     if (meaningOf(resolved.columns) === meaningOf(columns)) return now;
   } catch (error) {

@@ -24,7 +24,7 @@ import { variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { PlanContext } from "../query-plan.ts";
 import type { BindTrace } from "./bind-trace.ts";
-import type { NameScope } from "./scope.ts";
+import type { NameScope, ScopeTable } from "./scope.ts";
 
 /** Above the 65,535 that a client can send: as in PostgreSQL, Bind then reports the missing parameters. */
 const parametersMax = 2 ** 17;
@@ -110,6 +110,8 @@ export class Binding {
   isStored: boolean;
   /** Called for each reference to a column by its name. */
   onReference: ((variable: Variable, location: number) => void) | undefined;
+  /** Called for each table name in a column reference, as in `t.a`, `t.*` and `t`. */
+  onTable: ((table: ScopeTable, location: number) => void) | undefined;
   #guards: Map<number | Expression, () => void> | undefined;
   #fields: Map<number, () => void> | undefined;
   readonly #types = new Map<string, SqlType>();

@@ -50,17 +50,21 @@ export function findTable(
   name: string,
   location: number | undefined,
 ): ScopeTable | undefined {
-  let alias: ScopeTable | undefined; // `public.t` prefers an outer table to an inner alias `t`
+  let table: ScopeTable | undefined;
   for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
     spend(at.tables.length >> 2);
     const found = at.tables.filter(
-      (table) => table.name === name && (schema === undefined || (table.schema ?? schema) === schema),
+      (it) => it.name === name && (schema === undefined || (it.schema ?? schema) === schema),
     );
     if (found.length > 1) throw binding.error("42P09", `table reference "${name}" is ambiguous`, location);
-    if (found[0] !== undefined && (schema === undefined || found[0].schema === schema)) return found[0];
-    alias ??= found[0];
+    if (found[0] !== undefined && (schema === undefined || found[0].schema === schema)) {
+      table = found[0];
+      break;
+    }
+    table ??= found[0]; // `public.t` prefers an outer table to an inner alias `t`
   }
-  return alias;
+  if (table !== undefined && location !== undefined) binding.onTable?.(table, location);
+  return table;
 }
 
 export function findQualified(
