@@ -14,7 +14,7 @@ import { FIRST_OID } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { findCollation } from "../catalog/collations.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
-import type { CatalogObject, Oid, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
+import type { CatalogObject, Column, Oid, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import { uniqueName } from "../ddl/object-names.ts";
 import { followRelations } from "../ddl/stored-names.ts";
 import { expressionsOf, mapExpressions } from "../ddl/stored-sql.ts";
@@ -265,15 +265,26 @@ class OutsideObjects {
       const [a, b] = [before.domain, now.domain];
       const wasChecked = (sql: string): boolean => a.checks.some((it) => it.isValidated && it.expression.sql === sql);
       const accepts = b.checks.every((it) => !it.isValidated || wasChecked(it.expression.sql));
-      return this.type(a.base) === b.base && a.typmod === b.typmod && (a.isNotNull || !b.isNotNull) && accepts;
+      const isSameType = this.type(a.base) === b.base && a.typmod === b.typmod && this.#isSameCollation(a, b);
+      return isSameType && (a.isNotNull || !b.isNotNull) && accepts;
     }
     if (before.kind === "range" && now.kind === "range")
       return this.type(before.range?.subtype ?? 0) === now.range?.subtype;
     if (before.kind === "multirange" && now.kind === "multirange")
       return this.type(before.rangeType ?? 0) === now.rangeType;
-    // A stored record contains the OIDs of its fields' types.
-    const [a, b] = [fieldTypesOf(before), fieldTypesOf(now)];
-    return a !== undefined && isSame(a, b) && a.every((type) => this.type(type) === type);
+    const [a, b] = [fieldsOf(before), fieldsOf(now)];
+    return a !== undefined && a.length === b?.length && a.every((field, i) => this.#isSameField(field, b[i]));
+  }
+
+  /** A stored record contains the OIDs of its fields' types, and its values by position. */
+  #isSameField(before: Field, now: Field | undefined): boolean {
+    if (before.name !== now?.name || before.type !== now.type || this.type(before.type) !== now.type) return false;
+    return (now.typmod === before.typmod || now.typmod === -1) && this.#isSameCollation(before, now);
+  }
+
+  /** restored-table/same-keys */
+  #isSameCollation({ collation }: Collated, now: Collated): boolean {
+    return (typeof collation === "number" ? this.collation(collation) : collation) === now.collation;
   }
 }
 
@@ -281,7 +292,8 @@ class OutsideObjects {
 const definitionOf = (catalog: CatalogVersion, type: Oid): CatalogObject | undefined =>
   catalog.objectOf(type) ?? [...catalog.objects()].find((it) => "rowType" in it && it.rowType === type);
 
-function fieldTypesOf(object: CatalogObject): readonly Oid[] | undefined {
-  const fields = "columns" in object ? object.columns : object.kind === "composite" ? object.fields : undefined;
-  return fields?.map(({ type }) => type);
-}
+type Field = Pick<Column, "name" | "type" | "typmod" | "collation">;
+type Collated = Pick<Column, "collation">;
+
+const fieldsOf = (object: CatalogObject): readonly Field[] | undefined =>
+  "columns" in object ? object.columns : object.kind === "composite" ? object.fields : undefined;

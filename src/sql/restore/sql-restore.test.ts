@@ -259,6 +259,27 @@ test.each(["t", "u"])("a whole-row reference in a constraint follows the table t
   expect(await started.sql.run(`insert into ${name} values (3)`)).toEqual(["INSERT 0 1"]);
 });
 
+test.each([
+  ["lat int, lon int, name varchar(9)", /^restored/],
+  ["lat int, lon int, name varchar", /^restored/],
+  ["lon int, lat int, name varchar(9)", /"public.place" has changed/],
+  ["lat int, lon int, name varchar(2)", /"public.place" has changed/],
+  ['lat int, lon int, name varchar(9) collate "de-x-icu"', /"public.place" has changed/],
+])("restored-table/same-encoding: a composite type that is now (%s)", async (fields, expected) => {
+  const started = await start(`create type place as (lat int, lon int, name varchar(9));
+    create table t (p place); insert into t values ((48, 11, 'München'))`);
+  await started.sql.run(`drop table t; drop type place; create type place as (${fields})`);
+  expect(await outcomeOf(started, "t")).toMatch(expected);
+});
+
+test("restored-table/same-keys: the collation of a domain must be unchanged", async () => {
+  const started = await start(`create domain word as text collate "de-x-icu";
+    create table t (w word); create unique index on t (w) where w > 'n'; insert into t values ('ä'), ('z')`);
+  expect(await outcomeOf(started, "t", "same")).toBe("restored");
+  await started.sql.run("drop table t, same; drop domain word; create domain word as text");
+  expect(await outcomeOf(started, "t")).toMatch(/"public.word" has changed/);
+});
+
 test("a restore fails if the receiving database is dropped just before the table is published", async () => {
   const { server, backup } = await start("create table t (n int)");
   await (await server.connect()).run("create database other");
