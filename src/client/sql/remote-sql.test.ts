@@ -15,6 +15,21 @@ function message(type: string, body: string): Buffer {
 
 const READY = message("Z", "I");
 
+interface FakeNode {
+  readonly url: string;
+  readonly sockets: readonly Socket[];
+  onSuspendedInput?: () => void;
+  isCutOff?: boolean;
+}
+
+/** BEGIN and ROLLBACK need no other node. */
+function withoutQuorum(request: Buffer): Buffer {
+  if (request.includes("BEGIN")) return Buffer.concat([message("C", "BEGIN\0"), message("Z", "T")]);
+  if (request.includes("ROLLBACK")) return Buffer.concat([message("C", "ROLLBACK\0"), READY]);
+  const status = request.includes("in a transaction") ? "E" : "I";
+  return Buffer.concat([message("E", "SERROR\0C57P03\0Mno majority\0\0"), message("Z", status)]);
+}
+
 /** Accepts every login, and completes every statement with its own name as the command tag. */
 async function fakeNode(name: string) {
   const sockets: Socket[] = [];
@@ -24,6 +39,7 @@ async function fakeNode(name: string) {
     socket.on("data", (bytes: Buffer) => {
       if (node.onSuspendedInput !== undefined) return node.onSuspendedInput();
       const isLogin = bytes[0] === 0;
+      if (node.isCutOff === true && !isLogin) return void socket.write(withoutQuorum(bytes));
       socket.write(Buffer.concat([isLogin ? message("R", "\0\0\0\0") : message("C", `${name}\0`), READY]));
     });
   });
@@ -32,7 +48,7 @@ async function fakeNode(name: string) {
     server.close();
     for (const socket of sockets) socket.destroy();
   });
-  const node: { readonly url: string; readonly sockets: readonly Socket[]; onSuspendedInput?: () => void } = {
+  const node: FakeNode = {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     sockets,
   };
@@ -71,5 +87,29 @@ describe.each<[string, (sql: Sql, signal: AbortSignal) => Promise<unknown>]>([
     delete a.onSuspendedInput;
     expect(await nodeOf(sql)).toBe("A");
     expect(a.sockets.length).toBeLessThanOrEqual(3); // the third carries the cancel request
+  });
+});
+
+describe.each<[string, (sql: Sql) => Promise<unknown>]>([
+  ["a statement", nodeOf],
+  ["a transaction", (sql) => sql.transaction((tx) => tx.query("select 'in a transaction'", []))],
+])("after %s failed because its node has no quorum", (_, call) => {
+  test("the next call uses another node", async () => {
+    const [a, b] = [await fakeNode("A"), await fakeNode("B")];
+    const sql = sqlAt(a, b);
+    await Promise.all([nodeOf(sql), nodeOf(sql), nodeOf(sql)]);
+    a.isCutOff = true;
+    await expect(call(sql)).rejects.toMatchObject({ sqlState: "57P03" });
+    expect(await nodeOf(sql)).toBe("B");
+  });
+
+  test("the connection to the only node stays in use", async () => {
+    const a = await fakeNode("A");
+    const sql = sqlAt(a);
+    a.isCutOff = true;
+    await expect(call(sql)).rejects.toMatchObject({ sqlState: "57P03" });
+    a.isCutOff = false;
+    expect(await nodeOf(sql)).toBe("A");
+    expect(a.sockets).toHaveLength(1);
   });
 });

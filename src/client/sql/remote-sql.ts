@@ -20,6 +20,7 @@ export interface SqlLogin {
 
 /** The first login also loads the node's SQL modules. */
 const CONNECT_MS = 10_000;
+const NO_QUORUM = "57P03";
 
 /** Throws AlthingError REQUEST_INVALID. */
 export function checkSqlLogin(login: SqlLogin = {}): void {
@@ -61,7 +62,8 @@ export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {},
 
 /**
  * Chooses the node for new connections. A suspended node keeps its connections open and accepts new ones, so the only
- * sign of it is a caller that gives up. A node is suspected from then until it responds.
+ * sign of it is a caller that gives up. A node is suspected from then until it responds. So is a node that reports
+ * that it has no quorum, because a partition may have cut it off from the others.
  */
 class Endpoints {
   readonly #urls: readonly string[];
@@ -121,6 +123,8 @@ class RemoteConnection implements SqlConnection {
   readonly #elements = new Map<number, number | undefined>(SCALAR_TYPES.map((oid) => [oid, undefined]));
   #isRunning = false;
   #wasCancelled = false;
+  /** Lasts until the end of the transaction, because a node without a quorum still responds to ROLLBACK. */
+  #hasNoQuorum = false;
   #cancelTimer: NodeJS.Timeout | undefined;
 
   constructor(session: PgSession, endpoints: Endpoints) {
@@ -145,12 +149,17 @@ class RemoteConnection implements SqlConnection {
     throwIfCancelled(signal);
     if (copiesOut(text)) throw new SqlError("0A000", "COPY TO STDOUT needs a PostgreSQL driver");
     this.#isRunning = true;
+    this.#hasNoQuorum &&= this.inTransaction;
     try {
       const [result] = await this.#session.query(text, parameters);
       return parameters === undefined || result === undefined ? EMPTY_RESPONSE : await this.#withElementTypes(result);
+    } catch (error) {
+      this.#hasNoQuorum ||= error instanceof SqlError && error.code === NO_QUORUM;
+      throw error;
     } finally {
       this.#isRunning = false;
-      if (!this.#session.isLost) this.#endpoints.trust(this.#session.url);
+      if (this.#hasNoQuorum) this.#endpoints.suspect(this.#session.url);
+      else if (!this.#session.isLost) this.#endpoints.trust(this.#session.url);
       clearTimeout(this.#cancelTimer);
     }
   }
