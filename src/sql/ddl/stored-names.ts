@@ -11,7 +11,7 @@ import { quotedName } from "../functions/quote.ts";
 import { columnName } from "../query/bind/column-names.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext, VirtualTable } from "../query/query-plan.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, firstTarget, nameOf, namesOf, replaceNode, visit } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
@@ -286,7 +286,7 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
       const column = as(node, "ColumnRef");
       const oldName = before.relationOf(table?.oid ?? 0)?.name;
       if (column !== undefined && table !== undefined && oldName !== undefined && table.name !== oldName)
-        return followOwnTable(column, table, oldName);
+        return owner.part !== "trigger" && followOwnTable(column, table, oldName); // a trigger has only OLD and NEW
       // The clause has no tag in a column definition list.
       const collate = "collname" in node ? (node as CollateClause) : undefined;
       if (collate !== undefined) {
@@ -368,8 +368,28 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
       "ColumnRef" in node && followColumn !== undefined
         ? followColumn(node.ColumnRef)
         : followLiteral(node) || followName(node, ctes);
-    return rewritten(isSame ? stored : { ...stored, searchPath }, kind, follow);
+    const now = rewritten(isSame ? stored : { ...stored, searchPath }, kind, follow);
+    const name = now.sql === stored.sql ? undefined : confusedTable(now, kind);
+    if (name === undefined || confusedTable(stored, kind) === name) return now;
+    throw notSupported(`this change of a name under a definition that uses several tables named "${name}"`).with({
+      hint: "Nothing was changed. Recreate that definition with a different alias for each table.",
+    });
   };
+}
+
+/** An alias has no schema. So once both tables have the alias `t`, `a.t.id = b.t.id` compares a column with itself. */
+function confusedTable(stored: StoredExpression, kind: "expression" | "query"): string | undefined {
+  const qualified = new Set<string>();
+  const tables = new Map<string, Set<string>>();
+  rewritten(stored, kind, (node) => {
+    const fields = as(node, "ColumnRef")?.fields ?? [];
+    if (fields.length > 2) qualified.add(nameOf(fields.at(-2)));
+    const { alias, schemaname, relname } = as(node, "RangeVar") ?? {};
+    const name = alias?.aliasname;
+    if (name !== undefined) tables.set(name, (tables.get(name) ?? new Set()).add(`${schemaname}.${relname}`));
+    return false;
+  });
+  return [...qualified].find((name) => (tables.get(name)?.size ?? 0) > 1);
 }
 
 /** The constraint that an INSERT names in ON CONFLICT ON CONSTRAINT, and its table. */

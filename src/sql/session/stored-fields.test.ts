@@ -59,6 +59,39 @@ it("rejects a new name of a table that an alias in its policy would capture", as
   expect(await session.rows("alter table t rename to x")).toMatch(/^0A000 this change of a name that the policy p /);
 });
 
+it("policy/same-columns: rejects only the changes after which a reference would name another column", async () => {
+  const session = await new MemoryServer().connect();
+  const tables = `create schema acl; create table acl.t (id int); create table t (id int, tenant int);
+    create table members (org int);
+    create policy listed on t using (exists (select * from acl.t where acl.t.id = public.t.id));
+    create policy member on t
+      using (exists (select m from members m where org = tenant) and id in (select id from acl.t))`;
+  expect(await session.rows(tables)).toEqual([]);
+  for (const sql of ["schema acl rename to b", "table acl.t rename to u", "table members add tenant int"])
+    expect(await session.rows(`alter ${sql}`), sql).toMatch(/^0A000 this change of a name that the policy /);
+  for (const sql of ["members add note text", "acl.t add note text", "t add note text", "members rename note to n"])
+    expect(await session.rows(`alter table ${sql}`), sql).toEqual([]);
+});
+
+it("rejects a rename after which a view cannot tell tables of different schemas apart", async () => {
+  const session = await new MemoryServer().connect();
+  const setup = `create schema s; create table t (id int); create table s.t (id int);
+    create view v as select id from public.t where exists (select from s.t where s.t.id = public.t.id);
+    alter table t rename to u`;
+  expect(await session.rows(setup)).toEqual([]);
+  expect(await session.rows("alter table s.t rename to w")).toMatch(/^0A000 .* several tables named "t"/);
+});
+
+it("keeps the condition of a trigger when a table named new is renamed", async () => {
+  const session = await new MemoryServer().connect();
+  const script = `create table new (a int); insert into new values (1);
+    create function f() returns trigger language plpgsql as 'begin return new; end';
+    create trigger g before update on new for each row when (old.a <> new.a) execute function f();
+    alter table new rename to t`;
+  expect(await session.rows(script)).toEqual([]);
+  expect(await session.rows("update t set a = 2")).toEqual([]);
+});
+
 it("stored-sql/same-references: rejects an overload of a function in a literal of regproc[]", async () => {
   const session = await new MemoryServer().connect();
   const view = "create view v as select '{rows_of_s}'::regproc[]";

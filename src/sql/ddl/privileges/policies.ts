@@ -5,6 +5,7 @@
  *
  * policy/qualified-columns. A stored expression with a subquery qualifies its column references. Otherwise a column
  *     that is added to the subquery's table could capture a reference to the policy's table, and admit other rows.
+ * policy/same-columns. Where a reference cannot be qualified, a statement that would change its column fails.
  */
 import type { AlterPolicyStmt, AlterTableCmd, CreatePolicyStmt, Node, RangeVar } from "@pgsql/types";
 import { PUBLIC } from "../../catalog/acl.ts";
@@ -164,7 +165,17 @@ export function followRenames(ddl: DdlContext, before: Catalog, changed: readonl
       old.columns.some((it) => it.number === number && (it.name !== name || it.type !== type));
     return old.name !== object.name || object.columns.some(differs);
   };
-  if (!changed.some(isAltered)) return;
+  const mayCapture = (object: CatalogObject): boolean => {
+    const old = before.objectOf(object.oid);
+    if (object.kind === "schema") return old !== undefined && old.name !== object.name;
+    if ((object.kind !== "table" && object.kind !== "view") || old?.kind !== object.kind) return false;
+    return old.schema !== object.schema || old.columns.at(-1)?.number !== object.columns.at(-1)?.number;
+  };
+  if (changed.some(isAltered)) rewritePolicies(ddl, before);
+  if (changed.some((object) => isAltered(object) || mayCapture(object))) checkSameColumns(ddl, before);
+}
+
+function rewritePolicies(ddl: DdlContext, before: Catalog): void {
   const followNames = followingRenames(ddl, before);
   for (const table of ddl.change.catalog.tables()) {
     const old = before.tableOf(table.oid);
@@ -189,7 +200,7 @@ function renamed(
   const after = ddl.change.catalog;
   const { node, text } = parseStored(old.sql);
   const { columns } = resolvePolicy({ ...ddl.plan, catalog: before, searchPath: old.searchPath }, table, node, text);
-  const now = follow(old, { table, part: "policy" }, (reference) => {
+  return follow(old, { table, part: "policy" }, (reference) => {
     const found = columns.get(reference.location ?? -1);
     const holder = after.relationOf(found?.variable.tableOid ?? 0);
     if (reference.fields === undefined || found === undefined || holder === undefined || holder.kind === "sequence")
@@ -203,24 +214,45 @@ function renamed(
       });
     }
     const qualifier = reference.fields.slice(-2, -1).map((it) => (found.isOwn ? holder.name : nameOf(it)));
-    reference.fields = namesToNodes(...qualifier, column.name);
+    reference.fields = [...reference.fields.slice(0, -2), ...namesToNodes(...qualifier, column.name)];
     return true;
-  });
-  try {
-    const parsed = parseStored(now.sql);
-    const context = withOwnNames({ ...ddl.plan, searchPath: old.searchPath });
-    const resolved = resolvePolicy(context, after.tableOf(table.oid) ?? table, parsed.node, parsed.text);
-    // An alias in a subquery may capture the references to the renamed table.
-    if (meaningOf(resolved.columns) === meaningOf(columns)) return now;
-  } catch (error) {
-    if (!(error instanceof SqlError) || !error.sqlState.startsWith("42")) throw error;
-  }
-  throw notSupported(`this change of a name that the policy ${policy.name} on ${table.name} uses`).with({
-    hint: "Nothing was changed. Drop the policy, and create it again afterwards.",
   });
 }
 
-const meaningOf = (columns: Resolved["columns"]): string =>
-  JSON.stringify(
-    Array.from(columns.values(), ({ variable, isOwn }) => [variable.tableOid, variable.columnNumber, isOwn]),
-  );
+/** policy/same-columns. A new column, or the alias that a renamed or moved table gets, may capture a reference. */
+function checkSameColumns(ddl: DdlContext, before: Catalog): void {
+  for (const table of ddl.change.catalog.tables()) {
+    const old = before.tableOf(table.oid);
+    for (const policy of table.policies ?? []) {
+      const earlier = old?.policies?.find(({ oid }) => oid === policy.oid);
+      for (const clause of ["using", "check"] as const) {
+        const [was, now] = [earlier?.[clause], policy[clause]];
+        if (old === undefined || was === undefined || now === undefined) continue;
+        if (was.sql === now.sql && !/\b(select|table)\b/i.test(now.sql)) continue;
+        const meaning = meaningOf({ ...ddl.plan, catalog: before }, old, was);
+        if (meaning === undefined || meaning === meaningOf(ddl.plan, table, now)) continue;
+        throw notSupported(`this change of a name that the policy ${policy.name} on ${table.name} uses`).with({
+          hint: "Nothing was changed. Drop the policy, and create it again afterwards.",
+        });
+      }
+    }
+  }
+}
+
+/** The columns that the expression names. Undefined if it is invalid. */
+function meaningOf(context: PlanContext, table: Table, { sql, searchPath }: StoredExpression): string | undefined {
+  const { node, text } = parseStored(sql);
+  try {
+    const { columns } = resolvePolicy(withOwnNames({ ...context, searchPath }), table, node, text);
+    const named: unknown[] = [];
+    visit(node, (inner) => {
+      const reference = as(inner, "ColumnRef");
+      const found = as(reference?.fields?.at(-1), "String") && columns.get(reference?.location ?? -1);
+      if (found !== undefined) named.push([found.variable.tableOid, found.variable.columnNumber, found.isOwn]);
+    });
+    return JSON.stringify(named);
+  } catch (error) {
+    if (!(error instanceof SqlError) || !error.sqlState.startsWith("42")) throw error;
+    return undefined;
+  }
+}
