@@ -21,6 +21,8 @@ export interface Port extends ProtocolServerOptions {
   readonly unread: ByteBudget;
   /** Limits the HTTP request bodies that are being received or processed. */
   readonly pending: ByteBudget;
+  /** Listeners that are called while the node has had no leader for some time (grpc/require-leader). */
+  readonly leaderlessListeners: (() => void)[];
 }
 
 interface SocketHandler {

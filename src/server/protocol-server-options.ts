@@ -86,5 +86,6 @@ export interface ProtocolServerOptions {
     readonly unreadMs?: number;
     readonly keepaliveMs?: number;
     readonly keepaliveTimeoutMs?: number;
+    readonly leaderlessMs?: number;
   };
 }

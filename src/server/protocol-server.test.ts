@@ -335,6 +335,14 @@ describe("the JSON gateway", () => {
     request.destroy();
     await expect.poll(() => store.watchStats.open).toBe(0);
   });
+
+  it("grpc/require-leader: ends a watch on a node without a leader", async () => {
+    await server.close();
+    await open({ hasLeader: () => false, timings: { leaderlessMs: 30 } });
+    const { text } = await call("POST", "/v3/watch", JSON.stringify({ create_request: { key: b64("w") } }));
+    expect(text).toContain("unhealthy cluster");
+    expect(store.watchStats.open).toBe(0);
+  });
 });
 
 describe("gRPC", () => {

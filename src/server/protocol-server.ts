@@ -56,6 +56,7 @@ export async function openProtocolServer(
       Math.ceil(limits.connectionsMax / 10),
     ),
   };
+  const leaderlessListeners: (() => void)[] = [];
   const grpc = new GrpcServer({
     services: allServices,
     observer,
@@ -64,6 +65,9 @@ export async function openProtocolServer(
     unfinishedBytesMax: limits.pendingBytesMax,
     unread,
     ...{ mapStatus, traffic, calls, hasLeader },
+    onLeaderless: () => {
+      for (const listener of leaderlessListeners) listener();
+    },
     ...timings,
   });
   let router: ProtocolRouter | undefined;
@@ -72,7 +76,8 @@ export async function openProtocolServer(
   const load = async (): Promise<ProtocolRouter | undefined> => {
     const [{ routeProtocols }, protocolsOf] = await Promise.all([import("./protocol-router.ts"), loadProtocols()]);
     if (closing !== undefined || router !== undefined) return router;
-    const port = { ...options, routes, messageBytesMax, unread, pending: new ByteBudget(limits.pendingBytesMax) };
+    const pending = new ByteBudget(limits.pendingBytesMax);
+    const port = { ...options, routes, messageBytesMax, unread, pending, leaderlessListeners };
     router = routeProtocols(port, protocolsOf(port));
     return router;
   };

@@ -127,6 +127,7 @@ function etcdGateway(port: Port): Protocol {
     ...(readers === undefined ? {} : { readers }),
     ...(mapStatus === undefined ? {} : { mapStatus }),
   });
+  port.leaderlessListeners.push(() => gateway.endLeaderless());
   return {
     mounts: { "/v3": (path, request, response) => gateway.serve(path, request, response) },
     drain: (stage) => {

@@ -118,6 +118,11 @@ export class JsonGateway {
     }
   }
 
+  /** grpc/require-leader. Ends the streams that would silently miss changes on a node without a leader. */
+  endLeaderless(): void {
+    for (const stream of [...this.#open]) stream.endLeaderless();
+  }
+
   /** Ends all streams. Unary calls run to completion. */
   close(): void {
     for (const stream of [...this.#open]) stream.end(grpcStatus(grpcCode.unavailable, "etcdserver: server stopped"));
@@ -387,9 +392,20 @@ class HttpStream implements StreamCall {
       if (this.#ended) return;
       this.#ended = true;
       this.#released();
-      this.#guard(() => this.#handler?.cancel());
-      for (const cancel of this.#cancels) this.#guard(cancel);
+      this.#cancel();
     });
+  }
+
+  endLeaderless(): void {
+    const status = this.#handler?.leaderless;
+    if (status === undefined || this.#ended) return;
+    this.end(status);
+    this.#cancel();
+  }
+
+  #cancel(): void {
+    this.#guard(() => this.#handler?.cancel());
+    for (const cancel of this.#cancels) this.#guard(cancel);
   }
 
   get client(): Client {

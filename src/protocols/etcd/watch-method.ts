@@ -100,7 +100,7 @@ export function watchMethod(
         prepare,
         mayWatch: (keys) => mayWatch(caller, keys),
         hasSpace: (response) => call.hasSpace(response),
-        onFailure: fail,
+        onFailure: (error) => call.end(statusOf(error)), // the hub has closed the stream
       });
       return {
         message: (bytes) => {

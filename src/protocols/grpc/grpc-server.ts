@@ -82,6 +82,8 @@ export interface GrpcServerOptions {
   readonly hasLeader?: (() => boolean) | undefined;
   /** After this time without a leader, grpc/require-leader applies. Default 3 s, as in etcd. */
   readonly leaderlessMs?: number;
+  /** Called repeatedly while it applies, for streams of the same methods on other transports. */
+  readonly onLeaderless?: () => void;
 }
 
 const TICKS_PER_ARRIVAL = 3;
@@ -276,6 +278,7 @@ export class GrpcServer {
       const status = stream.needsLeader ? NO_LEADER : stream.leaderless;
       if (status !== undefined) stream.abandon(status);
     }
+    this.#options.onLeaderless?.();
   }
 
   #serve(stream: Http2Stream, call: PreparedCall, environment: ConnectionEnvironment): void {
