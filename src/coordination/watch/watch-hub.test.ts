@@ -403,6 +403,23 @@ describe("a stream with more events than fit into one turn (watch/bounded-iterat
 });
 
 describe("progress", () => {
+  test("watch/safe-progress: a request from a listener does not overtake the event of another watcher", async () => {
+    const f = new Fixture(simKernels);
+    const received: number[] = [];
+    const stream = f.coordination.watches.open({
+      onResponse: ({ watchId, created }) => {
+        if (created) return;
+        if (received.push(watchId) === 1) stream.request({ requestUnion: { type: "progressRequest", value: {} } });
+      },
+      onFailure: () => undefined,
+    });
+    const value = WatchCreateRequest.make(all);
+    for (let i = 0; i < 2; i++) stream.request({ requestUnion: { type: "createRequest", value } });
+    await f.put("a", "1");
+    await settle();
+    expect(received).toEqual([0, 1, -1]);
+  });
+
   test("watch/bounded-progress: a stream with many watchers gets one response for a burst of requests", async () => {
     const w = new Fixture(simKernels).watch();
     for (let i = 0; i < 100; i++) w.create(all);

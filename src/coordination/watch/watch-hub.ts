@@ -123,6 +123,8 @@ const bytesOf = (keys: EtcdKeyRange): number =>
   keys.type === "one" ? keys.name.length : keys.from.length + (keys.to?.length ?? 0);
 
 export class WatchHub {
+  /** True while some synced watchers have not yet got the newest revision. */
+  isPublishing = false;
   readonly #options: WatchHubOptions;
   readonly #store: Store;
   readonly #streams = new Set<Stream>();
@@ -294,6 +296,15 @@ export class WatchHub {
   #publish(from: number, to: number): void {
     this.#published = to;
     if (this.#synced.size === 0) return;
+    this.isPublishing = true;
+    try {
+      this.#publishToSynced(from, to);
+    } finally {
+      this.isPublishing = false;
+    }
+  }
+
+  #publishToSynced(from: number, to: number): void {
     const round = new Round();
     try {
       for (const change of this.#store.changes(from, to)) {

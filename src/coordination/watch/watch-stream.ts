@@ -41,6 +41,7 @@ export interface Watcher extends LargeWatcher {
 
 /** The part of `WatchHub` that a stream uses. */
 interface StreamHub {
+  readonly isPublishing: boolean;
   create(stream: Stream, request: WatchCreateRequest): void;
   cancel(stream: Stream, id: number, reason?: string): void;
   removeStream(stream: Stream): void;
@@ -124,7 +125,8 @@ export class Stream implements WatchStream {
   /** Responds to a progress request when that is possible (watch/safe-progress). */
   respondProgress(): void {
     if (!this.#progressRequested || this.#isProgressScheduled) return;
-    if (this.watchers.size <= FEW_WATCHERS) return this.#sendProgressIfSynced();
+    // watch/safe-progress: a listener may request it before the other watchers have got the same revision.
+    if (this.watchers.size <= FEW_WATCHERS && !this.#hub.isPublishing) return this.#sendProgressIfSynced();
     this.#isProgressScheduled = true; // watch/bounded-progress
     this.#hub.afterIteration(() => {
       this.#isProgressScheduled = false;
