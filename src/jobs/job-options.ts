@@ -45,7 +45,10 @@ export interface RunJobOptions {
   readonly memoryMb?: number;
   /** The maximum number of attempts of a task whose process dies, up to 1,000. Default 4. */
   readonly maxAttempts?: number;
-  /** A task that completes no record for this many milliseconds is killed. At least 1,000; default 120,000. */
+  /**
+   * A task that completes no record for this many milliseconds is killed. After fast records, progress is noted only
+   * every 64 records, so allow for 64 of the slowest. At least 1,000; default 120,000.
+   */
   readonly taskTimeoutMs?: number;
   /**
    * Where the tasks run. `auto`: on the nodes if they accept jobs and hold all input and output, otherwise locally.

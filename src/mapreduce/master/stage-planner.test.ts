@@ -1,6 +1,7 @@
 /** The rest of the planner is tested with whole jobs, in `test/sim/jobs.test.ts`. */
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { messageOf } from "../../base/errors.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { JobStorage, OnFile, StoredFile } from "../job-storage.ts";
 import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "./stage-planner.ts";
@@ -75,6 +76,29 @@ test("the planner ignores the response to a previous master's command", async ()
   const ports = { executors, storages, clock: new MemoryCluster().link.clock, hold: new InputHold(storages) };
   const { partitioning } = await planStage(ports, 0, description, [[{ type: "cluster", path: "a" }]], options);
   expect(partitioning).toEqual({ type: "ranges", bounds: current });
+});
+
+test.each([
+  [2, false, "ranges"],
+  [3, false, "unreachable"],
+  [1, true, "unreachable"],
+])("sampling with three attempts and %i failures (final: %s) ends with %s", async (failures, isFinal, expected) => {
+  const list = () => Promise.resolve([{ path: "a", size: 9, version: "1" }]);
+  const storages = { at: () => Promise.resolve({ list } as unknown as JobStorage) }; // the planner uses nothing else
+  const failed = { type: "failed", attempt: "sample", reason: "unreachable", isFinal, lost: undefined } as const;
+  let sent = 0;
+  let listener: ExecutorListener | undefined;
+  const executors = {
+    use(next: ExecutorListener) {
+      listener = next;
+      next.onJoined("e", "1");
+    },
+    send: () => listener?.onReport("e", sent++ < failures ? failed : { type: "sampled", bounds: [] }),
+    stop: () => undefined,
+  };
+  const ports = { executors, storages, clock: new MemoryCluster().link.clock, hold: new InputHold(storages) };
+  const planned = planStage(ports, 0, description, [[{ type: "cluster", path: "a" }]], { ...options, maxAttempts: 3 });
+  expect(await planned.then(({ partitioning }) => partitioning?.type, messageOf)).toBe(expected);
 });
 
 test.each([

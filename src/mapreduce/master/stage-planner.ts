@@ -295,7 +295,7 @@ export function moved(
   return tasks.map((task) => task.flatMap((split) => movedSplits.get(split) ?? [])).filter((task) => task.length > 0);
 }
 
-/** Retries the command on another executor if a process dies. `doing`: for the error message when it gives up. */
+/** Retries the command if a process dies, or a failure is not final. `doing`: for the error message at the end. */
 async function callWithRetries<Type extends TaskReport["type"]>(
   ports: PlannerPorts,
   command: TaskCommand,
@@ -306,6 +306,8 @@ async function callWithRetries<Type extends TaskReport["type"]>(
   for (let tries = 1; ; ) {
     const response = await callExecutor(ports, command, options);
     if (response.type === expected) return response as TaskReport & { readonly type: Type }; // checked on this line
+    if (response.type === "failed" && tries++ >= options.maxAttempts)
+      throw new AlthingError("JOB_FAILED", response.reason);
     if (response.type !== "lost") continue;
     // No reason means that it was withdrawn
     if (response.reason === undefined || tries++ < options.maxAttempts) continue;
@@ -351,9 +353,9 @@ export async function callExecutor(
       const isResponse = report.type === "sampled" || report.type === "aligned";
       if (isResponse && executor !== chosen) return; // to a previous master's command, which may be a different one
       wait();
-      if (report.type === "failed")
+      if (report.type === "failed" && (command === undefined || report.isFinal || executor !== chosen))
         done.reject(new AlthingError(command === undefined ? "REQUEST_INVALID" : "JOB_FAILED", report.reason));
-      else if (isResponse) done.resolve(report);
+      else if (isResponse || report.type === "failed") done.resolve(report);
     },
     onLost: (executor, reason) => {
       if (chosen === undefined || chosen === executor) done.resolve({ type: "lost", reason });
