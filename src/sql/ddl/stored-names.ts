@@ -369,8 +369,9 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
         ? followColumn(node.ColumnRef)
         : followLiteral(node) || followName(node, ctes);
     const now = rewritten(isSame ? stored : { ...stored, searchPath }, kind, follow);
-    const name = now.sql === stored.sql ? undefined : confusedTable(now, kind);
-    if (name === undefined || confusedTable(stored, kind) === name) return now;
+    if (now.sql === stored.sql) return now;
+    const name = confusedTables(now, kind).find((it) => !confusedTables(stored, kind).includes(it));
+    if (name === undefined) return now;
     throw notSupported(`this change of a name under a definition that uses several tables named "${name}"`).with({
       hint: "Nothing was changed. Recreate that definition with a different alias for each table.",
     });
@@ -378,7 +379,7 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
 }
 
 /** An alias has no schema. So once both tables have the alias `t`, `a.t.id = b.t.id` compares a column with itself. */
-function confusedTable(stored: StoredExpression, kind: "expression" | "query"): string | undefined {
+function confusedTables(stored: StoredExpression, kind: "expression" | "query"): readonly string[] {
   const qualified = new Set<string>();
   const tables = new Map<string, Set<string>>();
   rewritten(stored, kind, (node) => {
@@ -389,7 +390,7 @@ function confusedTable(stored: StoredExpression, kind: "expression" | "query"): 
     if (name !== undefined) tables.set(name, (tables.get(name) ?? new Set()).add(`${schemaname}.${relname}`));
     return false;
   });
-  return [...qualified].find((name) => (tables.get(name)?.size ?? 0) > 1);
+  return [...qualified].filter((name) => (tables.get(name)?.size ?? 0) > 1);
 }
 
 /** The constraint that an INSERT names in ON CONFLICT ON CONSTRAINT, and its table. */

@@ -73,6 +73,12 @@ it("policy/same-columns: rejects only the changes after which a reference would 
     expect(await session.rows(`alter table ${sql}`), sql).toEqual([]);
 });
 
+it("rejects a new name of a table whose policy uses its whole row", async () => {
+  const session = await new MemoryServer().connect();
+  expect(await session.rows("create table t (a int); create policy p on t using (to_jsonb(t) ? 'a')")).toEqual([]);
+  expect(await session.rows("alter table t rename to u")).toMatch(/^0A000 this change of a name that the policy p /);
+});
+
 it("rejects a rename after which a view cannot tell tables of different schemas apart", async () => {
   const session = await new MemoryServer().connect();
   const setup = `create schema s; create table t (id int); create table s.t (id int);

@@ -165,14 +165,18 @@ export function followRenames(ddl: DdlContext, before: Catalog, changed: readonl
       old.columns.some((it) => it.number === number && (it.name !== name || it.type !== type));
     return old.name !== object.name || object.columns.some(differs);
   };
-  const mayCapture = (object: CatalogObject): boolean => {
+  /** Only a policy whose text has one of these names can be affected. Every text has the empty one. */
+  const capturingNames = (object: CatalogObject): readonly string[] => {
     const old = before.objectOf(object.oid);
-    if (object.kind === "schema") return old !== undefined && old.name !== object.name;
-    if ((object.kind !== "table" && object.kind !== "view") || old?.kind !== object.kind) return false;
-    return old.schema !== object.schema || old.columns.at(-1)?.number !== object.columns.at(-1)?.number;
+    if (object.kind === "schema") return old === undefined || old.name === object.name ? [] : [""];
+    if ((object.kind !== "table" && object.kind !== "view") || old?.kind !== object.kind) return [];
+    if (isAltered(object) || old.schema !== object.schema) return [""];
+    const added = object.columns.filter(({ number }) => !old.columns.some((it) => it.number === number));
+    return added.map(({ name }) => name.replaceAll('"', '""'));
   };
   if (changed.some(isAltered)) rewritePolicies(ddl, before);
-  if (changed.some((object) => isAltered(object) || mayCapture(object))) checkSameColumns(ddl, before);
+  const names = changed.flatMap(capturingNames);
+  if (names.length > 0) checkSameColumns(ddl, before, names);
 }
 
 function rewritePolicies(ddl: DdlContext, before: Catalog): void {
@@ -220,7 +224,7 @@ function renamed(
 }
 
 /** policy/same-columns. A new column, or the alias that a renamed or moved table gets, may capture a reference. */
-function checkSameColumns(ddl: DdlContext, before: Catalog): void {
+function checkSameColumns(ddl: DdlContext, before: Catalog, names: readonly string[]): void {
   for (const table of ddl.change.catalog.tables()) {
     const old = before.tableOf(table.oid);
     for (const policy of table.policies ?? []) {
@@ -228,7 +232,8 @@ function checkSameColumns(ddl: DdlContext, before: Catalog): void {
       for (const clause of ["using", "check"] as const) {
         const [was, now] = [earlier?.[clause], policy[clause]];
         if (old === undefined || was === undefined || now === undefined) continue;
-        if (was.sql === now.sql && !/\b(select|table)\b/i.test(now.sql)) continue;
+        if (was.sql === now.sql && old.name === table.name && !/\b(select|table)\b/i.test(now.sql)) continue;
+        if (!names.some((name) => now.sql.includes(name))) continue;
         const meaning = meaningOf({ ...ddl.plan, catalog: before }, old, was);
         if (meaning === undefined || meaning === meaningOf(ddl.plan, table, now)) continue;
         throw notSupported(`this change of a name that the policy ${policy.name} on ${table.name} uses`).with({
