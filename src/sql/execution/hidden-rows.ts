@@ -5,12 +5,14 @@ import { SqlError } from "../sql-error.ts";
 import type { SessionContext } from "./session-context.ts";
 
 /** The table that the error names, and the one to which its foreign key refers. */
-function tablesOf({ fields }: SqlError, catalog: Catalog | undefined): readonly (Table | undefined)[] {
+function tablesOf({ fields, message }: SqlError, catalog: Catalog | undefined): readonly (Table | undefined)[] {
   const table = catalog?.relation(fields.table ?? "", [fields.schema ?? ""]);
   // A table that is not in the catalog yet, or no longer, has only rows that the failed statement has given it.
   if (table?.kind !== "table") return [];
   const constraint = table.constraints.find(({ name }) => name === fields.constraint);
-  const isOfParent = constraint?.type === "foreign-key" && fields.detail?.includes("is still referenced") === true;
+  // Not by the detail, which contains values that the user can choose.
+  const isOfParent =
+    constraint?.type === "foreign-key" && /^(update or delete on table|removing partition) /.test(message);
   const tables = [isOfParent ? catalog?.tableOf(constraint.parent) : table];
   for (const one of tables) if (one?.partitionOf !== undefined) tables.push(catalog?.tableOf(one.partitionOf.parent));
   return tables;
@@ -21,9 +23,11 @@ export function withoutHiddenRows(error: unknown, session: SessionContext): unkn
   if (!(error instanceof SqlError) || !error.sqlState.startsWith("23")) return error;
   const [{ detail }, { authority }] = [error.fields, session.roles];
   if (authority.isSuperuser || detail === undefined) return error;
-  const tables = tablesOf(error, session.runner.setup.newestCatalog(session.block)).filter(
-    (table) => table !== undefined,
-  );
+  const { runner, block } = session;
+  // The error has the names in the statement's catalog. In the newest one, the schema may have been renamed.
+  const known = tablesOf(error, block && runner.setup.knownCatalog(block));
+  const found = known.length > 0 ? known : tablesOf(error, runner.setup.newestCatalog(block));
+  const tables = found.filter((table) => table !== undefined);
   const isReadable = tables.length === 0 || tables.some((table) => authority.has(table, "r"));
   if (isReadable && !tables.some((table) => authority.isSubjectToPolicies(table))) return error;
   const reference = / (is not present in|is still referenced from) table "(?:(?! table ").)*"\.$/su.exec(detail);

@@ -30,6 +30,24 @@ test("barrier/leakproof-only: a condition that can fail does not see a hidden ro
     expect(await session.run(`select id from t where id = 2 and ${condition}`), condition).toEqual([""]);
 });
 
+test("the detail of a violation stays hidden whatever the key's value, and after the schema is renamed", async () => {
+  const server = new MemoryServer();
+  const [owner, clerk] = [await server.connect(), await server.connect()];
+  await owner.run(`create schema s; create table s.p (a text, b text, primary key (a, b)); insert into s.p values ('x', 'y');
+    create table s.c (a text not null, secret text, foreign key (a, secret) references s.p); insert into s.c table s.p;
+    create role clerk; grant usage on schema s to clerk; grant select on s.p to clerk; grant update (a) on s.c to clerk`);
+  const detailOf = async (value: string): Promise<unknown> => {
+    await clerk.run(`do $$ declare detail text; begin update s.c set a = ${value}; exception when others then
+      get stacked diagnostics detail = pg_exception_detail; raise notice '%: %', sqlstate, detail; end $$`);
+    return clerk.received.notices.pop()?.message;
+  };
+  await clerk.run("set role clerk");
+  expect(await detailOf("'is still referenced'")).toBe('23503: Key is not present in table "p".');
+  await clerk.run("begin isolation level repeatable read; update s.c set a = 'x'");
+  expect(await owner.run("alter schema s rename to other")).toEqual(["ALTER SCHEMA"]);
+  expect(await detailOf("null")).toBe("23502: ");
+});
+
 test("EXPLAIN needs the privileges of its statement", async () => {
   const session = await setUp();
   expect((await session.run("explain delete from t")).join()).toMatch(/^42501 /);
