@@ -84,7 +84,7 @@ export interface SqlListener {
   notification(notification: SqlNotification): void;
   /** A reported setting has changed: `TimeZone`, `client_encoding`, … Also called for each of them at session start. */
   setting(name: string, value: string): void;
-  /** The session has terminated because it lost an advisory lock. Later calls fail with the same error. */
+  /** The session has terminated, for example after losing an advisory lock. Later calls fail with the same error. */
   terminated?(error: SqlError): void;
 }
 

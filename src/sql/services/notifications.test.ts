@@ -87,6 +87,16 @@ describe("NOTIFY", () => {
     expect(await heard(b)).toEqual(["news survives"]);
   });
 
+  test("notify/no-silence: a node that cannot read for minutes terminates only its listening sessions", async () => {
+    const { server, a, b } = await setUp();
+    await b.run("listen news");
+    server.cluster.link.onSend = () => "lost";
+    await server.cluster.pass(5 * 60_000);
+    server.cluster.link.onSend = () => undefined;
+    expect(await b.rows("select 1")).toMatch(/^57P01 .* this node cannot read notifications/);
+    expect(await a.rows("select 1")).toHaveLength(1);
+  });
+
   test("removes old rows, and reports what a node has missed", async () => {
     const { server, a, b, received: heard } = await setUp();
     await b.run("listen news");

@@ -9,6 +9,8 @@
  *     a transaction that appends holds the lock on the queue's head until it ends.
  * notify/no-loss. A session receives everything committed after its LISTEN, even if the sending node has died. A node
  *     that has missed notifications reports this in a warning.
+ * notify/no-silence. A node that cannot read the queue for `UNREADABLE_MS`, because it is cut off or was removed,
+ *     terminates its listening sessions. An idle client would otherwise never reconnect to another node.
  *
  *     head      { first: 4, last: 6, … }
  *     4, 5, 6   { channel, payload, session }       a node that has read up to 4 delivers 5 and 6
@@ -33,6 +35,7 @@ export interface ListeningSession {
   readonly processId: number;
   readonly channels: ReadonlySet<string>;
   readonly listener: SqlListener;
+  terminate(error: SqlError): void;
 }
 
 interface Queued extends Notification {
@@ -63,6 +66,8 @@ const RETENTION_MS = 10 * 60_000;
 /** How many more old rows a transaction may remove than it appends. */
 const CLEANUP_BATCH_ROWS = 1_000;
 const RETRY_MS = 200;
+/** Much longer than an election, because a terminated session misses notifications until it listens again. */
+const UNREADABLE_MS = 60_000;
 const EMPTY_HEAD: Head = { first: 1, last: 0, old: 0, oldSinceMs: 0 };
 
 /** Number 0 is the head. */
@@ -220,18 +225,31 @@ export class Notifications {
     }
   }
 
+  /** notify/no-silence */
+  #terminateListeners({ database }: Tail, cause: AlthingError): void {
+    const error = new SqlError("57P01", "terminating connection because this node cannot read notifications", {
+      detail: cause.message,
+      hint: "Connect to another node, and run LISTEN again.",
+    });
+    for (const session of this.#listeners(database)) session.terminate(error);
+  }
+
   /** Follows the queue while any session listens. */
   async #follow(tail: Tail): Promise<void> {
     const { signal } = this.#abort;
     const watcher = this.#random.below(2 ** 47);
     const key = queueKey(tail.database, 0);
+    let failingSinceMs: number | undefined;
     while (!signal.aborted && this.#listeners(tail.database).length > 0) {
       let changed: readonly Uint8Array[] | undefined;
       try {
         const after = await this.#read(tail);
+        failingSinceMs = undefined;
         if (after !== undefined) changed = await this.#service.watch?.({ watcher, keys: [{ key, after }] }, signal);
       } catch (error) {
         if (!(error instanceof AlthingError)) throw error;
+        failingSinceMs ??= this.#clock.monotonicMs();
+        if (this.#clock.monotonicMs() - failingSinceMs >= UNREADABLE_MS) this.#terminateListeners(tail, error);
       }
       if (changed === undefined) await sleep(this.#clock, RETRY_MS);
     }
