@@ -29,6 +29,8 @@ import type { PermittedRuns, SagaAccess } from "./saga-access.ts";
 type RunPorts = Pick<Ports, "clock" | "random">;
 
 const WAIT_MS = 30_000;
+/** A node that is cut off or removed closes an event stream after this time. */
+const UNAVAILABLE_MS = 10_000;
 const WAIT_MS_MAX = 300_000;
 /** The id of the last event of a stream. */
 const END = "end";
@@ -179,10 +181,14 @@ export class RunRoutes {
     const id = runIdOf(call);
     const leave = this.#waiters.enter(call.principal);
     try {
+      const source = { journal: runs, clock: this.#ports.clock, unavailableMs: UNAVAILABLE_MS };
       // run-routes/checked-while-waiting
-      for await (const page of updatePages({ journal: runs, clock: this.#ports.clock }, id, after, call.signal)) {
+      for await (const page of updatePages(source, id, after, call.signal)) {
         yield page.map((update) => ({ id: update.id, type: update.type, json: plainJson(update.data) }));
       }
+    } catch (error) {
+      if (isTransient(error)) return; // without a last event, the client reconnects
+      throw error;
     } finally {
       leave();
     }

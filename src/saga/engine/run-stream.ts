@@ -30,6 +30,8 @@ export interface StreamSource {
   readonly clock: Clock;
   /** Throws CLOSED if the journal may no longer be used. */
   checkOpen?(): void;
+  /** After transient errors for this many milliseconds, the stream fails with the last one. Default: never. */
+  readonly unavailableMs?: number;
 }
 
 export const RUN_POLL_BACKOFF: Backoff = { initialDelayMs: 10, maxDelayMs: 500 };
@@ -48,7 +50,8 @@ export async function* updatePages(
   after: number | undefined,
   signal: AbortSignal,
 ): AsyncGenerator<readonly StoredUpdate[], void> {
-  const { journal, clock } = source;
+  const { journal, clock, unavailableMs = Number.POSITIVE_INFINITY } = source;
+  let failingSinceMs: number | undefined;
   let last = after;
   let isEnded = false;
   for (let idle = 0; ; ) {
@@ -65,8 +68,10 @@ export async function* updatePages(
         isEnded = hasEnded(view.status);
         if (isEnded) continue;
       }
+      failingSinceMs = undefined;
     } catch (error) {
-      if (!isTransient(error)) throw error;
+      failingSinceMs ??= clock.monotonicMs();
+      if (!isTransient(error) || clock.monotonicMs() - failingSinceMs >= unavailableMs) throw error;
     }
     for (const { id } of page) {
       if (last !== undefined && id !== last + 1) throw gapError(run, last, id); // saga-stream/no-silent-gap
