@@ -64,6 +64,13 @@ test("each line becomes a row below the prefix", async () => {
   expect(await rows.cluster.until(rows.cluster.db.getMany(keys))).toEqual([1, { x: null }, null]);
 });
 
+test("a folder that was removed is not published as an empty result", async () => {
+  const rows = new Rows();
+  await expect(rows.store([], pointed)).rejects.toThrow("was removed");
+  await rows.store([""], pointed);
+  expect(rows.seen).toEqual(['0 ["n"]']);
+});
+
 test("row-output/validate-first a record that fits into no row keeps all the others out", async () => {
   for (const [bad, why] of [
     ["7\n", /the record has no key/],

@@ -23,7 +23,7 @@ import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import { byteValues, type JsonCompatible, jsonValues } from "../database/value-codec.ts";
 import { parseJson } from "../formats/text/json-lines.ts";
 import { key as jobKey } from "./cluster/job-rows.ts";
-import type { JobStorage, Transact } from "./job-storage.ts";
+import type { JobStorage, StoredFile, Transact } from "./job-storage.ts";
 import { unknownOutcome } from "./output-sink.ts";
 
 export interface RowTarget {
@@ -83,12 +83,15 @@ export async function storeRows(
   transact: Transact,
 ): Promise<void> {
   const { prefix, pointer } = target;
+  const files = await storage.list(folder); // even an empty output has one
+  if (files.length === 0)
+    throw new AlthingError("JOB_FAILED", `Cannot write keyspace:${prefix}: ${folder} was removed`);
   let isAtomic = true;
-  for await (const { isLast } of batchesIn(storage, folder, prefix, ATOMIC)) {
+  for await (const { isLast } of batchesIn(storage, files, prefix, ATOMIC)) {
     if (!isLast && pointer === undefined) throw tooMany(prefix);
     isAtomic &&= isLast; // row-output/validate-first: keep checking to the end
   }
-  for await (const batch of batchesIn(storage, folder, prefix, isAtomic ? ATOMIC : PART)) {
+  for await (const batch of batchesIn(storage, files, prefix, isAtomic ? ATOMIC : PART)) {
     if (await transact((tx) => putBatch(tx, target, batch))) return;
   }
 }
@@ -163,7 +166,7 @@ const duplicateKey = (prefix: string, key: string): AlthingError =>
 /** Yields at least one batch. */
 async function* batchesIn(
   storage: JobStorage,
-  folder: string,
+  files: readonly StoredFile[],
   prefix: string,
   limit: BatchSize,
 ): AsyncGenerator<Batch, void, undefined> {
@@ -171,7 +174,7 @@ async function* batchesIn(
   let rows: (readonly [Key, JsonCompatible])[] = [];
   let bytes = 0;
   const keys = new Set<string>();
-  for (const file of await storage.list(folder)) {
+  for (const file of files) {
     for await (const line of linesOf(storage.read(file, 0))) {
       const { key, value, size } = rowOf(first, line);
       const name = JSON.stringify(key);
