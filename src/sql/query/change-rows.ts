@@ -131,6 +131,10 @@ export class ChangeBinding {
     const { schemaname, relname = "", location, relpersistence } = range;
     const relation = findRelation(this.binding, schemaname, relname, location);
     this.#isFilling = relpersistence === REFRESHED;
+    // Filling needs no privilege to write. But a function or another session may have given the name to another object.
+    if (this.#isFilling && relation.kind !== "table")
+      throw this.binding.error("42809", `"${relname}" was replaced while it was being filled`);
+    if (this.#isFilling) this.binding.authority?.requireOwner(relation as Table);
     this.binding.context.onRelation?.(range, relation.oid, this.binding.text);
     if ("materialized" in relation && relpersistence !== REFRESHED)
       throw this.binding.error("42809", `cannot change materialized view "${relname}"`);

@@ -29,6 +29,26 @@ async function succeeds(session: TestSession, script: string): Promise<void> {
   expect((await session.run(script)).at(-1)).not.toMatch(/^\w\d\w{3} /);
 }
 
+test("a refresh does not write the table of another role that has taken the view's name", async () => {
+  const { admin, eve } = await setUp();
+  await succeeds(admin, "create table victim (a int); insert into victim values (7); grant select on victim to eve");
+  await succeeds(
+    eve,
+    `create function act() returns int language plpgsql as 'begin return 1; end';
+     create function f(int) returns int immutable language plpgsql as 'begin return act(); end';
+     create materialized view m as select 1 a; create unique index on m (a); create index on m (f(a));
+     create or replace function act() returns int language plpgsql as $$ begin
+       if to_regclass('public.m_old') is null then
+         alter materialized view public.m rename to m_old; create view public.m as select a from public.victim;
+       end if; return 1; end $$`,
+  );
+  const outcome = await eve.run("refresh materialized view concurrently m");
+  expect([await admin.run("select count(*) from victim"), outcome]).toEqual([
+    ["1"],
+    [expect.stringMatching(/^42809 /)],
+  ]);
+});
+
 describe("session-roles/one-at-a-time", () => {
   test("a default does not run as the owner of the function in an earlier default", async () => {
     const { eve } = await setUp();
