@@ -147,7 +147,10 @@ async function detach(ddl: DdlContext, parent: Table, { partitionOf: _, ...child
           `removing partition "${child.name}" violates foreign key constraint "${constraint}"`,
           {
             ...error.fields,
-            detail: detail?.replace(/is not present in table .*/, `is still referenced from table "${table.name}".`),
+            detail: detail?.replace(
+              /is not present in table (?!.*is not present in table ).*/s,
+              () => `is still referenced from table "${table.name}".`,
+            ),
           },
         );
       });
