@@ -6,6 +6,7 @@
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import type { BackupChain } from "../../src/backup/format/backup-chain.ts";
 import { BackupCollection } from "../../src/backup/format/backup-collection.ts";
+import { MARKER_FILE } from "../../src/backup/format/manifest.ts";
 import { jobCode } from "../../src/backup/job-code.ts";
 import { DAY_MS } from "../../src/backup/jobs/backup-jobs.ts";
 import { HEARTBEAT_MS, HistoryHolds } from "../../src/backup/jobs/history-holds.ts";
@@ -378,6 +379,23 @@ test("a schedule keeps whole chains, and releases its history when it keeps fail
     { type: "clock-jump", node, atMs: 23_000 + 12_000 * node, byMs: -DAY_MS } as const,
   ]);
   await world.run(2, { ...calm, clock, faults, loads: [story], durationMs: 105_000 });
+});
+
+test("backup-collection/one-cluster-one-key: a schedule leaves a target alone that another cluster has taken", async () => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    const schedule = { name: "often", target: TARGET, cron: "*/5 * * * * *", fullEveryMs: 12_000, retainMs: 20_000 };
+    await world.call(client, (backups) => backups.prepareTarget(TARGET, SECRETS));
+    const { access } = await world.open();
+    world.files.clear();
+    await BackupCollection.create(access, { cluster: "other", clusterId: "other" });
+    await world.call(client, ({ jobs }) => jobs.putSchedule({ ...schedule, keepHistoryMs: null }, SECRETS, false));
+    await client.sleep(12_000);
+    const [failing] = await world.call(client, ({ jobs }) => jobs.schedules());
+    expect(failing?.failures).toBeGreaterThan(0);
+    expect([...world.files.keys()]).toEqual([MARKER_FILE]);
+  });
+  await world.run(2, { ...calm, loads: [story], durationMs: 20_000 });
 });
 
 test("a schedule runs after all clocks were set back, and a manual increment continues its chain", async () => {

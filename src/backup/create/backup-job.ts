@@ -48,7 +48,9 @@ const EARLY_SHARE = 0.9995;
 export function backupKind(env: BackupEnvironment): JobKind {
   const withRun = async <T>(job: RunningJob, work: (run: BackupRun) => Promise<T>): Promise<T> => {
     using access = await accessOf(env, job, job.signal);
-    return await work(new BackupRun(env, job, await BackupCollection.open(access), await job.checkpoints()));
+    // The target of a schedule may have been given to another cluster since the schedule was created.
+    const collection = await BackupCollection.openOwn(access, env.rows.clusterId);
+    return await work(new BackupRun(env, job, collection, await job.checkpoints()));
   };
   return { run: (job) => withRun(job, (run) => run.run()), cleanUp: (job) => withRun(job, (run) => run.cleanUp()) };
 }

@@ -84,21 +84,20 @@ export class BackupCollection {
   /** Opens a target for new backups, and initializes it if it is empty. Fails as `open` does, and with DATA_FOREIGN. */
   static async create(access: TargetAccess, owner: Pick<Marker, "cluster" | "clusterId">): Promise<BackupCollection> {
     const { target, codec, key } = access;
-    const foreign = (reason: string): AlthingError =>
-      backupError(
-        "DATA_FOREIGN",
-        `Cannot write backups to ${target.url}: ${reason}; nothing was changed`,
-        "choose a new directory or prefix",
-      );
     if ((await target.get(MARKER_FILE)) === undefined) {
       for await (const { name } of target.list(""))
-        if (!name.startsWith(MARKER_FILE)) throw foreign("it is not empty, and has no backups");
+        if (!name.startsWith(MARKER_FILE)) throw foreignError(access, "it is not empty, and has no backups");
       const marker: Marker = { format: BACKUP_FORMAT, ...owner, keyId: key === undefined ? null : keyIdOf(codec, key) };
       await target.put(MARKER_FILE, utf8(`${JSON.stringify(marker)}\n`));
     }
+    return await BackupCollection.openOwn(access, owner.clusterId);
+  }
+
+  /** backup-collection/one-cluster-one-key. Fails as `open` does, and with DATA_FOREIGN. */
+  static async openOwn(access: TargetAccess, clusterId: string): Promise<BackupCollection> {
     const collection = await BackupCollection.open(access);
-    if (collection.marker.clusterId === owner.clusterId) return collection; // backup-collection/one-cluster-one-key
-    throw foreign(`it has the backups of another cluster (${collection.marker.cluster})`);
+    if (collection.marker.clusterId === clusterId) return collection;
+    throw foreignError(access, `it has the backups of another cluster (${collection.marker.cluster})`);
   }
 
   /** backup/late-manifest */
@@ -326,3 +325,10 @@ function coverageText(manifests: readonly Manifest[]): string {
 
 /** Users are shown milliseconds, and a full backup covers only one microsecond. */
 const wholeMs = (at: Timestamp): number => at - (at % 1_000);
+
+const foreignError = ({ target }: TargetAccess, reason: string): AlthingError =>
+  backupError(
+    "DATA_FOREIGN",
+    `Cannot write backups to ${target.url}: ${reason}; nothing was changed`,
+    "choose a new directory or prefix",
+  );
