@@ -5,7 +5,7 @@ export interface OutboundRequest {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | undefined;
   readonly signal: AbortSignal;
-  /** A longer response is an error. */
+  /** A longer response fails with REQUEST_TOO_LARGE, which has its `status` in the details. */
   readonly responseBytesMax: number;
 }
 

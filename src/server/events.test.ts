@@ -252,7 +252,7 @@ test("webhook/at-least-once, event-dispatch/isolated: notifications are retried,
       if (request.url === "/silent") return;
       if (!isFailing)
         received.push({ ...(body as { EventName: string }), authorization: request.headers.authorization });
-      response.writeHead(isFailing ? 503 : 200).end();
+      response.writeHead(isFailing ? 503 : 200).end(Buffer.alloc(2_000_000)); // more than a node reads
     });
   }).listen(0, "127.0.0.1");
   onTestFinished(() => server.close().closeAllConnections());

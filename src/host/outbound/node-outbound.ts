@@ -100,6 +100,7 @@ async function read(response: IncomingMessage, url: URL, bytesMax: number): Prom
       throw new AlthingError(
         "REQUEST_TOO_LARGE",
         `Cannot read the response of ${url.origin}: it has more than ${bytesMax} bytes`,
+        { details: { status: response.statusCode ?? 0 } },
       );
     }
     chunks.push(chunk);

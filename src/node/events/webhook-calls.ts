@@ -5,7 +5,7 @@
  *     crash, or a response that was lost, it is sent again.
  * webhook/in-order. The next event is sent only after that response.
  */
-import { AlthingError, messageOf } from "../../base/errors.ts";
+import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import type { ChangeLogs, LogPage } from "../../database/changes/change-logs.ts";
 import type { LogPosition } from "../../database/changes/log-rows.ts";
 import type { ObjectEncryption } from "../../fs/encryption/object-encryption.ts";
@@ -70,8 +70,9 @@ async function post(
   const { status } = await withDeadline(clock, "call it", { signal: stop, timeoutMs: TIMEOUT_MS }, (signal = stop) =>
     outbound.send({ method: "POST", url, headers, body, signal, responseBytesMax: RESPONSE_BYTES_MAX }),
   ).catch((error: unknown) => {
+    if (hasCode(error, "REQUEST_TOO_LARGE")) return { status: Number(error.details["status"]) }; // the body is not used
     const { code = messageOf(error) }: { readonly code?: string } = error ?? {};
     throw failed(code === "TIMEOUT" ? `it did not respond within ${TIMEOUT_MS / 1_000} seconds` : code, error);
   });
-  if (status < 200 || status > 299) throw failed(`it responded with the status ${status}`);
+  if (!(status >= 200 && status <= 299)) throw failed(`it responded with the status ${status}`);
 }
