@@ -272,7 +272,9 @@ describe("several endpoints", () => {
     const timedOut = await serve(refuse(14, "etcdserver: request timed out"));
     const good = await serve(answer(["ok"]));
     expect(await connect(leaderless, good).unary(write, "x")).toBe("ok");
-    expect((await failureOf(connect(timedOut, good).unary(write, "x"))).message).toBe("etcdserver: request timed out");
+    const client = connect(timedOut, good);
+    expect((await failureOf(client.unary(write, "x"))).message).toBe("etcdserver: request timed out");
+    expect(await client.unary(write, "x"), "the next call uses another endpoint").toBe("ok");
   });
 
   test("grpc-client/unknown-stays-unknown: a retry that was not executed does not hide an earlier attempt", async () => {

@@ -132,8 +132,11 @@ export class GrpcClient {
         return result;
       } catch (error) {
         if (!(error instanceof GrpcError) || options.signal?.aborted === true) throw error;
-        if (!mayFailOver(error, idempotent))
-          throw reads && error.code === grpcCode.deadlineExceeded ? (rejection ?? error) : error;
+        if (!mayFailOver(error, idempotent)) {
+          const isLate = error.code === grpcCode.deadlineExceeded;
+          if (isLate || error.code === grpcCode.unavailable) this.avoid(endpoint); // for the next call
+          throw reads && isLate ? (rejection ?? error) : error;
+        }
         if (error.progress === "rejected") rejection = error;
         if (error.progress === "not-sent" && isAboutTls(error.message)) refusal = error;
         if (error.detail !== undefined) detailedError = error;

@@ -1,10 +1,10 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { describe, expect, onTestFinished, test } from "vitest";
+import type { Sql } from "../../database/sql-api.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { remoteSqlSessions } from "./remote-sql.ts";
-import type { Sql } from "../../database/sql-api.ts";
 import { openSql } from "./sql.ts";
 
 function message(type: string, body: string): Buffer {
@@ -101,6 +101,9 @@ describe.each<[string, (sql: Sql) => Promise<unknown>]>([
     a.isCutOff = true;
     await expect(call(sql)).rejects.toMatchObject({ sqlState: "57P03" });
     expect(await nodeOf(sql)).toBe("B");
+    [a.isCutOff, b.isCutOff] = [false, true];
+    await expect(call(sql)).rejects.toMatchObject({ sqlState: "57P03" });
+    expect(await nodeOf(sql)).toBe("A");
   });
 
   test("the connection to the only node stays in use", async () => {

@@ -80,9 +80,9 @@ class Endpoints {
     return [...rotated.filter((url) => !this.#suspects.has(url)), ...this.#suspects];
   }
 
-  /** True if the node is suspected, and another one is not. */
+  /** True if the node is suspected, and another one is not, or was suspected earlier and may have recovered. */
   avoids(url: string): boolean {
-    return this.#suspects.has(url) && this.#urls.some((other) => !this.#suspects.has(other));
+    return this.#suspects.has(url) && this.inOrder()[0] !== url;
   }
 
   prefer(url: string): void {
