@@ -64,7 +64,7 @@ export function planStatement(
     given.statistics?.version,
     databaseOid,
     database,
-    given.authority?.key ?? user,
+    given.authority?.key ?? JSON.stringify(user),
     given.routineAuthority?.key,
     JSON.stringify(searchPath),
     parameterTypes.join(","),

@@ -49,6 +49,33 @@ test("a refresh does not write the table of another role that has taken the view
   ]);
 });
 
+test.each([
+  [
+    "a view of another role's table",
+    "alter table c rename to c_old; create view c as select a from victim",
+    "select a from c_old",
+  ],
+  ["another column", "alter table c rename a to x; alter table c rename b to a", "select x from c"],
+])(
+  "inner-statement/same-names: a cascade does not delete through %s that has taken a name",
+  async (_, swap, remaining) => {
+    const { memory, admin, eve } = await setUp();
+    await succeeds(admin, "create table victim (a int); insert into victim values (7); grant select on victim to eve");
+    await succeeds(
+      eve,
+      `create table p (a int primary key); create table c (a int references p on delete cascade, b int);
+     insert into p values (7), (8); insert into c values (7, 8), (8, 7)`,
+    );
+    const other = await memory.connect();
+    await succeeds(other, `set session authorization eve; begin; ${swap}`);
+    const deleted = eve.start("delete from p where a = 7");
+    await memory.cluster.pass(500);
+    await succeeds(other, "commit");
+    expect(await memory.until(deleted)).toEqual(["DELETE 1"]); // the whole statement was retried
+    expect([await admin.run("table victim"), await admin.run(remaining)]).toEqual([["7"], ["8"]]);
+  },
+);
+
 describe("session-roles/one-at-a-time", () => {
   test("a default does not run as the owner of the function in an earlier default", async () => {
     const { eve } = await setUp();

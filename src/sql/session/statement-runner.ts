@@ -71,6 +71,7 @@ import { executeTruncate } from "./execute-truncate.ts";
 import { runFrom, withFirst } from "./first-rows.ts";
 import { FollowerReads } from "./follower-reads.ts";
 import { parseText } from "./parse-text.ts";
+import { checkSameNames } from "./same-names.ts";
 import { TemplatePlans } from "./template-plans.ts";
 import { discardTemporary, runCommitActions } from "./temporary-tables.ts";
 
@@ -593,7 +594,10 @@ export class StatementRunner implements StatementServices {
           const mayReread = error instanceof RowChanged && (block.level === "read-committed" || isLatest);
           if (!mayReread && !(error instanceof CatalogOutdated)) throw error;
           attempts.prepareRetry(error, block, this.setup.knownCatalog(block));
-          if (error instanceof CatalogOutdated) catalog = await this.setup.current(block);
+          if (error instanceof CatalogOutdated) {
+            catalog = await this.setup.current(block);
+            checkSameNames(statement.node, known, catalog);
+          }
           forgetTriggers();
         }
       }
