@@ -38,8 +38,9 @@ export function expressionDependencies(
     );
     const scope = tableScope(table.name, variables);
     const rows = ["old", "new"].filter((name) => name !== table.name);
+    const currentSchema = context.catalog.schemaOf(context.catalog.tableOf(table.oid)?.schema ?? 0)?.name;
     scope.tables = scope.tables.flatMap((own) => [
-      own,
+      { ...own, currentSchema },
       ...rows.map((name) => ({ ...own, name, hasPlainColumns: false })),
     ]);
     binders.expression(binding, scope, node);

@@ -107,11 +107,16 @@ function usesOf(
   [stored, owner]: readonly [StoredExpression, SqlOwner],
 ): string | undefined {
   const used: (readonly [Oid, number])[] = [];
+  // A new field that takes a name from an outer query or a parameter changes the depth at which that name is found.
+  const depths: number[] = [];
   const own = statementText(context, stored, owner);
   const tracking: PlanContext = {
     ...context,
     onColumn({ tableOid, columnNumber }, text) {
       if (text === own && changed.has(tableOid)) used.push([tableOid, columnNumber]);
+    },
+    onDepth(depth, text) {
+      if (text === own) depths.push(depth);
     },
   };
   if (bindSql(tracking, stored, owner) === undefined) return undefined;
@@ -119,9 +124,10 @@ function usesOf(
     fieldsOf(catalog.objectOf(oid)).find((field) => field.number === number);
   // A `*` in a policy uses all columns, and so does a whole row in a routine. But NATURAL must not use a new one.
   const isExact = (owner.part !== "policy" && owner.body === undefined) || /\bnatural\b/i.test(stored.sql);
-  return JSON.stringify(
+  return JSON.stringify([
+    depths,
     isExact
       ? used.map((it) => [...it, fieldIn(context.catalog, it)?.type])
       : used.filter((it) => fieldIn(other, it) !== undefined),
-  );
+  ]);
 }

@@ -71,6 +71,8 @@ export interface PlanContext {
    */
   readonly onRelation?: (range: object, relation: Oid, text: string) => void;
   readonly onColumn?: (column: { readonly tableOid: Oid; readonly columnNumber: number }, text: string) => void;
+  /** Called for each unqualified column name, with the depth of the scope in which it was found. */
+  readonly onDepth?: (depth: number, text: string) => void;
   /** Called for each other object of the catalog that a name resolves to, such as a function or an extension. */
   readonly onObject?: (oid: Oid, text: string) => void;
   /** Called for each function call, with its `ResolvedRoutine` unless it is built in. `location` refers to `text`. */

@@ -35,6 +35,15 @@ describe("stored-sql/same-fields", () => {
     ["create view v as select a from rows_of_c()", "alter type c rename attribute a to z"],
     ["alter table s add x c default '(1,2)'", "alter type c add attribute z int"],
     ["create view v as select row(1, 2)::c", "alter type c add attribute z int"],
+    ["create policy p on u using (exists (select from rows_of_c() where a = k))", "alter type c add attribute k int"],
+    [
+      "create policy p on u using (exists (select from (select (rows_of_c()).*) x where a = k))",
+      "alter type c add attribute k int",
+    ],
+    [
+      "create function f(k int) returns bool return exists (select from rows_of_c() where a = k)",
+      "alter type c add attribute k int",
+    ],
   ])("after %s, rejects %s", async (definition, change) => {
     const server = new MemoryServer();
     const session = await server.connect(server.newServer(2));
@@ -61,9 +70,10 @@ it("rejects a new name of a table that an alias in its policy would capture", as
 
 it("policy/same-columns: rejects only the changes after which a reference would name another column", async () => {
   const session = await new MemoryServer().connect();
-  const tables = `create schema acl; create table acl.t (id int); create table t (id int, tenant int);
-    create table members (org int);
-    create policy listed on t using (exists (select * from acl.t where acl.t.id = public.t.id));
+  const tables = `create schema acl; create table acl.t (id int); create table members (org int);
+    create schema old; create table old.t (id int, tenant int);
+    create policy listed on old.t using (exists (select * from acl.t where acl.t.id = old.t.id));
+    alter table old.t set schema public;
     create policy member on t
       using (exists (select m from members m where org = tenant) and id in (select id from acl.t))`;
   expect(await session.rows(tables)).toEqual([]);
@@ -73,10 +83,78 @@ it("policy/same-columns: rejects only the changes after which a reference would 
     expect(await session.rows(`alter table ${sql}`), sql).toEqual([]);
 });
 
-it("rejects a new name of a table whose policy uses its whole row", async () => {
+it("rejects the name of a column for a table whose policy uses its whole row", async () => {
   const session = await new MemoryServer().connect();
   expect(await session.rows("create table t (a int); create policy p on t using (to_jsonb(t) ? 'a')")).toEqual([]);
-  expect(await session.rows("alter table t rename to u")).toMatch(/^0A000 this change of a name that the policy p /);
+  expect(await session.rows("alter table t rename to a")).toMatch(/^0A000 this change of a name that the policy p /);
+});
+
+it.each([
+  ["s", "generate_series(1, 2) n where exists (select from rows_of_s() x where x.a = n)"],
+  ["t", "(select 1 as n union all select 2) x where exists (select from (table s union all table s) y where y.a = n)"],
+])("policy/same-columns: rejects a column that would hide one in a policy on %s with %s", async (table, from) => {
+  const session = await new MemoryServer().connect();
+  const policy = `create policy p on ${table} using (exists (select from ${from}))`;
+  expect(await session.rows([...schema, policy].join(";"))).toEqual([]);
+  expect(await session.rows("alter table s add n int")).toMatch(/^0A000 this change of a name that the policy p /);
+  expect(await session.rows("alter table s add z int")).toEqual([]);
+});
+
+it.each([
+  "(select k from u) t where k = a",
+  "u, generate_series(1, 1) t (n) where n = a",
+  "s x where exists (select from u x where k = a) and a = t.a",
+])("policy/qualified-columns: an inner alias does not hide a column in %s", async (from) => {
+  const session = await new MemoryServer().connect();
+  const script = `insert into t values (1), (2); insert into s values (1); insert into u values (1);
+    create role r; grant select on t, s, u to r; alter table t enable row level security;
+    create policy p on t using (exists (select from ${from})); set role r`;
+  expect(await session.rows([...schema, script].join(";"))).toEqual([]);
+  expect(await session.rows("select a from t")).toEqual(await session.rows("select 1"));
+});
+
+it.each([
+  "to_jsonb(t) ->> 'a' = '1'",
+  "to_jsonb(public.t.*) ->> 'a' = '1'",
+  "exists (select from s x where to_jsonb(t.*) -> 'a' = to_jsonb(x.a))",
+])("follows the new name of the table in the policy %s", async (condition) => {
+  const session = await new MemoryServer().connect();
+  const script = `insert into t values (1), (2); insert into s values (1); create role r; grant select on t, s to r;
+    alter table t enable row level security; create policy p on t using (${condition});
+    alter table t rename to z; set role r`;
+  expect(await session.rows([...schema, script].join(";"))).toEqual([]);
+  expect(await session.rows("select a from z")).toEqual(await session.rows("select 1"));
+});
+
+it("resolves a name with a schema to the table of the policy, and not to an inner alias", async () => {
+  const session = await new MemoryServer().connect();
+  const script = `insert into t values (1), (2); insert into s values (1); create role r; grant select on t, s to r;
+    alter table t enable row level security; create schema other; drop table u;
+    create policy p on t using (exists (select from s t where t.a = public.t.a))`;
+  expect(await session.rows([...schema, script].join(";"))).toEqual([]);
+  expect(await session.rows("alter table t drop a")).toMatch(/^2BP01 /);
+  expect(await session.rows("alter table t set schema other")).toMatch(/^0A000 this change of a name that the /);
+  expect(await session.rows("set role r")).toEqual([]);
+  expect(await session.rows("select a from t")).toEqual(await session.rows("select 1"));
+});
+
+it("follows a renamed schema in a policy that uses two tables with the same name", async () => {
+  const session = await new MemoryServer().connect();
+  const script = `create schema acl; create table acl.t (a int); create table t (a int); create role r;
+    insert into t values (1), (2); insert into acl.t values (1); grant select on t, acl.t to r;
+    alter table t enable row level security;
+    create policy p on t using (exists (select from acl.t where acl.t.a = public.t.a));
+    alter schema acl rename to b; alter table b.t rename to u; set role r`;
+  expect(await session.rows(script)).toEqual([]);
+  expect(await session.rows("select a from t")).toEqual(await session.rows("select 1"));
+});
+
+it("rejects a new name of a table under which its policy would not find the whole row", async () => {
+  const session = await new MemoryServer().connect();
+  const policy = "create policy p on t using (exists (select from s x where t is not null))";
+  expect(await session.rows([...schema, policy].join(";"))).toEqual([]);
+  for (const name of ["x", "a"])
+    expect(await session.rows(`alter table t rename to ${name}`)).toMatch(/^0A000 this change of a name that the /);
 });
 
 it("rejects a rename after which a view cannot tell tables of different schemas apart", async () => {

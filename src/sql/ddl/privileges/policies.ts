@@ -153,7 +153,9 @@ function stored(ddl: DdlContext, table: Table, given: Node): StoredExpression {
     if (tableName === undefined || tableOid === 0 || (found.isOwn && aliases.has(tableName))) return;
     reference.fields = [...namesToNodes(tableName), ...reference.fields];
   });
-  return ddl.stored(node);
+  const qualified = ddl.stored(node);
+  // Any other item of an inner FROM may have the qualifier as its name too. Then policy/same-columns has to suffice.
+  return relations.size > 0 && meaningOf(ddl.plan, table, qualified) === undefined ? ddl.stored(given) : qualified;
 }
 
 /** Rewrites the policies after a table or a column has been renamed, and rejects a new type for a column in them. */
@@ -203,8 +205,16 @@ function renamed(
 ): StoredExpression {
   const after = ddl.change.catalog;
   const { node, text } = parseStored(old.sql);
-  const { columns } = resolvePolicy({ ...ddl.plan, catalog: before, searchPath: old.searchPath }, table, node, text);
+  const context = { ...ddl.plan, catalog: before, searchPath: old.searchPath };
+  const { columns, ownRows } = resolvePolicy(context, table, node, text);
+  const ownName = after.tableOf(table.oid)?.name ?? table.name;
   return follow(old, { table, part: "policy" }, (reference) => {
+    const { fields = [], location = -1 } = reference;
+    const isWholeRow = fields.length === 1 || as(fields.at(-1), "A_Star") !== undefined;
+    if (isWholeRow && ownRows.has(location) && ownName !== table.name) {
+      reference.fields = [...namesToNodes(ownName), ...fields.slice(1).slice(-1)];
+      return true;
+    }
     const found = columns.get(reference.location ?? -1);
     const holder = after.relationOf(found?.variable.tableOid ?? 0);
     if (reference.fields === undefined || found === undefined || holder === undefined || holder.kind === "sequence")
@@ -247,11 +257,16 @@ function checkSameColumns(ddl: DdlContext, before: Catalog, names: readonly stri
 /** The columns that the expression names. Undefined if it is invalid. */
 function meaningOf(context: PlanContext, table: Table, { sql, searchPath }: StoredExpression): string | undefined {
   const { node, text } = parseStored(sql);
+  const named: unknown[] = [];
+  // The columns of subqueries and functions have no table or number, so only their depth tells them apart.
+  const onDepth: PlanContext["onDepth"] = (depth, source) => {
+    if (source === text) named.push(depth);
+  };
   try {
-    const { columns } = resolvePolicy(withOwnNames({ ...context, searchPath }), table, node, text);
-    const named: unknown[] = [];
+    const { columns, ownRows } = resolvePolicy(withOwnNames({ ...context, searchPath, onDepth }), table, node, text);
     visit(node, (inner) => {
       const reference = as(inner, "ColumnRef");
+      if (reference !== undefined) named.push(ownRows.has(reference.location ?? -1));
       const found = as(reference?.fields?.at(-1), "String") && columns.get(reference?.location ?? -1);
       if (found !== undefined) named.push([found.variable.tableOid, found.variable.columnNumber, found.isOwn]);
     });

@@ -33,6 +33,7 @@ export function findOwnColumn(
 ): Expression | undefined {
   const found = scope.tables.flatMap((table) => (table.hasPlainColumns ? columnsNamed(binding, table, name) : []));
   if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
+  if (found.length > 0) binding.context.onDepth?.([...ancestors(scope)].length, binding.text);
   return found[0] && located(binding.recordColumn(found[0].expression, location), location);
 }
 
@@ -57,7 +58,7 @@ export function findTable(
       (it) => it.name === name && (schema === undefined || (it.schema ?? schema) === schema),
     );
     if (found.length > 1) throw binding.error("42P09", `table reference "${name}" is ambiguous`, location);
-    if (found[0] !== undefined && (schema === undefined || found[0].schema === schema)) {
+    if (found[0] !== undefined && (schema === undefined || (found[0].schema ?? found[0].currentSchema) === schema)) {
       table = found[0];
       break;
     }

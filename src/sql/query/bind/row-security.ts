@@ -47,7 +47,8 @@ export function isRestricted(authority: Authority | undefined, table: Table): au
 export function bindPolicy(binding: Binding, table: Table, row: readonly Variable[], node: Node): Expression {
   const scope = new NameScope(undefined);
   const columns = row.map((variable) => ({ name: variable.name, expression: variableOf(variable) }));
-  scope.tables = [{ name: table.name, columns, hasPlainColumns: true, relation: table }];
+  const currentSchema = binding.catalog.schemaOf(table.schema)?.name;
+  scope.tables = [{ name: table.name, currentSchema, columns, hasPlainColumns: true, relation: table }];
   scope.clause = "policy expressions";
   return toBoolean(binding, binding.binders.expression(binding, scope, node), "POLICY");
 }

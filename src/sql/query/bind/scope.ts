@@ -31,6 +31,8 @@ export interface ScopeTable {
   /** Undefined if only the columns have names, as with those that USING merges. */
   readonly name: string | undefined;
   readonly schema?: string | undefined;
+  /** Replaces `schema` for the table of a policy, whose stored text may still name an earlier schema. */
+  readonly currentSchema?: string | undefined;
   readonly columns: readonly ScopeColumn[];
   /** Columns that can be referenced by name but are not part of `*`. */
   readonly systemColumns?: readonly ScopeColumn[];
