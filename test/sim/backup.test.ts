@@ -64,11 +64,19 @@ type Client = SimClient<KeyspaceNode>;
 class World {
   readonly files = new Map<string, Uint8Array>();
   fault: TargetFault = () => undefined;
+  /** Once this is true, new reader threads are not lost. */
+  haveFaultsEnded = (): boolean => false;
   readonly #backups = new WeakMap<KeyspaceNode, NodeBackups>();
 
   async run(seed: number, options: KeyspaceRunOptions & Pick<Scenario<KeyspaceNode>, "clock">): Promise<void> {
+    const haveFaultsEnded = (): boolean => this.haveFaultsEnded();
+    const readers = {
+      get lostOneIn() {
+        return haveFaultsEnded() ? 0 : 60;
+      },
+    };
     const engines = (ports: Ports) =>
-      withReaders(memoryEngineOpener(ports), { ...storeWorks, ...versionExportWorks }, ports);
+      withReaders(memoryEngineOpener(ports), { ...storeWorks, ...versionExportWorks }, ports, readers);
     // A simulated reader thread is sometimes lost for ten seconds, so pages of one row are read without one.
     const scenario = keyspaceScenario(seed, { ...(seed % 2 === 0 ? {} : { engines }), ...options });
     const start: typeof scenario.factory.start = async (ports, ...rest) => {
@@ -223,6 +231,7 @@ testSeeds(
     const snapshots = new Map<Timestamp, Record<string, string>>();
     const jobs: JobView[] = [];
     const backups = storyOf(async (client) => {
+      world.haveFaultsEnded = () => client.stopping;
       world.fault = () => {
         if (!client.stopping && client.random.chance(0.03)) throw new AlthingError("UNREACHABLE", "Cannot reach it");
       };
@@ -265,8 +274,9 @@ testSeeds(
     let attemptsMax = 0;
     const story = storyOf(async (client) => {
       const startMs = client.nowMs;
-      await world.sql(client, "create table t (id int primary key, n int unique)");
-      await world.sql(client, `insert into t select i, -i from generate_series(1, ${ROWS}) i`);
+      // With pages and segments of one row, a statement can outlast its call, and is then repeated.
+      await world.sql(client, "create table if not exists t (id int primary key, n int unique)");
+      await world.sql(client, `insert into t select i, -i from generate_series(1, ${ROWS}) i on conflict do nothing`);
       await world.backUp(client, "full");
       await world.sql(client, "delete from t where id % 5 = 0");
       const { id: backup } = await world.backUp(client, "incremental");
