@@ -16,7 +16,7 @@
  */
 
 import { keyName } from "../../txn/key-name.ts";
-import type { Index, Table } from "../catalog/relation.ts";
+import type { Index, Oid, Table } from "../catalog/relation.ts";
 import { SqlError, type SqlErrorFields } from "../sql-error.ts";
 import type { SortContext } from "../storage/external-sort.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -38,10 +38,18 @@ export interface UniqueEntry {
 /** Returns the foreign keys that reference a table, each with its child table. */
 export type ReferencesTo = (table: Table) => readonly { readonly child: Table; readonly reference: Reference }[];
 
+/** Unlike its names, the OID still identifies the table after a rollback. It is a symbol, so no client receives it. */
+export const TABLE_OID: unique symbol = Symbol("table OID");
+
+export interface TableFields extends Pick<SqlErrorFields, "schema" | "table"> {
+  readonly [TABLE_OID]?: Oid;
+}
+
 /** The fields of an error that name a table. */
-export const tableFields = (table: Table, types: SqlTypes): Pick<SqlErrorFields, "schema" | "table"> => ({
+export const tableFields = (table: Table, types: SqlTypes): TableFields => ({
   schema: types.byOid(table.rowType)?.schema,
   table: table.name,
+  [TABLE_OID]: table.oid,
 });
 
 export const referencesOf = ({ constraints }: Table): readonly Reference[] =>

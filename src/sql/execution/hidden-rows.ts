@@ -1,12 +1,14 @@
 /** Removes the values from the detail of a constraint violation, unless the current user may read all rows. */
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Table } from "../catalog/relation.ts";
+import { TABLE_OID, type TableFields } from "../dml/change-work.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SessionContext } from "./session-context.ts";
 
 /** The table that the error names, and the one to which its foreign key refers. */
 function tablesOf({ fields, message }: SqlError, catalog: Catalog | undefined): readonly (Table | undefined)[] {
-  const table = catalog?.relation(fields.table ?? "", [fields.schema ?? ""]);
+  const { [TABLE_OID]: oid, table: tableName = "", schema = "" }: TableFields = fields;
+  const table = oid === undefined ? catalog?.relation(tableName, [schema]) : catalog?.tableOf(oid);
   // A table that is not in the catalog yet, or no longer, has only rows that the failed statement has given it.
   if (table?.kind !== "table") return [];
   const constraint = table.constraints.find(({ name }) => name === fields.constraint);
@@ -24,7 +26,7 @@ export function withoutHiddenRows(error: unknown, session: SessionContext): unkn
   const [{ detail }, { authority }] = [error.fields, session.roles];
   if (authority.isSuperuser || detail === undefined) return error;
   const { runner, block } = session;
-  // The error has the names in the statement's catalog. In the newest one, the schema may have been renamed.
+  // The statement's catalog comes first: in the newest one, the table may have been dropped.
   const known = tablesOf(error, block && runner.setup.knownCatalog(block));
   const found = known.length > 0 ? known : tablesOf(error, runner.setup.newestCatalog(block));
   const tables = found.filter((table) => table !== undefined);

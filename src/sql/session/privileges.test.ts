@@ -48,6 +48,28 @@ test("the detail of a violation stays hidden whatever the key's value, and after
   expect(await detailOf("null")).toBe("23502: ");
 });
 
+const rename = "alter schema mine rename to unused; alter schema s rename to mine;";
+
+test.each([
+  ["SET LOCAL ROLE ends with the commit", "begin; set local role clerk; update s.t set n = 1; commit"],
+  ["SET LOCAL ROLE ends with an implicit commit", "set local role clerk; update s.t set n = 1"],
+  ["SET LOCAL ROLE ends with PREPARE", "begin; set local role clerk; update s.t set n = 1; prepare transaction 'x'"],
+  ["the transaction renames the schema", `set role clerk; update s.t set n = 1; ${rename}`],
+  ["the statement renames the schema", "set role clerk; update s.t set n = mine.swap()"],
+])("the detail of a violation stays hidden if %s", async (_, text) => {
+  const server = new MemoryServer();
+  const client = await server.connect();
+  await client.run(`create role clerk; grant create on database althing to clerk; create schema s authorization clerk;
+    create table s.t (n int not null, secret text, unique (n, secret) initially deferred);
+    insert into s.t values (1, 'a'), (2, 'a'); grant update (n) on s.t to clerk;
+    set role clerk; create schema mine; create table mine.t ();
+    create function mine.swap() returns int language plpgsql as 'begin ${rename} return null; end'; reset role`);
+  const run = async (): Promise<void> => {
+    for await (const result of client.session.query(text)) await client.textOf(result);
+  };
+  await expect(server.until(run())).rejects.toMatchObject({ fields: { table: "t", detail: undefined } });
+});
+
 test("EXPLAIN needs the privileges of its statement", async () => {
   const session = await setUp();
   expect((await session.run("explain delete from t")).join()).toMatch(/^42501 /);

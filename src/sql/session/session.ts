@@ -266,7 +266,8 @@ export class Session implements SqlSession, SessionContext {
     }
     try {
       yield* this.runner.commit(block, gid);
-    } catch (error) {
+    } catch (thrown) {
+      const error = withoutHiddenRows(thrown, this); // before the rollback undoes SET LOCAL ROLE
       this.rollBack();
       this.services.notifications.settle(this);
       throw error;
