@@ -74,7 +74,8 @@ async function withdrawLog(transaction: SqlTransaction, change: CatalogChange, t
 export async function withdrawIndex(change: CatalogChange, of: { table: Oid; index: Oid }): Promise<void> {
   const table = change.catalog.tableOf(of.table);
   const index = table?.indexes.find((one) => one.oid === of.index);
-  if (table === undefined || index === undefined) return;
+  // REINDEX may have completed it while this transaction waited for the catalog.
+  if (table === undefined || index === undefined || index.state === "public") return;
   await change.lockTable(table.rows);
   change.discardStorage(index.storage);
   change.put({ ...table, indexes: table.indexes.filter((one) => one !== index) });

@@ -157,6 +157,29 @@ it("rejects a new name of a table under which its policy would not find the whol
     expect(await session.rows(`alter table t rename to ${name}`)).toMatch(/^0A000 this change of a name that the /);
 });
 
+it("policy/same-columns: rejects a new column that shifts the column aliases in a policy", async () => {
+  const session = await new MemoryServer().connect();
+  const setup = `create table t (a int); create table s (a int); create table u (k int);
+    create policy p on t using (exists (select from (s cross join u) j (a, k) where j.k = t.a))`;
+  expect(await session.rows(setup)).toEqual([]);
+  expect(await session.rows("alter table s add zz int")).toMatch(/^0A000 /);
+});
+
+it.each(["table", "materialized view"])(
+  "CREATE %s AS takes the columns from after the change that it waited for",
+  async (kind) => {
+    const server = new MemoryServer();
+    const [a, b] = [await server.connect(), await server.connect()];
+    await a.run("create table s (gone int, n int); insert into s values (7, 1)");
+    await a.run("begin; alter table s drop gone, alter n type numeric; update s set n = 1.5");
+    const created = b.start(`create ${kind} d as select * from s`);
+    await server.cluster.pass(500);
+    await a.run("commit");
+    expect(await server.until(created)).toEqual(["SELECT 1"]);
+    expect(await b.rows("table d")).toEqual([["1.5"]]);
+  },
+);
+
 it("rejects a rename after which a view cannot tell tables of different schemas apart", async () => {
   const session = await new MemoryServer().connect();
   const setup = `create schema s; create table t (id int); create table s.t (id int);

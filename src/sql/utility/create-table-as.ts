@@ -48,10 +48,10 @@ async function createMaterializedView(
   enclosing: ParsedStatement,
   outer: BoundParameters,
 ): Promise<string> {
-  const { table, source } = await targetOf(session, node, enclosing, outer);
+  const { table, lockedTable, source } = await targetOf(session, node, enclosing, outer);
   const isPopulated = node.into?.skipData !== true;
   const created = await session.runner.define(innerStatement({ CreateStmt: table }, enclosing), async (ddl) => {
-    const view = await defineMaterializedView(ddl, table, source, isPopulated);
+    const view = await defineMaterializedView(ddl, lockedTable(ddl), source, isPopulated);
     return view && refreshedView(view, ddl.change.catalog);
   });
   if (created === undefined || !isPopulated) return "CREATE MATERIALIZED VIEW";
@@ -60,21 +60,43 @@ async function createMaterializedView(
 
 type InnerQuery = Awaited<ReturnType<typeof innerQuery>>;
 
-/** The query, and the definition of a table with its columns. */
+interface Target extends InnerQuery {
+  readonly source: SelectStmt;
+  /** The definition of a table with the query's columns. */
+  readonly table: CreateStmt;
+  /** The same under the catalog lock. The columns may have changed while the statement waited for it. */
+  readonly lockedTable: (ddl: DdlContext) => CreateStmt;
+}
+
 async function targetOf(
   session: SessionContext,
-  { into, query, if_not_exists: isOptional }: CreateTableAsStmt,
+  node: CreateTableAsStmt,
   enclosing: ParsedStatement,
   outer: BoundParameters,
-): Promise<InnerQuery & { readonly table: CreateStmt; readonly source: SelectStmt }> {
-  const { rel } = into ?? {};
+): Promise<Target> {
+  const { into: { rel } = {}, query } = node;
   if (rel === undefined || query === undefined) throw notSupported("CREATE TABLE AS without a query");
   const { statement: select, given } = await innerQuery(session, query, enclosing, outer);
   if (!("SelectStmt" in select.node)) throw new SqlError("42809", "prepared statement is not a SELECT");
-  const { columns = [] } = await session.runner.describe(select, given.parameterTypes);
+  const { parameterTypes } = given;
+  const { columns = [] } = await session.runner.describe(select, parameterTypes);
+  const { text, variables } = select;
+  const source = select.node.SelectStmt;
+  const lockedTable = ({ plan }: DdlContext): CreateStmt => {
+    const planned = planQuery(source, text, { ...plan, parameterTypes, variables, changes: changesInWith(text) });
+    return tableWith(planned.columns, node, rel);
+  };
+  return { statement: select, given, source, table: tableWith(columns, node, rel), lockedTable };
+}
+
+function tableWith(
+  columns: readonly ResultColumn[],
+  { into, if_not_exists: isOptional }: CreateTableAsStmt,
+  rel: RangeVar,
+): CreateStmt {
   const names = namesOf(into?.colNames);
   if (names.length > columns.length) throw new SqlError("42601", "too many column names were specified");
-  const table: CreateStmt = {
+  return {
     relation: rel,
     tableElts: columns.map((column, i) => ({
       ColumnDef: {
@@ -90,7 +112,6 @@ async function targetOf(
     accessMethod: into?.accessMethod ?? "heap",
     ...(isOptional === true ? { if_not_exists: true } : {}),
   };
-  return { statement: select, given, table, source: select.node.SelectStmt };
 }
 
 /** Creates the table and returns the INSERT that fills it, or undefined if no rows are to be inserted. */
@@ -107,7 +128,7 @@ export async function createTargetTable(
   const relation = await session.runner.define(innerStatement({ CreateStmt: table }, enclosing), async (ddl) => {
     const hidden = ddl.find({ relname: into?.rel?.relname ?? "" });
     if (hidden !== undefined) source = withSchemaOf(ddl, select, hidden, given.parameterTypes);
-    const created = await defineTable(ddl, table);
+    const created = await defineTable(ddl, target.lockedTable(ddl));
     if (created === undefined) return undefined;
     return { schemaname: ddl.schemaName(created.schema), relname: created.name, inh: true, relpersistence: REFRESHED };
   });
