@@ -55,9 +55,10 @@ test.each([
     "alter table c rename to c_old; create view c as select a from victim",
     "select a from c_old",
   ],
+  ["a missing column", "alter table c rename a to x", "select x from c"],
   ["another column", "alter table c rename a to x; alter table c rename b to a", "select x from c"],
 ])(
-  "inner-statement/same-names: a cascade does not delete through %s that has taken a name",
+  "inner-statement/same-names: a cascade does not delete through %s after a concurrent rename",
   async (_, swap, remaining) => {
     const { memory, admin, eve } = await setUp();
     await succeeds(admin, "create table victim (a int); insert into victim values (7); grant select on victim to eve");

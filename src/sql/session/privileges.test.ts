@@ -37,15 +37,20 @@ test("the detail of a violation stays hidden whatever the key's value, and after
     create table s.c (a text not null, secret text, foreign key (a, secret) references s.p); insert into s.c table s.p;
     create role clerk; grant usage on schema s to clerk; grant select on s.p to clerk; grant update (a) on s.c to clerk`);
   const detailOf = async (value: string): Promise<unknown> => {
-    await clerk.run(`do $$ declare detail text; begin update s.c set a = ${value}; exception when others then
+    await clerk.start(`do $$ declare detail text; begin update s.c set a = ${value}; exception when others then
       get stacked diagnostics detail = pg_exception_detail; raise notice '%: %', sqlstate, detail; end $$`);
     return clerk.received.notices.pop()?.message;
   };
   await clerk.run("set role clerk");
-  expect(await detailOf("'is still referenced'")).toBe('23503: Key is not present in table "p".');
+  expect(await server.until(detailOf("'is still referenced'"))).toBe('23503: Key is not present in table "p".');
+  const waiting = detailOf("nullif(pg_sleep(2)::text, '')");
+  await server.cluster.pass(500);
+  expect(await owner.run("alter schema s rename to other")).toEqual(["ALTER SCHEMA"]);
+  expect(await server.until(waiting)).toBe("23502: ");
+  await owner.run("alter schema other rename to s");
   await clerk.run("begin isolation level repeatable read; update s.c set a = 'x'");
   expect(await owner.run("alter schema s rename to other")).toEqual(["ALTER SCHEMA"]);
-  expect(await detailOf("null")).toBe("23502: ");
+  expect(await server.until(detailOf("null"))).toBe("23502: ");
 });
 
 const rename = "alter schema mine rename to unused; alter schema s rename to mine;";
