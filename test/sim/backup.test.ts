@@ -108,9 +108,17 @@ class World {
   }
 
   /** Calls any node until one succeeds. */
-  async call<T>(client: Client, work: (backups: NodeBackups, node: KeyspaceNode) => Promise<T>): Promise<T> {
+  async call<T>(
+    client: Client,
+    work: (backups: NodeBackups, node: KeyspaceNode) => Promise<T>,
+    options: { readonly timeoutMs?: number } = {},
+  ): Promise<T> {
     for (const startMs = client.nowMs; ; await client.sleep(100)) {
-      const call = await client.call(client.anyNode(), (at) => work(this.#backups.get(at) ?? expect.unreachable(), at));
+      const call = await client.call(
+        client.anyNode(),
+        (at) => work(this.#backups.get(at) ?? expect.unreachable(), at),
+        options,
+      );
       if (call.type === "response") return call.value;
       assert(
         client.nowMs - startMs < 60_000,
@@ -150,14 +158,18 @@ class World {
   }
 
   sql(client: Client, text: string): Promise<unknown> {
-    return this.call(client, async (_, { sql }) => {
-      const session = await openSession(sql);
-      try {
-        return await query(session, text);
-      } finally {
-        await session.close();
-      }
-    });
+    return this.call(
+      client,
+      async (_, { sql }) => {
+        const session = await openSession(sql);
+        try {
+          return await query(session, text);
+        } finally {
+          await session.close();
+        }
+      },
+      { timeoutMs: 30_000 },
+    ); // with pages and segments of one row, a statement takes many seconds
   }
 
   open(): Promise<BackupCollection> {
@@ -274,7 +286,7 @@ testSeeds(
     let attemptsMax = 0;
     const story = storyOf(async (client) => {
       const startMs = client.nowMs;
-      // With pages and segments of one row, a statement can outlast its call, and is then repeated.
+      // A fault can make a statement repeat.
       await world.sql(client, "create table if not exists t (id int primary key, n int unique)");
       await world.sql(client, `insert into t select i, -i from generate_series(1, ${ROWS}) i on conflict do nothing`);
       await world.backUp(client, "full");
