@@ -31,9 +31,9 @@ export function copyOfMessage(action: string, name: string, value: unknown): Uin
 }
 
 /**
- * Exceptions of `apply`, `applyInSlices` and `entryApplied` become `MachineError`. The group reads only a complete state,
- * but the application can call `query` and `exportSnapshot` at any time. These throw CONFLICT instead of returning a
- * partial state.
+ * Exceptions of `apply`, `applyInSlices` and `entryApplied` become `MachineError`. The group reads only a complete
+ * state, but the application can call `query` and `exportSnapshot` at any time. These throw CONFLICT instead of
+ * returning a partial state.
  */
 export function checkedMachine<Result, Query, QueryResult>(
   machine: StateMachine<Result, Query, QueryResult>,

@@ -1,8 +1,8 @@
 /**
  * The file system's buckets and objects, as database rows (`object-keys.ts`).
  * Owns    how requests become transactions.
- * Leaves  the effect of a change on an object's rows to `object-versions.ts`, group commit to `change-queue.ts`, changes
- *         of buckets to `bucket-changes.ts`, and the bytes of objects to the `ContentStore`.
+ * Leaves  the effect of a change on an object's rows to `object-versions.ts`, group commit to `change-queue.ts`,
+ *         changes of buckets to `bucket-changes.ts`, and the bytes of objects to the `ContentStore`.
  */
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
