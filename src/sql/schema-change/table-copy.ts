@@ -49,6 +49,8 @@ export class TableCopy {
   readonly writer: TableWriter;
   readonly #oldRows: RowLoader;
   readonly #sources: readonly Source[];
+  /** The positions in the old row of integer columns that become bigint. Only their values in memory differ. */
+  readonly #widened: ReadonlySet<number>;
   /** True if the columns are unchanged. Rows are then copied verbatim under new keys. */
   readonly isSame: boolean;
   readonly #execution: ChangeExecution;
@@ -57,7 +59,8 @@ export class TableCopy {
   /** `map`: the storage for the key map, if one is needed. */
   constructor(context: PlanContext, { from, to, values }: CopyShape, execution: ChangeExecution, map?: number) {
     this.writer = new TableWriter(context, to);
-    this.#oldRows = new TableWriter(context, from).loader("all");
+    const old = new TableWriter(context, from);
+    this.#oldRows = old.loader("all");
     this.#sources = to.columns.map((column, i) => {
       const stored = values.get(column.number);
       const position = from.columns.findIndex(({ number }) => number === column.number);
@@ -67,6 +70,11 @@ export class TableCopy {
       const use = { clause: "UPDATE", column: target } as const;
       return { position, isGenerated, expression: planStoredExpression(context, isGenerated ? to : from, stored, use) };
     });
+    const isWidened = ({ position, expression }: Source, i: number): boolean =>
+      expression === undefined &&
+      old.columnTypes[position]?.representation === "integer" &&
+      this.writer.columnTypes[i]?.representation === "bigint";
+    this.#widened = new Set(this.#sources.filter(isWidened).map(({ position }) => position));
     this.isSame = values.size === 0 && to.columns.every((column, i) => column.number === from.columns[i]?.number);
     this.#execution = execution;
     this.#map = map;
@@ -89,15 +97,16 @@ export class TableCopy {
     for (const [, stored] of page) {
       const loaded = this.#oldRows.values(stored, source);
       const before = loaded instanceof Promise ? await loaded : loaded;
+      const kept = this.#widen(before);
       if (this.isSame) {
-        rows.push(before);
+        rows.push(kept);
         continue;
       }
       const copy = earlier[rows.length];
       const previous = copy === undefined || !hasNewColumns ? undefined : await loader.values(copy[1], source);
       const row: SqlValue[] = [];
       for (const { position, expression, isGenerated } of sources) {
-        if (expression === undefined || isGenerated) row.push(before[position] ?? null);
+        if (expression === undefined || isGenerated) row.push(kept[position] ?? null);
         else if (position < 0 && previous !== undefined) row.push(previous[row.length] ?? null);
         else {
           const value = expression.evaluate(before, execution);
@@ -112,6 +121,11 @@ export class TableCopy {
       rows.push(row);
     }
     return rows;
+  }
+
+  #widen(row: SqlRow): SqlRow {
+    if (this.#widened.size === 0) return row;
+    return row.map((value, i) => (this.#widened.has(i) && typeof value === "number" ? BigInt(value) : value));
   }
 
   /** Returns all entries to write for the rows of `page`, whose new values are `rows`. Chunks go to `sink`. */
