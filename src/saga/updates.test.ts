@@ -1,5 +1,6 @@
 /** Attributes, published state and progress, and filtered listings, on every journal. */
 import { describe, expect, test } from "vitest";
+import { AlthingError } from "../base/errors.ts";
 import { attemptScope } from "../host/attempt-scope.ts";
 import { sleep } from "../ports/clock.ts";
 import type { SagaContext } from "./context.ts";
@@ -36,6 +37,17 @@ const published = [0, 1]
   .map((update, index) => ({ id: index + 1, ...update }));
 
 describe.each(journalKinds)("on the %s journal", (kind) => {
+  test("a wait for the result or for updates fails when the credentials are revoked", async () => {
+    const rig = new SagaRig(kind);
+    let isRevoked = false;
+    const error = new AlthingError("UNAUTHENTICATED", "Cannot read: the token was revoked");
+    const revocable = intercepted((_, call) => (isRevoked ? Promise.reject(error) : call()));
+    const run = await rig.until((await rig.engine([], {}, revocable)).start(order, 0));
+    isRevoked = true;
+    await expect(rig.until(run.result())).rejects.toBe(error);
+    await expect(rig.until(streamOf(run))).rejects.toBe(error);
+  });
+
   test("saga-publish/once, saga-updates/numbered: a crash after every write changes nothing for readers", async () => {
     const rig = new SagaRig(kind);
     const client = await rig.engine([]);

@@ -4,6 +4,7 @@
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { Deferred } from "../../base/deferred.ts";
+import { hasCode } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { JournalNotification, RunView, Served } from "../journal.ts";
 import { hasEnded, unknownRunError } from "../journals/journal-rules.ts";
@@ -68,8 +69,8 @@ export class Results {
   }
 
   /**
-   * Resolves when the run has ended or is parked. Fails with NOT_FOUND; other errors, as in an election, are retried.
-   * `signal`: the caller no longer waits, and the promise may never settle.
+   * Resolves when the run has ended or is parked. Fails with NOT_FOUND, UNAUTHENTICATED or ACCESS_DENIED; other
+   * errors, as in an election, are retried. `signal`: the caller no longer waits, and the promise may never settle.
    */
   async of(run: string, signal?: AbortSignal): Promise<RunEnd> {
     signal?.throwIfAborted();
@@ -162,6 +163,11 @@ export class Results {
         await this.#poll(due);
       } catch (error) {
         this.#emit({ type: "journal-failed", operation: "poll", error });
+        if (!hasCode(error, "UNAUTHENTICATED") && !hasCode(error, "ACCESS_DENIED")) continue;
+        for (const awaited of due.filter((it) => this.#awaited.get(it.run) === it)) {
+          awaited.end.reject(error);
+          this.#remove(awaited.run);
+        }
       }
     }
     this.#isPolling = false;

@@ -79,7 +79,8 @@ export class Run<O = unknown> {
   /**
    * Waits for the result of the saga. Fails with `AlthingError` SAGA_ABORTED, whose `cause` is the saga's error, if
    * the run failed and was compensated; SAGA_PARKED if it needs an operator or no worker has registered its version for
-   * a minute; or NOT_FOUND. `timeoutMs` and `signal` end only the wait, with TIMEOUT and ABORTED.
+   * a minute; NOT_FOUND; or UNAUTHENTICATED or ACCESS_DENIED if the client's credentials are no longer accepted.
+   * `timeoutMs` and `signal` end only the wait, with TIMEOUT and ABORTED.
    */
   async result(options: WaitOptions = {}): Promise<O> {
     const current = this.#access.currentRun();
