@@ -94,6 +94,13 @@ test("COPY writes and reads each format without loss, and DuckDB reads the same 
   expect(String(await get("😀.out"))).toBe('{"id":1}\n');
 });
 
+test("CREATE TABLE AS EXECUTE infers the columns of a file", async () => {
+  await put("prepared.csv", "id,name\n1,Þóra\n");
+  await sql.query({ name: "from_file", text: "select * from read_csv('s3://lake/prepared.csv')" });
+  await sql.query("create table executed as execute from_file");
+  expect(await rowsOf("table executed")).toEqual(["(1,Þóra)"]);
+});
+
 test("read_parquet() reads the partitioned files of DuckDB, and only the needed columns", async () => {
   const file = join(directory, "duck.parquet");
   await duck.run(`copy (select i::int as id, 1.5::decimal(20,3) as d, timestamp '2026-01-02 03:04:05' as t, ['é', null] as l,

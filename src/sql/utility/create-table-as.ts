@@ -6,6 +6,7 @@ import { defineTable } from "../ddl/create-table.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import { defineMaterializedView } from "../ddl/materialized-views.ts";
 import { changesInWith } from "../dml/plan-change.ts";
+import { withFileColumns } from "../execution/file-columns.ts";
 import { intoOf } from "../execution/planned-statement.ts";
 import type { BoundParameters, SessionContext } from "../execution/session-context.ts";
 import { REFRESHED } from "../query/bind/from.ts";
@@ -64,7 +65,7 @@ interface Target extends InnerQuery {
   readonly source: SelectStmt;
   /** The definition of a table with the query's columns. */
   readonly table: CreateStmt;
-  /** The same under the catalog lock. The columns may have changed while the statement waited for it. */
+  /** The same under the catalog lock, because the columns may change while it waits. A temporary table takes none. */
   readonly lockedTable: (ddl: DdlContext) => CreateStmt;
 }
 
@@ -76,7 +77,8 @@ async function targetOf(
 ): Promise<Target> {
   const { into: { rel } = {}, query } = node;
   if (rel === undefined || query === undefined) throw notSupported("CREATE TABLE AS without a query");
-  const { statement: select, given } = await innerQuery(session, query, enclosing, outer);
+  const { statement, given } = await innerQuery(session, query, enclosing, outer);
+  const select = (await withFileColumns(session, statement)) ?? statement; // a prepared one has none yet
   if (!("SelectStmt" in select.node)) throw new SqlError("42809", "prepared statement is not a SELECT");
   const { parameterTypes } = given;
   const { columns = [] } = await session.runner.describe(select, parameterTypes);
