@@ -29,7 +29,13 @@ import { attachOrDetach } from "./partitions/attach.ts";
 import { alterRowSecurity } from "./privileges/policies.ts";
 import { alterTag } from "./rename.ts";
 import { checkNoBodyUses } from "./routines/standard-bodies.ts";
-import { checkOwnRowUnindexed, checkOwnRowUnused, checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
+import {
+  checkOwnRowUnconverted,
+  checkOwnRowUnindexed,
+  checkOwnRowUnused,
+  checkRowTypeUnused,
+  containsRow,
+} from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
@@ -422,6 +428,11 @@ function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
     checkRetyped(ddl, index);
     if (index.where !== undefined && isAffected(index.where)) checkIndexPredicate(ddl.plan, table, index.where);
   }
+  const typeIn = (holder: Table | undefined, number: number) =>
+    holder?.columns.find((it) => it.number === number)?.type;
+  const old = ddl.change.catalog.tableOf(table.oid);
+  if ([...work.newTypes.keys()].some((it) => work.values.has(it) || typeIn(old, it) !== typeIn(table, it)))
+    checkOwnRowUnconverted(ddl, table);
   return { ...table, indexes };
 }
 

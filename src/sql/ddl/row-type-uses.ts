@@ -48,6 +48,12 @@ export function checkOwnRowUnused(ddl: DdlContext, table: Table): void {
     throw rowUsed(ddl, table, "a check or an index");
 }
 
+/** As `checkOwnRowUnused`, after all commands: it also covers new definitions, and integers that were only widened. */
+export function checkOwnRowUnconverted(ddl: DdlContext, table: Table): void {
+  if (checksAndIndexesOf(table).some((it) => rowUse(ddl, table, it) === "converts"))
+    throw rowUsed(ddl, table, "a check or an index");
+}
+
 /**
  * An added or a dropped column changes the value of `f(t)` in every row, so an index on it would keep stale entries.
  * `old`: the table as the catalog has it before the command.

@@ -180,6 +180,17 @@ it.each(["table", "materialized view"])(
   },
 );
 
+it.each([
+  ["create index on t (f(t))", "alter a type bigint"],
+  ["select", "alter b type numeric(5, 1) using b + 0.4, add check (f(t))"],
+])("after %s, rejects %s, which would evaluate f with the old row type", async (definition, change) => {
+  const session = await new MemoryServer().connect();
+  const setup = `create table t (a int, b numeric(5, 0)); insert into t values (-1, 1);
+    create function f(t) returns bool immutable language sql as 'select length(to_hex($1.a)) = 8 and $1.b <= 1'`;
+  await session.run(`${setup}; ${definition}`);
+  expect(await session.rows(`alter table t ${change}`)).toMatch(/^0A000 .* uses its row type/);
+});
+
 it("rejects a rename after which a view cannot tell tables of different schemas apart", async () => {
   const session = await new MemoryServer().connect();
   const setup = `create schema s; create table t (id int); create table s.t (id int);

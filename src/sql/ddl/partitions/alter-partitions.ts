@@ -132,7 +132,12 @@ async function finish(alteration: Alteration, altered: Altered): Promise<void> {
 async function alterChild({ ddl, commands, apply }: Alteration, parent: Altered, before: Table): Promise<Altered> {
   await ddl.change.lockTable(before.rows);
   const added = parent.after.columns.filter(({ number }) => number >= parent.before.columnNumberNext);
-  const own = commands.flatMap((command) => commandFor(command, parent.before, before) ?? []);
+  // A new column is copied in its final form, also if it replaces a dropped one of the same name.
+  const isCopied = ({ subtype, name }: AlterTableCmd): boolean =>
+    !/Constraint$|DropColumn/.test(subtype ?? "") && added.some((column) => column.name === name);
+  const own = commands.flatMap((command) =>
+    isCopied(command) ? [] : (commandFor(command, parent.before, before) ?? []),
+  );
   if (own.length + added.length + parent.work.newNotNull.length > 0) ddl.authority.requireOwner(before);
   for (const command of own) checkKeyKept(ddl, before, command);
   const work = noWork();
