@@ -44,6 +44,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     const revocable = intercepted((_, call) => (isRevoked ? Promise.reject(error) : call()));
     const run = await rig.until((await rig.engine([], {}, revocable)).start(order, 0));
     isRevoked = true;
+    await expect(rig.until(run.result({ timeoutMs: 10_000 }))).rejects.toMatchObject({ code: "TIMEOUT" });
     await expect(rig.until(run.result())).rejects.toBe(error);
     await expect(rig.until(streamOf(run))).rejects.toBe(error);
   });

@@ -20,6 +20,8 @@ const NOTIFIED_POLL_MS = 10_000;
 const UNSERVED_MS = 5_000;
 /** How long a caller waits for an unregistered version: a deployment may stop old processes before new ones start. */
 const DEPLOYMENT_MS = 60_000;
+/** How long credentials may be rejected before a wait fails. A token may be renewed late, or a node may lag. */
+const DENIED_MS = 30_000;
 
 export interface RunEnd extends StatusChange {
   /** It is parked because no process has registered its version. */
@@ -58,6 +60,7 @@ export class Results {
   /** Saga versions that were already reported as unserved. */
   readonly #unserved = new Set<string>();
   #timer: { readonly dueMs: number; readonly timer: Timer } | undefined;
+  #deniedSinceMs: number | undefined;
   #isPolling = false;
   #isClosed = false;
 
@@ -161,9 +164,13 @@ export class Results {
     for (let due = this.#due(); due.length > 0; due = this.#due()) {
       try {
         await this.#poll(due);
+        this.#deniedSinceMs = undefined;
       } catch (error) {
         this.#emit({ type: "journal-failed", operation: "poll", error });
         if (!hasCode(error, "UNAUTHENTICATED") && !hasCode(error, "ACCESS_DENIED")) continue;
+        const nowMs = this.#ports.clock.monotonicMs();
+        this.#deniedSinceMs ??= nowMs;
+        if (nowMs - this.#deniedSinceMs < DENIED_MS) continue;
         for (const awaited of due.filter((it) => this.#awaited.get(it.run) === it)) {
           awaited.end.reject(error);
           this.#remove(awaited.run);

@@ -79,7 +79,7 @@ export class Run<O = unknown> {
   /**
    * Waits for the result of the saga. Fails with `AlthingError` SAGA_ABORTED, whose `cause` is the saga's error, if
    * the run failed and was compensated; SAGA_PARKED if it needs an operator or no worker has registered its version for
-   * a minute; NOT_FOUND; or UNAUTHENTICATED or ACCESS_DENIED if the client's credentials are no longer accepted.
+   * a minute; NOT_FOUND; or UNAUTHENTICATED or ACCESS_DENIED if the client's credentials are rejected for 30 seconds.
    * `timeoutMs` and `signal` end only the wait, with TIMEOUT and ABORTED.
    */
   async result(options: WaitOptions = {}): Promise<O> {
