@@ -108,17 +108,9 @@ class World {
   }
 
   /** Calls any node until one succeeds. */
-  async call<T>(
-    client: Client,
-    work: (backups: NodeBackups, node: KeyspaceNode) => Promise<T>,
-    options: { readonly timeoutMs?: number } = {},
-  ): Promise<T> {
+  async call<T>(client: Client, work: (backups: NodeBackups, node: KeyspaceNode) => Promise<T>): Promise<T> {
     for (const startMs = client.nowMs; ; await client.sleep(100)) {
-      const call = await client.call(
-        client.anyNode(),
-        (at) => work(this.#backups.get(at) ?? expect.unreachable(), at),
-        options,
-      );
+      const call = await client.call(client.anyNode(), (at) => work(this.#backups.get(at) ?? expect.unreachable(), at));
       if (call.type === "response") return call.value;
       assert(
         client.nowMs - startMs < 60_000,
@@ -158,18 +150,14 @@ class World {
   }
 
   sql(client: Client, text: string): Promise<unknown> {
-    return this.call(
-      client,
-      async (_, { sql }) => {
-        const session = await openSession(sql);
-        try {
-          return await query(session, text);
-        } finally {
-          await session.close();
-        }
-      },
-      { timeoutMs: 30_000 },
-    ); // with pages and segments of one row, a statement takes many seconds
+    return this.call(client, async (_, { sql }) => {
+      const session = await openSession(sql);
+      try {
+        return await query(session, text);
+      } finally {
+        await session.close();
+      }
+    });
   }
 
   open(): Promise<BackupCollection> {
@@ -284,9 +272,10 @@ testSeeds(
     const world = new World();
     const [FAULTS_AT_MS, ROWS] = [12_000, 50];
     let attemptsMax = 0;
+    const batchSizes = { ...defaultBatchSizes };
     const story = storyOf(async (client) => {
       const startMs = client.nowMs;
-      // A fault can make a statement repeat.
+      // With pages of one row, a statement can outlast its call, and is then repeated.
       await world.sql(client, "create table if not exists t (id int primary key, n int unique)");
       await world.sql(client, `insert into t select i, -i from generate_series(1, ${ROWS}) i on conflict do nothing`);
       await world.backUp(client, "full");
@@ -298,6 +287,7 @@ testSeeds(
         await world.sql(client, `select n from ${name} where n < 0 order by n`),
       ];
       const expected = await stateOf("t");
+      batchSizes.segmentBytes = 1; // only now, or the INSERT would take many seconds
       await client.sleep(Math.max(0, startMs + FAULTS_AT_MS - 500 - client.nowMs));
       for (let i = 0; !client.stopping; i++) {
         const request = { backup, at, database: "althing", table: { schema: "public", name: "t" }, newName: `t${i}` };
@@ -324,7 +314,7 @@ testSeeds(
     await world.run(seed, {
       ...shapeOf(seed),
       ...{ faults, loads: [story], operations: [], durationMs: FAULTS_AT_MS + 2_500 * faults.length },
-      batchSizes: { ...defaultBatchSizes, segmentBytes: 1 },
+      batchSizes,
       engines: memoryEngineOpener,
     });
     return attemptsMax;
