@@ -156,7 +156,7 @@ export const api: Target = async (probe) => {
         body = Buffer.concat([writePrefix(input as never), Buffer.alloc(random.below(3))]); // any JSON
       if (!route.hasBody) {
         const query = random.chance(0.3) ? mutateValue(random, input, true) : input;
-        path += `?${String(new URLSearchParams(query as Record<string, string>))}`; // other values become strings
+        path += `?${queryText(query)}`;
       }
       const [header, value] = random.pick(optionalHeaders);
       const headers = random.chance(0.15) ? { ...base, [header]: headerText(mutateText(random, value)) } : base;
@@ -227,3 +227,13 @@ export const calls: Target = async (probe) => {
     },
   };
 };
+
+/** Other values become strings. A mutation may leave one that cannot, such as an object with the key `toString`. */
+function queryText(query: unknown): string {
+  try {
+    return String(new URLSearchParams(query as Record<string, string>));
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+    return String(new URLSearchParams({ query: JSON.stringify(query) }));
+  }
+}
