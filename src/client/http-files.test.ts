@@ -168,6 +168,12 @@ describe("HttpFiles", () => {
     await expect(written).rejects.toMatchObject({ code: "REQUEST_TOO_LARGE" });
   });
 
+  it.each([1, 9_000_000])("keeps metadata keys that JavaScript objects inherit, with %i bytes", async (size) => {
+    const entries = ["__proto__", "constructor", "prototype"].map((key) => [key, "x"]);
+    await files.write("box/a", new Uint8Array(size), { metadata: Object.fromEntries(entries) });
+    expect(Object.entries((await files.stat("box/a")).metadata)).toEqual(entries);
+  });
+
   it("carries text, streams and strange names, and the errors of the node", async () => {
     for (const name of ["..", "a/../b", "//", "ü?#%2F&", "a b\n"]) {
       await files.write(`box/${name}`, name, { metadata: { name } });

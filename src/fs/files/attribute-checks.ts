@@ -27,7 +27,7 @@ export function checkGivenAttributes(attributes: FileAttributes & { readonly pat
 }
 
 /** As in JSON, a property that is undefined counts as absent. */
-function isRecordOfStrings(value: unknown): boolean {
+export function isRecordOfStrings(value: unknown): boolean {
   if (typeof value !== "object" || value === null || Symbol.iterator in value) return false;
   return Object.values(value).every((item) => typeof item === "string" || item === undefined);
 }

@@ -2,6 +2,7 @@
 
 import * as v from "valibot";
 import { LOGIN_TTL_MS } from "../../access/authenticator.ts";
+import { isRecordOfStrings } from "../../fs/files/attribute-checks.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
 import type { StoredFiles } from "../../fs/files/stored-files.ts";
 import { isOrigin } from "../../fs/files/traced-service.ts";
@@ -65,7 +66,8 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
   "start-upload": fields({
     ...path,
     contentType: v.exactOptional(text),
-    metadata: v.exactOptional(v.record(v.string(), text, "must be an object of strings")),
+    // `v.record` would drop keys such as `prototype`.
+    metadata: v.exactOptional(v.custom<Record<string, string>>(isRecordOfStrings, "must be an object of strings")),
   }),
   parts: fields(upload),
   "complete-upload": fields({

@@ -28,19 +28,19 @@ export function attributesOf({ headers, acl }: Pick<S3Request, "headers" | "acl"
     if (value !== undefined && value !== "") stored[name] = value;
   }
   stored["content-type"] ??= "binary/octet-stream";
-  const metadata: Record<string, string> = {};
+  const metadata: [string, string][] = [];
   let bytes = 0;
   for (const name of Object.keys(headers)) {
     if (!name.startsWith(METADATA_PREFIX)) continue;
     const value = headers[name] ?? "";
     const key = name.slice(METADATA_PREFIX.length);
     bytes += key.length + value.length; // Node.js decodes headers as one character per byte
-    metadata[key] = value;
+    metadata.push([key, value]);
   }
   if (bytes > METADATA_BYTES_MAX) throw new S3Error("MetadataTooLarge");
   return {
     headers: stored,
-    metadata,
+    metadata: Object.fromEntries(metadata), // an assignment would drop `__proto__`
     tags: tagsOfHeader(headers["x-amz-tagging"]),
     ...(acl === undefined ? {} : { acl }),
   };

@@ -112,6 +112,11 @@ describe("an object", () => {
   });
 });
 
+test("the metadata key __proto__ is stored", async () => {
+  await put("proto", "", { Metadata: Object.fromEntries([["__proto__", "x"]]) });
+  expect(Object.keys((await rig.store.get({ bucket: Bucket, key: "proto" })).info.metadata)).toEqual(["__proto__"]);
+});
+
 test("attributes that no header can have are encoded or counted", async () => {
   const content = rig.contents.store(new Uint8Array(1));
   const metadata = { "two words": "x", name: "日本", line: "a\r\nb: c" };
