@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { AlthingError } from "../base/errors.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { connect } from "../client.ts";
 import { ChangeLogs } from "../database/changes/change-logs.ts";
@@ -312,6 +313,28 @@ test("webhook/at-least-once, event-dispatch/isolated: notifications are retried,
     { EventName: "s3:ObjectRemoved:Delete" },
   ]);
   expect((await cli(ada, "webhook", "delete", "good")).stderr).toContain("it is in use");
+
+  // subscription/from-now-on, although the dispatcher gets no hint
+  const { keyspace = expect.unreachable() } = node.server.node;
+  const unheard = new Subscriptions({
+    database: keyspace.database,
+    logs: new ChangeLogs(keyspace.service, { clock: new NodeClock(), random: new NodeRandom() }),
+    directory: { update: () => Promise.reject(new AlthingError("TIMEOUT", "lost")) },
+    tables: { attach: expect.unreachable, detach: expect.unreachable },
+  });
+  const good = (await unheard.notifications(Bucket))[1] ?? expect.unreachable();
+  await unheard.setNotifications(Bucket, [{ ...good, events: ["s3:ObjectCreated:Copy"], types: ["created"] }], "eve");
+  await client.files.copy("hooks/größe/copy", "hooks/größe/second");
+  await vi.waitFor(() => expect(received[2]).toMatchObject({ EventName: "s3:ObjectCreated:Copy" }), WAIT);
+
+  // The backlog of a notification without an id stays with it.
+  const idsOf = async (...given: s3.QueueConfiguration[]): Promise<readonly string[]> => {
+    await configure(...given.map(({ Id: _, ...rest }) => rest));
+    return (await unheard.notifications(Bucket)).map(({ id }) => id);
+  };
+  const ids = await idsOf(...queues, queue("good", "s3:ObjectCreated:Copy"));
+  expect(new Set(ids).size).toBe(3);
+  expect(await idsOf(...queues.slice(1))).toEqual([ids[1]]);
   await configure();
   expect(await cli(ada, "webhook", "delete", "good")).toMatchObject({ code: 0 });
   expect((await cli(ada, "webhook", "list")).stdout).toMatch(/^NAME.*\nsilent .*\/silent\n$/);

@@ -160,9 +160,12 @@ export class EventDispatcher {
   }
 
   async #deliver(delivery: Delivery, page: LogPage, signal: AbortSignal): Promise<void> {
-    const { subscription } = delivery;
     const { ports, subscriptions } = this.#options;
     const { clock } = ports;
+    // subscription/from-now-on: the page may have events of a declaration that no scan has found yet.
+    const now = await subscriptions.get(delivery.subscription.name);
+    if (now?.log === delivery.subscription.log) delivery.subscription = now;
+    const { subscription } = delivery;
     if (subscription.type === "webhook") {
       const calls = { ...this.#options, clock, webhook: (name: string) => subscriptions.webhook(name) };
       await callWebhook(calls, subscription, page, { signal, onSent: () => void this.counts.webhook.delivered++ });

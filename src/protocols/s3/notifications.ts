@@ -3,6 +3,7 @@
  * registered, such as `arn:althing:sqs::audit:webhook`. So a bucket's manager cannot choose the URLs that nodes call.
  * Source  "PutBucketNotificationConfiguration" of the Amazon S3 API reference; the form of the ARN is MinIO's.
  */
+import { hash } from "node:crypto";
 import type { ObjectEventType } from "../../fs/objects/subscribers.ts";
 import type { Notification } from "../../node/events/subscription-rows.ts";
 import { S3Error } from "../aws/s3-error.ts";
@@ -47,12 +48,17 @@ export async function putBucketNotification(context: S3Context, request: S3Reque
   if (root.children.length > NOTIFICATIONS_MAX)
     throw new S3Error("InvalidArgument", `A bucket has at most ${NOTIFICATIONS_MAX} notifications`);
   const taken = new Set(root.children.map((child) => textOf(child, "Id")));
-  const newId = (number: number): string => (taken.has(`${number}`) ? newId(number + 1) : `${number}`);
+  // A backlog belongs to an id. With ids by position, removing a notification would pass its events to the next one.
+  const newId = (seed: string): string => {
+    const id = hash("sha256", seed).slice(0, 16);
+    return taken.has(id) ? newId(id) : id;
+  };
   const all = root.children.map((child) => {
-    const given = textOf(child, "Id") ?? "";
-    const id = given === "" ? newId(1) : given;
+    const notification = notificationOf(child);
+    const { webhook, prefix, suffix } = notification;
+    const id = notification.id === "" ? newId(JSON.stringify([webhook, prefix, suffix])) : notification.id;
     taken.add(id);
-    return notificationOf(child, id);
+    return { ...notification, id };
   });
   if (new Set(all.map(({ id }) => id)).size < all.length) throw new S3Error("InvalidArgument", "Ids must be unique");
   const typed = all.map((notification) => ({ ...notification, types: typesOf(notification) }));
@@ -60,10 +66,12 @@ export async function putBucketNotification(context: S3Context, request: S3Reque
   return { status: 200 };
 }
 
-function notificationOf(xml: XmlElement, id: string): Notification {
+/** The id is empty if there is none. */
+function notificationOf(xml: XmlElement): Notification {
+  const id = textOf(xml, "Id") ?? "";
   const destination = destinations[xml.name] ?? "";
   onlyChildren(xml, ["Id", destination, "Event", "Filter"]);
-  if (!/^\P{C}{1,255}$/u.test(id)) throw new S3Error("InvalidArgument", "An Id has 1 to 255 printable characters");
+  if (!/^\P{C}{0,255}$/u.test(id)) throw new S3Error("InvalidArgument", "An Id has 1 to 255 printable characters");
   const arn = requiredText(xml, destination);
   const webhook = ARN.exec(arn)?.[1];
   if (webhook === undefined) {
