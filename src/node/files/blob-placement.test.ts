@@ -48,6 +48,11 @@ describe("SlotPlacement", () => {
     expect(new SlotPlacement(directory, () => all).copiesNeeded).toBe(2);
   });
 
+  it("does not count a learner that has never started", async () => {
+    const { placement } = await clusterOf(1, [memberOf(2, { incarnation: 0, role: "learner" })]);
+    expect(placement.copiesNeeded).toBe(1);
+  });
+
   it("follows the slot table; a drained node gives its copies away, and can still be asked", async () => {
     const { directory, members, placement } = await clusterOf(4);
     const before = placement.version;

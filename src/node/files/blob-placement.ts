@@ -101,9 +101,14 @@ export class SlotPlacement implements ShardPlacement {
     return this.#members().flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
   }
 
-  /** Counts members, not owners: the first table may date from when only one node was known, which is too few. */
+  /**
+   * Counts members, not owners: the first table may date from when only one node was known, which is too few. A member
+   * that was added and has never started cannot get a copy, so it would stop the writes of a single node.
+   */
   get copiesNeeded(): number {
-    const nodes = this.allNodes.filter((node) => !nodeRecord(this.#directory, node).drained);
+    const nodes = this.#members()
+      .filter(({ acceptor, role, incarnation }) => acceptor !== true && (role === "voter" || incarnation !== 0))
+      .filter(({ id }) => !nodeRecord(this.#directory, id).drained);
     const factor = storedSetting(this.#directory, "replication.factor");
     return Math.floor(Math.min(factor, Math.max(nodes.length, 1)) / 2) + 1;
   }
