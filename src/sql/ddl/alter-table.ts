@@ -29,13 +29,7 @@ import { attachOrDetach } from "./partitions/attach.ts";
 import { alterRowSecurity } from "./privileges/policies.ts";
 import { alterTag } from "./rename.ts";
 import { checkNoBodyUses } from "./routines/standard-bodies.ts";
-import {
-  checkOwnRowUnconverted,
-  checkOwnRowUnindexed,
-  checkOwnRowUnused,
-  checkRowTypeUnused,
-  containsRow,
-} from "./row-type-uses.ts";
+import { checkOwnRowUnindexed, checkOwnRowUnused, checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
@@ -432,7 +426,7 @@ function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
     holder?.columns.find((it) => it.number === number)?.type;
   const old = ddl.change.catalog.tableOf(table.oid);
   if ([...work.newTypes.keys()].some((it) => work.values.has(it) || typeIn(old, it) !== typeIn(table, it)))
-    checkOwnRowUnconverted(ddl, table);
+    checkOwnRowUnused(ddl, table, table);
   return { ...table, indexes };
 }
 

@@ -1,5 +1,5 @@
 /** Stored values of composite types and row types, which limit how those types can change. */
-import type { CatalogObject, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import type { CatalogObject, Column, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { hasState, type SqlError } from "../sql-error.ts";
 import { hasPart } from "../values/domain-type.ts";
@@ -18,7 +18,7 @@ export const containsRow = (ddl: DdlContext, type: Oid, holder: CatalogObject): 
 
 /**
  * Stored values of a row type are not rewritten when its columns change. A new null column is the exception
- * (`isNullAdded`): it is added when a value is read, which only index keys cannot do. `ignored`: dropped tables.
+ * (`isNullAdded`): it is added when a value is read, which index entries cannot do. `ignored`: dropped tables.
  */
 export function checkRowTypeUnused(
   ddl: DdlContext,
@@ -28,8 +28,10 @@ export function checkRowTypeUnused(
   for (const other of ddl.change.catalog.tables()) {
     if (ignored?.has(other.oid) === true) continue;
     const keys = [other.rows, ...other.indexes].flatMap(({ key }) => key);
-    const stored = isNullAdded ? keys : [...other.columns, ...keys];
-    const found = stored.find(({ type }) => containsRow(ddl, type, holder));
+    const holders = other.columns.filter(({ type }) => containsRow(ddl, type, holder));
+    const found =
+      holders.find((column) => !isNullAdded || isIndexedWhole(ddl, other, column)) ??
+      keys.find(({ type }) => containsRow(ddl, type, holder));
     if (found === undefined) continue;
     const user = "name" in found ? `column "${other.name}.${found.name}"` : `table "${other.name}"`;
     const [noun, what] = holder.kind === "table" ? ["table", "its row type"] : ["type", "it"];
@@ -37,20 +39,24 @@ export function checkRowTypeUnused(
   }
 }
 
-/**
- * While a table is rewritten, its row type still has the old columns. So an index on `f(t)` would be built from rows
- * that were converted back to the old types. `table`: with the earlier commands of the statement.
- */
-export function checkOwnRowUnused(ddl: DdlContext, table: Table): void {
-  const old = ddl.change.catalog.tableOf(table.oid) ?? table;
-  const remaining = new Set(checksAndIndexesOf(table));
-  if (checksAndIndexesOf(old).some((it) => remaining.has(it) && rowUse(ddl, old, it) === "converts"))
-    throw rowUsed(ddl, table, "a check or an index");
+/** `p IS NULL` and `p::text` change when the type of `p` gets a field, but `(p).a` with a scalar `a` does not. */
+function isIndexedWhole({ plan }: DdlContext, table: Table, { number }: Column): boolean {
+  const planned = (it: StoredExpression) => planStoredExpression(plan, table, it, { clause: "UPDATE" });
+  return table.indexes.flatMap(expressionsOf).some((it) => planned(it).wholeColumns.includes(number));
 }
 
-/** As `checkOwnRowUnused`, after all commands: it also covers new definitions, and integers that were only widened. */
-export function checkOwnRowUnconverted(ddl: DdlContext, table: Table): void {
-  if (checksAndIndexesOf(table).some((it) => rowUse(ddl, table, it) === "converts"))
+/**
+ * While a table is rewritten, its row type still has the old columns. So an index on `f(t)` would be built from rows
+ * that were converted back to the old types. `table`: with the earlier commands of the statement. `old`: the
+ * version whose definitions are checked. After all commands it is `table` itself, which includes the new ones.
+ */
+export function checkOwnRowUnused(
+  ddl: DdlContext,
+  table: Table,
+  old: Table = ddl.change.catalog.tableOf(table.oid) ?? table,
+): void {
+  const remaining = new Set(checksAndIndexesOf(table));
+  if (checksAndIndexesOf(old).some((it) => remaining.has(it) && rowUse(ddl, old, it) === "converts"))
     throw rowUsed(ddl, table, "a check or an index");
 }
 

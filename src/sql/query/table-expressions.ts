@@ -4,6 +4,7 @@ import type { Node } from "@pgsql/types";
 import type { Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { findCast } from "../functions/casts.ts";
 import type { ResolvedCast } from "../functions/resolved-call.ts";
+import { hasPart } from "../values/domain-type.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
@@ -37,16 +38,25 @@ export function planTableExpression(
 
 function planOverTable(binding: Binding, table: Table, node: Node, use: TableExpressionUse): TableExpression {
   const { expression, variables } = bindOverTable(binding, table, node, use);
-  const read = variablesIn(expression);
-  const columns = variables.filter(({ id }) => read.has(id)).map(({ columnNumber }) => columnNumber);
+  const numbersOf = (ids: ReadonlySet<number>): readonly number[] =>
+    variables.filter(({ id }) => ids.has(id)).map(({ columnNumber }) => columnNumber);
   const isImmutable = !some(expression, mayVary);
   return {
     ...rowExpression(binding, expression, variables),
-    columns,
+    columns: numbersOf(variablesIn(expression)),
+    wholeColumns: numbersOf(new Set(wholeVariablesOf(expression))),
     isImmutable,
     isVolatile: isVolatile(expression),
     volatileRoutines: volatileRoutinesOf(expression),
   };
+}
+
+function wholeVariablesOf(e: Expression): readonly number[] {
+  if (e.type === "variable") return [e.variable.id];
+  let source: Expression = e;
+  while (source.type === "field") source = source.argument;
+  const isScalarField = source.type === "variable" && !hasPart(e.dataType, ({ kind }) => kind === "composite");
+  return isScalarField ? [] : childrenOf(e).flatMap(wholeVariablesOf);
 }
 
 function volatileRoutinesOf(e: Expression): readonly Oid[] {

@@ -52,6 +52,19 @@ describe("stored-sql/same-fields", () => {
   });
 });
 
+it.each([
+  ["(k) where p is not null", false],
+  ["(k) where r is null", false],
+  ["(k) where (n).inner is null", false],
+  ["(((p).a), ((n).inner.b)) where (r).a > 0", true],
+])("adds a field only if it cannot change the entries of an index on %s", async (index, isAccepted) => {
+  const session = await new MemoryServer().connect();
+  const tables = 'create type n as ("inner" c); create table w (k int, p c, r t, n n)';
+  expect(await session.rows([...schema, tables, `create index on w ${index}`].join(";"))).toEqual([]);
+  const result = await session.rows("alter type c add attribute z int; alter table t add z int");
+  expect(String(result)).toMatch(isAccepted ? /^$/ : /^0A000 cannot alter .* because column "w\./);
+});
+
 it("rejects a statement that would invalidate a view over two tables with the same name", async () => {
   const session = await new MemoryServer().connect();
   const tables = "create schema s; create table t (a int); create table s.t (b int)";
