@@ -4,9 +4,11 @@
  *
  * temporary/private. No descriptor of the shared catalog refers to a temporary object or to its schema.
  * temporary/no-dangling. Other sessions may drop what a temporary object needs. The object then disappears too, as if
- *     the DROP had CASCADE.
+ *     the DROP had CASCADE. So does a table that stores a composite type whose attributes were dropped or retyped.
  */
 import { notSupported } from "../sql-error.ts";
+import { partTypesOf } from "../values/domain-type.ts";
+import type { CompositeType } from "../values/record-type.ts";
 import type { Catalog } from "./catalog.ts";
 import { FIRST_OID } from "./catalog-store.ts";
 import type { CatalogChange, CatalogVersion } from "./catalog-version.ts";
@@ -19,22 +21,27 @@ const otherNumbers = /^(storage|typmod|modulus|remainder|cost|rows|ownerSerial)$
 /** The OIDs that an object defines. */
 const ownOids = /^(oid|rowType|rowArrayType|arrayOid)$/;
 
+type StoredTypes = ReadonlyMap<Oid, readonly CompositeType[]>;
+
 let overlayCount = 0;
 
 /** Immutable, so a savepoint can keep it. */
 export class TemporaryObjects {
-  static readonly none: TemporaryObjects = new TemporaryObjects(new Map(), new Set());
+  static readonly none: TemporaryObjects = new TemporaryObjects(new Map(), new Set(), new Map());
 
   /** Includes the schema. */
   readonly objects: ReadonlyMap<Oid, CatalogObject>;
   /** The shared objects and types that they referred to when they were stored. */
   readonly #needed: ReadonlySet<Oid>;
+  /** By table: the shared composite types of its values, as they were when the session last changed the catalog. */
+  readonly #stored: StoredTypes;
   readonly hasCommitActions: boolean;
   readonly #id = ++overlayCount;
   #merged: CatalogVersion | undefined;
 
-  private constructor(objects: ReadonlyMap<Oid, CatalogObject>, needed: ReadonlySet<Oid>) {
+  private constructor(objects: ReadonlyMap<Oid, CatalogObject>, needed: ReadonlySet<Oid>, stored: StoredTypes) {
     this.objects = objects;
+    this.#stored = stored;
     this.#needed = needed;
     this.hasCommitActions = [...objects.values()].some((it) => it.kind === "table" && it.onCommit !== undefined);
   }
@@ -45,20 +52,25 @@ export class TemporaryObjects {
 
   /** `shared`: the catalog against which the changes were made. */
   with(changes: readonly CatalogChange[], shared: Catalog): TemporaryObjects {
-    const [objects, needed] = [new Map(this.objects), new Set(this.#needed)];
+    const [objects, needed, stored] = [new Map(this.objects), new Set(this.#needed), new Map(this.#stored)];
     for (const change of changes) {
       if (change.kind === "dropped") objects.delete(change.oid);
       else objects.set(change.oid, change);
+      const types = compositesIn(change, shared);
+      if (types.length > 0) stored.set(change.oid, types);
+      else stored.delete(change.oid);
       for (const oid of oidsIn(change)) if (oid < TEMPORARY_SCHEMA_OID && exists(shared, oid)) needed.add(oid);
     }
-    return new TemporaryObjects(objects, needed);
+    return new TemporaryObjects(objects, needed, stored);
   }
 
   /** Without the objects that have disappeared. If only the schema is left, the session shares all plans again. */
   pruned(shared: Catalog): TemporaryObjects {
     const objects = this.#visible(shared);
     if (objects.size <= 1) return TemporaryObjects.none;
-    return objects === this.objects ? this : new TemporaryObjects(objects, this.#needed);
+    if (objects === this.objects && this.#stored.size === 0) return this;
+    const holders = [...this.#stored.keys()].flatMap((oid) => objects.get(oid) ?? []);
+    return new TemporaryObjects(objects, this.#needed, new Map()).with(holders, shared);
   }
 
   /** The catalog as the session sees it. */
@@ -71,6 +83,7 @@ export class TemporaryObjects {
   /** temporary/no-dangling */
   #visible(shared: Catalog): ReadonlyMap<Oid, CatalogObject> {
     const gone = new Set([...this.#needed].filter((oid) => !exists(shared, oid)));
+    for (const [table, types] of this.#stored) if (!types.every((type) => keepsLayout(type, shared))) gone.add(table);
     if (gone.size === 0) return this.objects;
     const objects = new Map(this.objects);
     for (let before = -1; objects.size !== before; ) {
@@ -122,6 +135,22 @@ export interface StorageOwner {
 
 const exists = (catalog: Catalog, oid: Oid): boolean =>
   (catalog.objectOf(oid) ?? catalog.types.byOid(oid)) !== undefined;
+
+function compositesIn(object: CatalogChange, { types }: Catalog): readonly CompositeType[] {
+  const columns = object.kind === "table" ? object.columns : [];
+  const parts = new Set(columns.flatMap(({ type }) => (type < FIRST_OID ? [] : (types.byOid(type) ?? []))));
+  for (const part of parts) for (const inner of partTypesOf(part)) parts.add(inner);
+  return [...parts].filter((part): part is CompositeType => part.kind === "composite");
+}
+
+/** Stored fields are read by position. Attributes may have been renamed or appended. */
+function keepsLayout(old: CompositeType, { types }: Catalog): boolean {
+  const { fields = [] } = (types.byOid(old.oid) ?? {}) as Partial<CompositeType>;
+  const positions = new Map(fields.map(({ name }, at) => [name, at]));
+  return old.fields.every(
+    ({ name, type }, at) => fields[at]?.type.oid === type.oid && (positions.get(name) ?? at) === at,
+  );
+}
 
 /** The OIDs of user-defined objects anywhere in a descriptor. */
 function oidsIn(value: unknown, found: Oid[] = []): Oid[] {

@@ -42,6 +42,29 @@ test("temporary/no-dangling: a temporary table disappears with a type that anoth
   ]);
 });
 
+test.each([
+  ["alter type c drop attribute a", /^42P01 /],
+  ["alter type c drop attribute a, add attribute z int", /^42P01 /],
+  ["alter type c alter attribute b type text", /^42P01 /],
+  ["alter table r drop n", /^42P01 /],
+  ["alter type c add attribute z int; alter type c rename attribute a to y; alter table r add m int", /^2$/],
+])("temporary/no-dangling: stored fields are not misread after another session's %s", async (change, expected) => {
+  const server = new MemoryServer();
+  const [a, b] = [await server.connect(), await server.connect()];
+  await a.run("create type c as (a int, b int); create table r (n int, o int)");
+  await a.run(`create temp table t (p c[], r r); insert into t values ('{"(1,2)"}', '(3,4)')`);
+  expect(await b.rows(change)).toEqual([]);
+  expect(String(await a.rows("select (p[1]).b from t"))).toMatch(expected);
+});
+
+test("a temporary table follows the attributes that its own session renames", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run("create type c as (a int, b int); create temp table t as select '(1,2)'::c p");
+  const renames = ["a to x", "b to a", "x to b"].map((it) => `alter type c rename attribute ${it}`);
+  expect(await session.rows(renames.join(";"))).toEqual([]);
+  expect(String(await session.rows("select (p).b from t"))).toBe("1");
+});
+
 test("a session ends if it does not know whether it has dropped a temporary table", async () => {
   const server = new MemoryServer();
   const [a, b] = [await server.connect(), await server.connect()];
