@@ -309,8 +309,8 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/services/sequence-values.ts",
-        find: "return { last: String(first + increment * (count - 1n)), isCalled: true };",
-        replace: "return { last: String(first), isCalled: true };",
+        find: "last: String(first + increment * (count - 1n)),",
+        replace: "last: String(first),",
       },
     ],
     why: "two nodes return the same values of a sequence",

@@ -5,10 +5,13 @@
  *         SEQ_LOG_VALS in sequence.c, which skips up to 32 values after a crash.
  *
  * sequence/unique-values. Two calls never return the same value, unless the sequence cycles or is set back.
+ * sequence/set-everywhere. Once setval has returned, no node uses an earlier block. A node uses its block only for
+ *     `LEASE_MS` after it has read that there was no later setval. setval waits that long if another node may have one.
  * sequence/private-in-ddl. A sequence created by a DDL statement counts in memory until that statement ends. No other
  *     transaction can see it, so a new serial column needs no commit for its values, has no gap after them, and leaves
  *     nothing behind if the statement fails.
  */
+import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { decodeCatalogValue, encodeCatalogValue } from "../catalog/catalog-store.ts";
 import type { Sequence } from "../catalog/relation.ts";
@@ -21,12 +24,19 @@ import type { StatementWrites } from "../storage/statement-reads.ts";
 const BLOCK_SIZE = 32n;
 /** Retries keep nextval from failing on contention or on a leader change. */
 const ATTEMPTS_MAX = 10;
+const LEASE_MS = 200;
+/** With a margin for clocks that run at different rates. */
+const LEASE_WAIT_MS = 1.1 * LEASE_MS;
 
 /** The stored state: the last value that may have been handed out. */
 interface StoredValue {
   readonly last: string;
   /** If false, `last` itself is the next value. */
   readonly isCalled: boolean;
+  /** The number of calls of setval. */
+  readonly sets?: number;
+  /** The number of blocks that were reserved since the last one. */
+  readonly blocks?: number;
 }
 
 interface ReservedBlock {
@@ -34,7 +44,17 @@ interface ReservedBlock {
   readonly sequence: Pick<Sequence, "increment" | "min" | "max">;
   next: bigint;
   remaining: bigint;
+  /** As in the stored value when it was reserved. */
+  readonly sets: number;
+  /** How many of the stored value's `blocks` this node is known to have reserved. */
+  readonly ownBlocks: number;
+  /** The monotonic time until which calls may start to use it (sequence/set-everywhere). */
+  untilMs: number;
 }
+
+/** Returns undefined if a setval has followed it. */
+const ifCurrent = (block: ReservedBlock | undefined, { sets = 0 }: StoredValue): ReservedBlock | undefined =>
+  block?.sets === sets ? block : undefined;
 
 /** sequence/unique-values: with a larger increment, the remaining values would reach into later blocks. */
 const isUsable = ({ sequence: old, remaining }: ReservedBlock, { increment, min, max }: Sequence): boolean =>
@@ -42,7 +62,7 @@ const isUsable = ({ sequence: old, remaining }: ReservedBlock, { increment, min,
 
 /** If `block` is the last one that any node has reserved, its unused values do not count. */
 function withoutUnused(stored: StoredValue, block: ReservedBlock | undefined): StoredValue {
-  if (block === undefined || !stored.isCalled) return stored;
+  if (block === undefined || ifCurrent(block, stored) === undefined) return stored;
   const increment = BigInt(block.sequence.increment);
   const used = block.next - increment;
   return used + block.remaining * increment === BigInt(stored.last) ? { last: String(used), isCalled: true } : stored;
@@ -138,33 +158,48 @@ const BLOCKS_MAX = 50_000;
 
 export class SequenceValues {
   readonly #service: TransactionService;
+  readonly #clock: Clock;
   /** Keyed by storage id, which RESTART changes. */
   readonly #blocks = new Map<number, ReservedBlock>();
   readonly #reserving = new Map<number, Promise<void>>();
 
-  constructor(service: TransactionService) {
+  constructor(service: TransactionService, clock: Clock) {
     this.#service = service;
+    this.#clock = clock;
   }
 
-  /** Synchronous while reserved values remain. Fails with 2200H at the end of a sequence that does not cycle. */
+  /** Synchronous while leased values remain. Fails with 2200H at the end of a sequence that does not cycle. */
   next(sequence: Sequence): bigint | Promise<bigint> {
+    return this.#next(sequence, this.#clock.monotonicMs());
+  }
+
+  /** The lease must cover only the start of the call, so reads that take longer than a lease cannot starve it. */
+  #next(sequence: Sequence, calledMs: number): bigint | Promise<bigint> {
     const block = this.#blocks.get(sequence.storage);
-    if (block === undefined || !isUsable(block, sequence)) return this.#nextAfterReserving(sequence);
+    if (block === undefined || !isUsable(block, sequence))
+      return this.#nextAfter(() => this.#reserve(sequence), sequence, calledMs);
+    if (calledMs > block.untilMs) return this.#nextAfter(() => this.#renew(sequence, block), sequence, calledMs);
     const value = block.next;
     block.next += BigInt(sequence.increment);
     block.remaining--;
     return value;
   }
 
-  async #nextAfterReserving(sequence: Sequence): Promise<bigint> {
+  async #nextAfter(prepare: () => Promise<void>, sequence: Sequence, calledMs: number): Promise<bigint> {
     const { storage } = sequence;
     let reserving = this.#reserving.get(storage);
     if (reserving === undefined) {
-      reserving = this.#reserve(sequence).finally(() => this.#reserving.delete(storage));
+      reserving = prepare().finally(() => this.#reserving.delete(storage));
       this.#reserving.set(storage, reserving);
     }
     await reserving;
-    return await this.next(sequence); // other callers may have used up the block
+    return await this.#next(sequence, calledMs); // other callers may have used up the block
+  }
+
+  async #renew(sequence: Sequence, block: ReservedBlock): Promise<void> {
+    const untilMs = this.#clock.monotonicMs() + LEASE_MS;
+    if (ifCurrent(block, await this.#read(sequence)) === undefined) this.#blocks.delete(sequence.storage);
+    else block.untilMs = untilMs;
   }
 
   async #reserve(sequence: Sequence): Promise<void> {
@@ -172,14 +207,17 @@ export class SequenceValues {
     const [min, max] = [BigInt(sequence.min), BigInt(sequence.max)];
     const previous = this.#blocks.get(sequence.storage);
     this.#blocks.delete(sequence.storage); // a statement with an older catalog must not use what is given back
+    const untilMs = this.#clock.monotonicMs() + LEASE_MS;
     let block: ReservedBlock | undefined;
     await this.#change(sequence, (stored) => {
       const first = valueAfter(withoutUnused(stored, previous), sequence);
       const available = (increment > 0n ? max - first : first - min) / (increment > 0n ? increment : -increment) + 1n;
       const blockSize = BigInt(sequence.cache) > BLOCK_SIZE ? BigInt(sequence.cache) : BLOCK_SIZE;
       const count = available < blockSize ? available : blockSize;
-      block = { sequence, next: first, remaining: count };
-      return { last: String(first + increment * (count - 1n)), isCalled: true };
+      const { sets = 0, blocks = 0 } = stored;
+      const ownBlocks = (ifCurrent(previous, stored)?.ownBlocks ?? 0) + 1;
+      block = { sequence, next: first, remaining: count, sets, ownBlocks, untilMs };
+      return { last: String(first + increment * (count - 1n)), isCalled: true, sets, blocks: blocks + 1 };
     });
     // sequence/unique-values: use the block only after the commit, which could have failed.
     if (block !== undefined) this.#blocks.set(sequence.storage, block);
@@ -188,16 +226,21 @@ export class SequenceValues {
   }
 
   /**
-   * setval. Other nodes may still return values that they reserved earlier. Fails with 40003 if the outcome is unknown:
-   * they may have continued from `value` already, and a retry would hand those values out again
-   * (sequence/unique-values). `isPrivate`: no other transaction can see the sequence yet, so a retry is safe.
+   * setval. Fails with 40003 if the outcome is unknown: other nodes may have continued from `value` already, and a
+   * retry would hand those values out again (sequence/unique-values). `isPrivate`: no other transaction can see the
+   * sequence yet, so a retry is safe.
    */
   async set(sequence: Sequence, value: bigint, isCalled: boolean, isPrivate = false): Promise<void> {
     checkBounds(sequence, value);
     const { storage } = sequence;
     // Values reserved before this commit must not be handed out after it, however late their own commit is reported.
     while (this.#reserving.has(storage)) await this.#reserving.get(storage)?.catch(() => undefined);
-    const setting = this.#change(sequence, () => ({ last: String(value), isCalled }), isPrivate).finally(() => {
+    const others = { blocks: 0 };
+    const change = (stored: StoredValue): StoredValue => {
+      others.blocks = (stored.blocks ?? 0) - (ifCurrent(this.#blocks.get(storage), stored)?.ownBlocks ?? 0);
+      return { last: String(value), isCalled, sets: (stored.sets ?? 0) + 1 };
+    };
+    const setting = this.#change(sequence, change, isPrivate).finally(() => {
       this.#blocks.delete(storage);
       this.#reserving.delete(storage);
     });
@@ -206,15 +249,23 @@ export class SequenceValues {
       setting.catch(() => undefined),
     );
     await setting;
+    if (others.blocks > 0) await sleep(this.#clock, LEASE_WAIT_MS); // sequence/set-everywhere
   }
 
   /** `select last_value, is_called from s`. No node has returned a later value, so a dump can resume from it. */
   async state(sequence: Sequence): Promise<{ readonly last: bigint; readonly isCalled: boolean }> {
-    const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
-    const [bytes] = await transaction.statement().get([keyOf(sequence)]);
-    transaction.rollBack();
-    const { last, isCalled } = withoutUnused(read(bytes, sequence), this.#blocks.get(sequence.storage));
+    const { last, isCalled } = withoutUnused(await this.#read(sequence), this.#blocks.get(sequence.storage));
     return { last: BigInt(last), isCalled };
+  }
+
+  async #read(sequence: Sequence): Promise<StoredValue> {
+    const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
+    try {
+      const [bytes] = await transaction.statement().get([keyOf(sequence)]);
+      return read(bytes, sequence);
+    } finally {
+      transaction.rollBack();
+    }
   }
 
   /** `mayRepeat`: the change may commit twice. The values of a reservation are then just skipped. */

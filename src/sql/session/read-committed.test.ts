@@ -394,6 +394,31 @@ test.each(["nextval", "setval"])("no value from before setval comes after it, if
   expect(await a.run("select nextval('s') > 1000")).toEqual(["t"]);
 });
 
+describe("sequence/set-everywhere", () => {
+  test.each([
+    ["1000", "1001"],
+    ["32", "33"], // the end of the other node's block
+    ["1, false", "1"],
+  ])("after setval to %s, another node returns %s", async (setting, next) => {
+    const { server, a, b } = await setUp();
+    await a.run("create sequence s");
+    expect(await a.run("select nextval('s')")).toEqual(["1"]);
+    await server.until(b.start(`select setval('s', ${setting})`));
+    expect(await a.run("select nextval('s')")).toEqual([next]);
+  });
+
+  test("a node keeps its block until then", async () => {
+    const { server, a, b } = await setUp();
+    await a.run("create sequence s");
+    const values: string[] = [];
+    for (const session of [a, b, a, b]) {
+      values.push(...(await session.run("select nextval('s')")));
+      await server.cluster.pass(1_000);
+    }
+    expect(values).toEqual(["1", "33", "2", "34"]);
+  });
+});
+
 describe("sequence/unique-values: after a commit with an unknown outcome", () => {
   const lostOnce = () => {
     const faults = ["lost-response" as const];

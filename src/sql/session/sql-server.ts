@@ -94,7 +94,7 @@ export class LocalSqlServer implements SqlServer {
       plans,
       statements,
       activity: new NodeActivity(),
-      sequences: new SequenceValues(transactions),
+      sequences: new SequenceValues(transactions, clock),
       rowNumbers: new RowNumbers(clock, options.random),
       logLanes: new LogLanes(options.node, random),
       changeLogs: new ChangeLogs(transactions, options, options.changePages),
