@@ -195,12 +195,15 @@ export class ChangeWork {
   }
 
   /** `movedTo`: the row moves to another partition. For foreign keys to the partitioned table, that is an update. */
-  recordDelete(table: Table, values: SqlRow, movedTo?: SqlRow): void {
+  recordDelete(table: Table, values: SqlRow, writer: TypedColumns, movedTo?: SqlRow): void {
     for (const { child, reference } of this.#referencesTo(table)) {
       const from = columnValues(table, reference.parentColumns, values);
-      const to =
-        reference.parent === table.oid ? undefined : movedTo && columnValues(table, reference.parentColumns, movedTo);
-      if (!from.includes(null)) this.#checks.push({ type: "parent", table, child, reference, from, to });
+      if (from.includes(null)) continue;
+      const moved = reference.parent === table.oid ? undefined : movedTo;
+      // A unique key includes the partition keys. If it is unchanged, the row has left the referenced table.
+      if (moved !== undefined && isSameKey(table, reference.parentColumns, values, moved, writer)) throw leftParent();
+      const to = moved && columnValues(table, reference.parentColumns, moved);
+      this.#checks.push({ type: "parent", table, child, reference, from, to });
     }
   }
 
@@ -210,6 +213,13 @@ export class ChangeWork {
       this.#checks.push({ type: "child", table, reference, values });
   }
 }
+
+const leftParent = (): SqlError =>
+  new SqlError(
+    "0A000",
+    "cannot move tuple across partitions when a non-root ancestor of the source partition is directly referenced in a foreign key",
+    { hint: "Consider defining the foreign key on the root of the partitioned table." },
+  );
 
 /** Rewords a duplicate-key error for a failed index build. */
 export function couldNotCreate(index: Pick<Index, "name">, { fields }: SqlError): SqlError {

@@ -498,13 +498,13 @@ export class TableWriter {
     this.#log(key, execution);
     if (this.capture !== undefined) captureRow(this.capture, values, undefined, execution);
     if (this.#indexes.length === 0 && this.triggers === undefined)
-      return execution.work.recordDelete(this.table, values, movedTo);
+      return execution.work.recordDelete(this.table, values, this, movedTo);
     return runCoroutine(this.#remove(key, values, execution, movedTo));
   }
 
   *#remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution, movedTo: SqlRow | undefined): Coroutine<void> {
     yield* this.#removeEntries(yield* awaited(this.entriesOf(values, key, execution)), execution);
-    execution.work.recordDelete(this.table, values, movedTo);
+    execution.work.recordDelete(this.table, values, this, movedTo);
     if (this.triggers !== undefined)
       yield* awaited(this.triggers.afterRow("DELETE", values, undefined, execution, movedTo !== undefined));
   }
