@@ -160,8 +160,15 @@ const userTypeRows = (catalog: Catalog): readonly SystemRow[] =>
 function* enumRows(catalog: Catalog): Iterable<SystemRow> {
   for (const object of objectsOf(catalog)) {
     if (object.kind !== "enum") continue;
-    for (const [i, { label, order }] of (object.labels ?? []).entries())
-      yield { oid: partOid(object.oid, i), enumtypid: object.oid, enumsortorder: Math.fround(order), enumlabel: label };
+    const { oid, labels = [] } = object;
+    const orders = labels.map(({ order }) => order);
+    // Like PostgreSQL, renumber them if a float4 cannot tell two apart. pg_dump sorts by this column.
+    const isTied = new Set(orders.map(Math.fround)).size < orders.length;
+    const ranks = new Map(isTied ? orders.sort((a, b) => a - b).map((order, i) => [order, i + 1]) : []);
+    for (const [i, { label, order }] of labels.entries()) {
+      const enumsortorder = ranks.get(order) ?? Math.fround(order);
+      yield { oid: partOid(oid, i), enumtypid: oid, enumsortorder, enumlabel: label };
+    }
   }
 }
 
