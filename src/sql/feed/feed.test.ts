@@ -375,6 +375,30 @@ describe("the change feed", () => {
     expect(await last(peek("p"), ann)).toBe("BRIC");
   });
 
+  it("withholds the changes of a table with policies after their partition was detached", async () => {
+    const { server, ok, last } = await setUp(`${SCHEMA}; alter table parts enable row level security`);
+    for (const text of ["create role ann login replication", createSlot("s"), "insert into parts values (1)"])
+      await ok(text);
+    await ok("alter table parts detach partition low");
+    const ann = await server.connect();
+    await ann.run("set role ann");
+    expect(await last(peek("p"), ann)).toMatch(/^42501 .* "parts", which has row-level security/);
+  });
+
+  it("uses the publication that had the name, if another one has it now", async () => {
+    const { ok, last } = await setUp(`create table t (id int primary key, a int, b int);
+      create publication p for table t (id, a); create publication next for table t`);
+    for (const text of [createSlot("s"), "insert into t values (1, 1, 1)"]) await ok(text);
+    await ok("drop publication p; alter publication next rename to p");
+    expect(await last(peek("p"))).toBe("BRIC");
+  });
+
+  it("gives a publication only to a role that may create one", async () => {
+    const { ok, last } = await setUp("create publication p");
+    await ok("create role bob; create role ann in role bob; alter publication p owner to ann; set role ann");
+    expect(await last("alter publication p owner to bob")).toMatch(/^42501 permission denied for database/);
+  });
+
   it("gives the subscriber of a table whole rows, also of its partitions", async () => {
     const { server, session, ok, logs } = await setUp(SCHEMA);
     const log = await server.until(server.cluster.db.transaction((tx) => logs.create(tx, { kind: "test", name: "t" })));

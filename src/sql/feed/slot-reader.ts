@@ -106,7 +106,8 @@ export class SlotReader {
       yield* this.#completeUpTo(position.at - 1);
       const { table, changes: all } = decodeTableChanges(bytes);
       // A publication may have been renamed, or dropped and created again.
-      const via = table.publications.filter((it) => oids.includes(it.oid) || this.#names.includes(it.publication));
+      const renamed = oids.filter((_, i) => !table.publications.some((it) => it.publication === this.#names[i]));
+      const via = table.publications.filter((it) => renamed.includes(it.oid) || this.#names.includes(it.publication));
       const changes = all.filter((change) => via.some(({ actions }) => actions.includes(actionOf(change))));
       if (changes.length === 0) continue;
       this.#checkPolicies(catalog, table);
@@ -131,12 +132,17 @@ export class SlotReader {
     this.completedAt = Math.max(this.completedAt, at);
   }
 
-  #checkPolicies(catalog: Catalog, { oid, name, hasRowSecurity }: ChangedTable): void {
+  #checkPolicies(catalog: Catalog, { oid, name, hasRowSecurity, publications }: ChangedTable): void {
     const { authority } = this.#session.roles;
     if (authority.isSuperuser || authority.role.bypassesRowSecurity) return;
     const table = catalog.tableOf(oid);
     if (table !== undefined) checkNoPolicies(authority, catalog, table);
     else if (hasRowSecurity === true) throw subjectToPolicies(name);
+    // A partition may have been detached since.
+    for (const { root } of publications) {
+      const parent = root && catalog.tableOf(root.oid);
+      if (parent !== undefined) checkNoPolicies(authority, catalog, parent);
+    }
   }
 }
 

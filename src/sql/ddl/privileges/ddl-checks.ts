@@ -165,8 +165,10 @@ async function checkNewOwner(ddl: DdlContext, object: CatalogObject): Promise<vo
   }
   if (authority.ownsAll) return;
   authority.requireMember(object.owner);
-  if (object.kind === "schema") authority.require(ownedDatabase(await currentDatabase(ddl)), "C");
-  else requireCreate(ddl, new Authority(authority.scope, object.owner), object);
+  const creator = object.kind === "schema" ? authority : new Authority(authority.scope, object.owner);
+  if (object.kind === "schema" || object.kind === "publication")
+    creator.require(ownedDatabase(await currentDatabase(ddl)), "C");
+  else requireCreate(ddl, creator, object);
 }
 
 /** CREATE OR REPLACE keeps the privileges. */
