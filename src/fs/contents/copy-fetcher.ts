@@ -3,7 +3,8 @@
  *
  * blob-fetch/verified-source. A damaged replica is replaced only by bytes whose checksums another node has verified.
  * blob-fetch/bounded-retry. A fetch is retried until the blob is here, no node has it, or this node no longer owns it.
- *     At most `CONCURRENCY` blobs are fetched at a time, and `QUEUE_MAX` wait. The next audit finds the others.
+ *     At most `CONCURRENCY` blobs are fetched at a time, and `QUEUE_MAX` wait. The next audit finds the others. A blob
+ *     is also left to an audit after `ATTEMPTS_MAX` failures: while a member is down, a deleted one looks unreachable.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -27,25 +28,33 @@ export type FetchResult = "fetched" | "not-found" | "damaged" | "retry";
 
 const CONCURRENCY = 4;
 const RETRY_MS = 5_000;
+const ATTEMPTS_MAX = 60;
 export const QUEUE_MAX = 10_000;
+
+interface Wanted {
+  readonly id: BlobId;
+  readonly attempts: number;
+}
 
 export class CopyFetcher {
   readonly #options: CopyFetcherOptions;
-  readonly #waiting = new Map<string, BlobId>();
+  readonly #waiting = new Map<string, Wanted>();
   /** Blobs whose fetch has failed. The task queues them again. */
-  readonly #failed: BlobId[] = [];
+  readonly #failed: Wanted[] = [];
   readonly #task: BackgroundTask;
   #working = 0;
   /** The number of replicas fetched since the start. */
   fetchedCount = 0;
+  /** The number of replicas that were left to an audit after too many attempts. */
+  abandonedCount = 0;
 
   constructor(options: CopyFetcherOptions) {
     this.#options = options;
     this.#task = new BackgroundTask(options, {
       name: "blob-fetch-retry",
       step: () => {
-        this.add(
-          this.#failed.splice(0).filter((id) => options.placement.owners(slotOfBlob(id)).includes(options.self)),
+        this.#queue(
+          this.#failed.splice(0).filter(({ id }) => options.placement.owners(slotOfBlob(id)).includes(options.self)),
         );
         return "idle";
       },
@@ -59,10 +68,14 @@ export class CopyFetcher {
   }
 
   add(ids: readonly BlobId[]): void {
+    this.#queue(ids.map((id) => ({ id, attempts: 0 })));
+  }
+
+  #queue(all: readonly Wanted[]): void {
     if (this.#task.signal.aborted) return; // no worker would take them, and the loop below would never end
-    for (const id of ids) {
+    for (const wanted of all) {
       if (this.#waiting.size + this.#failed.length >= QUEUE_MAX) break; // blob-fetch/bounded-retry
-      this.#waiting.set(blobIdText(id), id);
+      this.#waiting.set(blobIdText(wanted.id), wanted);
     }
     while (this.#working < CONCURRENCY && this.#waiting.size > 0) void this.#work();
   }
@@ -96,11 +109,12 @@ export class CopyFetcher {
   async #work(): Promise<void> {
     this.#working++;
     try {
-      for (const [text, id] of this.#waiting) {
+      for (const [text, { id, attempts }] of this.#waiting) {
         if (this.#task.signal.aborted) return;
         this.#waiting.delete(text);
         if ((await this.fetch(id)) !== "retry") continue;
-        this.#failed.push(id);
+        if (attempts + 1 < ATTEMPTS_MAX) this.#failed.push({ id, attempts: attempts + 1 });
+        else this.abandonedCount++;
         this.#task.wake(RETRY_MS);
       }
     } finally {

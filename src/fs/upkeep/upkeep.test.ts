@@ -175,6 +175,19 @@ it("survey/known-gaps: a node that has a blob to fetch reports no audit", async 
   expect((await upkeep.slotCopies()).auditedVersion).toBe(0);
 });
 
+it("blob-fetch/bounded-retry: after many attempts, an audit decides whether a blob is needed", async () => {
+  await untilAudited();
+  const { upkeep, fetcher } = site(1);
+  await put(2, blob(5)); // unreferenced
+  silent.add(nodeId(2));
+  fetcher.add([blob(5)]);
+  await clock.advance(200_000);
+  expect((await upkeep.slotCopies()).auditedVersion).toBe(0);
+  await clock.advance(200_000);
+  expect([fetcher.hasBacklog, fetcher.abandonedCount]).toEqual([false, 1]);
+  expect((await upkeep.slotCopies()).auditedVersion).toBeGreaterThan(0);
+});
+
 it("blob-upkeep/disk-change: a blob that returns during an audit is no orphan, and a lost one is fetched", async () => {
   name(blob(5));
   for (const node of [1, 2, 3]) await put(node, blob(5));

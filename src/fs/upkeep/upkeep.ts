@@ -7,8 +7,8 @@
  * blob-upkeep/audit-triggers. An audit runs after startup, and whenever its result could differ: the slot table has
  *     changed (a node has joined, left, died, was drained, or has another weight), a connection was lost (a node that
  *     restarts forgets which replicas others still need), a writer has started a new session or has requested an audit,
- *     the last audit found more garbage than it could record, or a day has passed. Audits take at most a twentieth of
- *     the time.
+ *     the last audit found more garbage than it could record, a fetch was abandoned, or a day has passed. Audits take
+ *     at most a twentieth of the time.
  * blob-upkeep/surplus. A surplus replica is deleted only when every owner has the blob, and confirms that under the
  *     same slot table. This node first marks the blob as one that it will not keep. So of all nodes that delete a
  *     replica, the one with the newest table relies on replicas that stay. While a slot has fewer owners than a blob
@@ -71,7 +71,7 @@ export interface UpkeepOptions {
   readonly losses: () => number;
   readonly store: () => Promise<StoredBlobs | undefined>;
   readonly absentDisks?: () => number;
-  readonly fetcher: Pick<CopyFetcher, "fetch" | "hasBacklog">;
+  readonly fetcher: Pick<CopyFetcher, "fetch" | "hasBacklog" | "abandonedCount">;
   /** All blobs that metadata reference, at one snapshot. */
   readonly references: () => AsyncIterable<readonly Extent[]>;
   /** The sessions that can still commit, each with its node. */
@@ -149,6 +149,8 @@ export class Upkeep {
   #audited:
     | { readonly situation: string; readonly version: number; readonly atMs: number; readonly tookMs: number }
     | undefined;
+  /** The fetcher's `abandonedCount` before the last complete audit. */
+  #auditedAbandoned = 0;
 
   constructor(options: UpkeepOptions) {
     this.#options = options;
@@ -254,8 +256,13 @@ export class Upkeep {
       if (at < damagedShards.length) count.held--;
       slots.set(slot, count);
     }
-    const auditedVersion = this.#options.fetcher.hasBacklog ? 0 : this.#auditedVersion; // survey/known-gaps
+    const hasGaps = this.#options.fetcher.hasBacklog || this.#hasAbandoned; // survey/known-gaps
+    const auditedVersion = hasGaps ? 0 : this.#auditedVersion;
     return { slots, auditedVersion, damaged: store?.stats.damaged ?? 0, lost: this.#lost };
+  }
+
+  get #hasAbandoned(): boolean {
+    return this.#options.fetcher.abandonedCount > this.#auditedAbandoned;
   }
 
   get #converting(): number {
@@ -287,12 +294,14 @@ export class Upkeep {
     const nowMs = ports.clock.monotonicMs();
     if (this.#isDue(situation, nowMs)) {
       const changes = this.#diskChanges.count;
+      const { abandonedCount } = this.#options.fetcher;
       const isTruncated = await this.#audit(situation);
       const tookMs = ports.clock.monotonicMs() - nowMs;
       if (!isTruncated && changes === this.#diskChanges.count) {
         this.#needsSecondAudit = version !== (this.#audited?.version ?? FIRST_VERSION);
         this.#needsSecondAudit ||= changes !== this.#diskChanges.audited;
         this.#diskChanges.audited = changes;
+        this.#auditedAbandoned = abandonedCount;
         this.#audited = { situation, version, atMs: nowMs, tookMs };
       }
     }
@@ -327,7 +336,7 @@ export class Upkeep {
     const isSecond = this.#needsSecondAudit && sinceMs >= checkMs; // blob-upkeep/second-audit
     const lastMs = this.#settled.atMs + checkMs;
     const isLast = this.#audited.atMs < lastMs && lastMs <= nowMs; // blob-upkeep/second-audit
-    const isOther = this.#audited.situation !== situation || isUnfinished || isSecond || isLast;
+    const isOther = this.#audited.situation !== situation || isUnfinished || isSecond || isLast || this.#hasAbandoned;
     return isOther && sinceMs >= (this.#options.tuning?.restShare ?? REST_SHARE) * this.#audited.tookMs;
   }
 
