@@ -9,6 +9,7 @@
 import { notSupported } from "../sql-error.ts";
 import { partTypesOf } from "../values/domain-type.ts";
 import type { CompositeType } from "../values/record-type.ts";
+import { baseTypeOf } from "../values/sql-type.ts";
 import type { Catalog } from "./catalog.ts";
 import { FIRST_OID } from "./catalog-store.ts";
 import type { CatalogChange, CatalogVersion } from "./catalog-version.ts";
@@ -139,16 +140,16 @@ const exists = (catalog: Catalog, oid: Oid): boolean =>
 function compositesIn(object: CatalogChange, { types }: Catalog): readonly CompositeType[] {
   const columns = object.kind === "table" ? object.columns : [];
   const parts = new Set(columns.flatMap(({ type }) => (type < FIRST_OID ? [] : (types.byOid(type) ?? []))));
-  for (const part of parts) for (const inner of partTypesOf(part)) parts.add(inner);
+  for (const part of parts) for (const inner of [baseTypeOf(part), ...partTypesOf(part)]) parts.add(inner);
   return [...parts].filter((part): part is CompositeType => part.kind === "composite");
 }
 
-/** Stored fields are read by position. Attributes may have been renamed or appended. */
+/** Stored fields are read by position. Attributes may have been renamed or appended; only a drop moves one forward. */
 function keepsLayout(old: CompositeType, { types }: Catalog): boolean {
   const { fields = [] } = (types.byOid(old.oid) ?? {}) as Partial<CompositeType>;
   const positions = new Map(fields.map(({ name }, at) => [name, at]));
   return old.fields.every(
-    ({ name, type }, at) => fields[at]?.type.oid === type.oid && (positions.get(name) ?? at) === at,
+    ({ name, type }, at) => fields[at]?.type.oid === type.oid && (positions.get(name) ?? at) >= at,
   );
 }
 

@@ -7,6 +7,7 @@
  * sequence/unique-values. Two calls never return the same value, unless the sequence cycles or is set back.
  * sequence/set-everywhere. Once setval has returned, no node uses an earlier block. A node uses its block only for
  *     `LEASE_MS` after it has read that there was no later setval. setval waits that long if another node may have one.
+ *     Of overlapping calls of setval, only the first to commit waits.
  * sequence/private-in-ddl. A sequence created by a DDL statement counts in memory until that statement ends. No other
  *     transaction can see it, so a new serial column needs no commit for its values, has no gap after them, and leaves
  *     nothing behind if the statement fails.

@@ -47,12 +47,13 @@ test.each([
   ["alter type c drop attribute a, add attribute z int", /^42P01 /],
   ["alter type c alter attribute b type text", /^42P01 /],
   ["alter table r drop n", /^42P01 /],
+  ["alter table r rename n to old; alter table r add n bigint", /^2$/],
   ["alter type c add attribute z int; alter type c rename attribute a to y; alter table r add m int", /^2$/],
 ])("temporary/no-dangling: stored fields are not misread after another session's %s", async (change, expected) => {
   const server = new MemoryServer();
   const [a, b] = [await server.connect(), await server.connect()];
-  await a.run("create type c as (a int, b int); create table r (n int, o int)");
-  await a.run(`create temp table t (p c[], r r); insert into t values ('{"(1,2)"}', '(3,4)')`);
+  await a.run("create type c as (a int, b int); create table r (n int, o int); create domain d as r");
+  await a.run(`create temp table t (p c[], r d); insert into t values ('{"(1,2)"}', '(3,4)')`);
   expect(await b.rows(change)).toEqual([]);
   expect(String(await a.rows("select (p[1]).b from t"))).toMatch(expected);
 });
