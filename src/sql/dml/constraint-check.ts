@@ -56,7 +56,9 @@ export const isUpdateCascade = (check: ConstraintCheck): boolean =>
 /** Equal for checks that differ only in their values. undefined: the check stays in memory. */
 function kindOf(check: ConstraintCheck): string | undefined {
   if (check.type === "key") return check.values && `key ${check.index.storage} ${check.isNew === true}`;
-  return `${check.type} ${check.reference.oid} ${check.type === "parent" && check.to === undefined}`;
+  // Partitions of a parent share the reference, and each can have its triggers disabled.
+  const isDelete = check.type === "parent" && check.to === undefined;
+  return `${check.type} ${check.reference.oid} ${isDelete} ${check.table.skipsReferences === true}`;
 }
 
 function typesOf(check: ReferenceCheck, types: SqlTypes): readonly SqlType[] {

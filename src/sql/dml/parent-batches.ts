@@ -5,6 +5,7 @@
  *
  * parent-batch/same-outcome. Batching changes neither whether a statement fails nor the rows that it leaves. So checks
  *     change their order only if they commute: they have different child tables, or the same kind of action.
+ *     Checks that were spilled arrive in another order of their parents (`spillChecks`).
  *
  * Without parent-batch/same-outcome: a child has ON DELETE CASCADE to parent 1 and NO ACTION to parent 2, and both are
  * deleted. Row by row the cascade comes first. If all NO ACTION checks came first, they would still find the child.

@@ -33,11 +33,15 @@ export interface StatementEvent {
   readonly newRows: SqlRow[] | undefined;
 }
 
-/** Events of one relation whose rows are in a temporary file, each as the old row followed by the new one. */
-interface SpilledEvents {
-  readonly file: SpillFile;
+interface SpilledRows {
   readonly chunk: number;
   readonly format: RowFormat;
+}
+
+/** Events whose rows are in a temporary file, each as the old row followed by the new one. */
+interface SpilledEvents {
+  readonly file: SpillFile;
+  readonly parts: ReadonlyMap<Firing["relation"], SpilledRows>;
   readonly firings: readonly Firing[];
 }
 
@@ -88,20 +92,22 @@ export class TriggerEvents {
     return (this.#rowBytes += bytesOfEvent(event));
   }
 
-  /** Keeps the order of the events of each relation. */
+  /** Keeps the order across relations too: a row leaves one partition before it enters another. */
   async spill(file: SpillFile): Promise<void> {
     const { types, budget } = this.#environment;
     const rows = this.#rows;
     [this.#rows, this.#rowBytes] = [[], 0];
     budget.checkCapacity((this.#keptBytes += SPILLED_EVENT_BYTES * rows.length));
-    for (const [{ columns }, events] of Map.groupBy(rows, ({ firing }) => firing.relation)) {
+    const parts = new Map<Firing["relation"], SpilledRows>();
+    for (const [relation, events] of Map.groupBy(rows, ({ firing }) => firing.relation)) {
+      const { columns } = relation;
       const columnTypes = columns.map(({ type }) => requireType(types, type));
       const [format, out] = [new RowFormat([...columnTypes, ...columnTypes], types), new ByteWriter()];
       const nulls = columns.map(() => null);
       for (const event of events) format.write(out, [...(event.old ?? nulls), ...(event.new ?? nulls)]);
-      const firings = events.map(({ firing }) => firing);
-      this.#earlier.push({ file, chunk: await file.append(out.finish()), format, firings });
+      parts.set(relation, { chunk: await file.append(out.finish()), format });
     }
+    this.#earlier.push({ file, parts, firings: rows.map(({ firing }) => firing) });
   }
 
   /** Adds the events of another referential action. As in PostgreSQL, their statement-level triggers fire once. */
@@ -138,10 +144,12 @@ export class TriggerEvents {
   }
 }
 
-async function readEvents({ file, chunk, format, firings }: SpilledEvents): Promise<readonly TriggerEvent[]> {
-  const { rows } = format.readRows(await file.read(chunk), Number.POSITIVE_INFINITY);
-  return firings.map((firing, i) => {
-    const row = rows[i] ?? [];
+async function readEvents({ file, parts, firings }: SpilledEvents): Promise<readonly TriggerEvent[]> {
+  const rows = new Map<Firing["relation"], Iterator<SqlRow, undefined>>();
+  for (const [relation, { chunk, format }] of parts)
+    rows.set(relation, format.readRows(await file.read(chunk), Number.POSITIVE_INFINITY).rows.values());
+  return firings.map((firing) => {
+    const row = rows.get(firing.relation)?.next().value ?? [];
     return {
       firing,
       old: firing.operation === "INSERT" ? undefined : row.slice(0, row.length / 2),
