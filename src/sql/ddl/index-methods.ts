@@ -16,7 +16,7 @@ import {
 } from "../catalog/operator-classes.ts";
 import { type AccessMethod, accessMethodOf, type Index, type IndexPart, isOrderedIndex } from "../catalog/relation.ts";
 import { resolveOperator } from "../functions/function-resolution.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { namesOf } from "../syntax/node-tag.ts";
 import { isCollatable } from "../values/collation.ts";
 import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
@@ -105,6 +105,15 @@ export function classOfElement(
   return named === defaultClassOf(method, type) ? {} : { operatorClass: named.name };
 }
 
+/** Keys are compared as values of their type. For unique and partition keys, no class may prescribe another equality. */
+export function checkOwnEquality({ operatorClass = "" }: Pick<IndexPart, "operatorClass">, type: SqlType): void {
+  const { name } = baseTypeOf(type);
+  const isOther =
+    name === "citext" ? !operatorClass.startsWith(name) : operatorClass.startsWith("bpchar") && name !== "bpchar";
+  if (operatorClass !== "" && isOther)
+    throw notSupported(`the operator class ${operatorClass} in a unique or partition key of type ${type.sqlName}`);
+}
+
 /** After ALTER COLUMN TYPE, the collations and classes have to accept the new types. */
 export function checkRetyped(ddl: DdlContext, index: Index): void {
   const method = accessMethodOf(index);
@@ -112,6 +121,7 @@ export function checkRetyped(ddl: DdlContext, index: Index): void {
     const type = requireType(ddl.change.catalog.types, part.type);
     if (part.collation !== undefined && !isCollatable(type))
       throw new SqlError("42804", `collations are not supported by type ${type.sqlName}`);
+    if (index.isUnique) checkOwnEquality(part, type);
     const named = part.operatorClass === undefined ? undefined : classOfPart(method, part, type);
     if (named !== undefined) checkAccepts(named, type);
     else if (!isOrderedIndex(index) || !type.isComparable) defaultClass(ddl, method, type);

@@ -12,7 +12,7 @@ import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { requireType } from "../values/sql-type.ts";
 import { columnOf, isConstraintTaken, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
-import { checkFeatures, classOfElement, methodOf, noticeIfUnused } from "./index-methods.ts";
+import { checkFeatures, checkOwnEquality, classOfElement, methodOf, noticeIfUnused } from "./index-methods.ts";
 import { columnNameOf, columnNames, distinctNames, namingWork, uniqueName } from "./object-names.ts";
 import { indexPartitions } from "./partitions/inherited-parts.ts";
 import { checkTablespace, collationOf, withParameters } from "./storage-options.ts";
@@ -72,6 +72,8 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
   if (named !== undefined && statement.if_not_exists === true && isNameTaken(ddl, table, named))
     return ddl.skip(true, ddl.error("42P07", `relation "${named}" already exists`));
   const index = await defineIndex(ddl, table, statement, state);
+  for (const part of index.isUnique ? index.key : [])
+    checkOwnEquality(part, requireType(ddl.change.catalog.types, part.type));
   noticeIfUnused(ddl, index);
   return { table, index };
 }

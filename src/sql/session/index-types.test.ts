@@ -49,3 +49,15 @@ test.each(Object.entries(samples))("an index over %s finds what a scan finds", a
     expect(found, condition).toEqual([wanted, wanted, wanted]);
   }
 });
+
+test.each([
+  ["create unique index on t (folded text_pattern_ops)", false],
+  ["create unique index on t (plain bpchar_ops)", false],
+  ["create unique index on t (plain text_pattern_ops); alter table t alter plain type citext", false],
+  ["create table p (folded citext) partition by list (folded text_ops)", false],
+  ["create index on t (folded text_pattern_ops); create unique index on t (folded citext_pattern_ops)", true],
+])("an operator class may not change which keys are equal: %s", async (sql, isAccepted) => {
+  const session = await new MemoryServer().connect();
+  await session.run("create extension citext; create table t (folded citext, plain text)");
+  expect(String(await session.rows(sql))).toMatch(isAccepted ? /^$/ : /^0A000 the operator class /);
+});

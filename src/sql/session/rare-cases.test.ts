@@ -522,3 +522,9 @@ test("the deferred triggers of an implicit commit have their own statement_timeo
   await a.run("insert into t values (1), (2), (3); select pg_sleep(4)");
   expect(await a.run("select count(*) from t")).toEqual(["3"]);
 });
+
+test.each(["lc_monetary", "lc_numeric", "lc_time"])("%s rejects a locale that it would ignore", async (name) => {
+  const session = await new MemoryServer().connect();
+  expect(await session.rows(`set ${name} = 'en_US.UTF-8'; set ${name} = 'C'`)).toEqual([]);
+  expect(await session.rows(`set ${name} = 'de_DE.UTF-8'`)).toMatch(/^0A000 /);
+});

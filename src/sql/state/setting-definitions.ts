@@ -89,7 +89,7 @@ export const settingDefinitions: readonly Definition[] = [
   define("autovacuum_vacuum_scale_factor", realFrom(0), "0.2", undefined, fixed),
   define("autovacuum_vacuum_threshold", integer(0, INT_MAX), "50", undefined, fixed),
   define("bytea_output", choice("hex", "escape"), "hex", "How bytea is written."),
-  define("check_function_bodies", boolean, "on"),
+  define("check_function_bodies", boolean, "on", "Checks the body of a function when it is created."),
   ...["extra_errors", "extra_warnings"].map((name) => define(`plpgsql.${name}`, { type: "text" }, "none")),
   define("plpgsql.print_strict_params", { type: "text" }, "off"),
   define(
@@ -218,7 +218,10 @@ function hints(kind: Kind, value: string, names: string): readonly Definition[] 
   return names.split(" ").map((name) => define(name, kind, value));
 }
 
-/** Settings that can only have their default. */
+/** Their separators and the names of their months are those of the locale C. */
+const englishLocales = ["", "C", "POSIX", "C.UTF-8", "C.utf8", "en_US", "en_US.UTF-8", "en_US.utf8", "en_US.utf-8"];
+
+/** Settings that can only have their default, or values with the same effect. */
 export const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
   ["password_encryption", ["scram-sha-256"]],
   ["plpgsql.print_strict_params", ["off"]],
@@ -226,6 +229,9 @@ export const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
   ["plpgsql.extra_warnings", ["none"]],
   ["default_tablespace", ["", "pg_default"]],
   ["default_table_access_method", ["heap"]],
+  ["lc_monetary", englishLocales],
+  ["lc_numeric", englishLocales],
+  ["lc_time", englishLocales],
 ]);
 
 /** By lowercase name. */

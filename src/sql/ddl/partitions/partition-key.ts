@@ -14,7 +14,7 @@ import { hasPartitionHash } from "../../values/partition-hash.ts";
 import { requireType } from "../../values/sql-type.ts";
 import { isSystemColumn } from "../column-definitions.ts";
 import type { DdlContext } from "../ddl-context.ts";
-import { classOfElement } from "../index-methods.ts";
+import { checkOwnEquality, classOfElement } from "../index-methods.ts";
 import { withoutTable } from "../like-table.ts";
 import { collationOf } from "../storage-options.ts";
 
@@ -44,6 +44,7 @@ function partOf(ddl: DdlContext, table: Table, strategy: Partitioning["strategy"
   const part = valueOfPart(ddl, table, element);
   const type = requireType(ddl.change.catalog.types, part.type);
   const { operatorClass } = classOfElement(ddl, strategy === "hash" ? "hash" : "btree", element, type);
+  checkOwnEquality({ operatorClass }, type);
   if (strategy === "hash" && !hasPartitionHash(type))
     throw notSupported(`hash partitioning by the type ${type.sqlName}`);
   const collation = collationOf(ddl, element.collation, type);
