@@ -223,3 +223,18 @@ describe("at SERIALIZABLE (gin/skips-are-read)", () => {
     expect(await a.run("commit")).toEqual([expect.stringMatching(/^40001/)]);
   });
 });
+
+it("searches a column of each integer type for a value of each other one", async () => {
+  const session = await new MemoryServer().connect();
+  const types = ["int2", "int4", "int8"];
+  await session.run(`create extension btree_gin; create table t (${types.map((it) => `"${it}" ${it}`).join()});
+    insert into t select g, g, g from generate_series(-300, 300) g; create index on t using gin (${types.join()})`);
+  for (const column of types) {
+    const conditions = types.flatMap((type) => [`= (-300)::${type}`, `= any ('{-300}'::${type}[])`]);
+    for (const condition of [...conditions, "= any ('{-300,9223372036854775807}'::int8[])"]) {
+      const query = `select int4 from t where ${column} ${condition}`;
+      expect(String(await session.run(`explain ${query}`))).toContain("t_int2_int4_int8_idx");
+      expect(await session.run(query), query).toEqual(["-300"]);
+    }
+  }
+});

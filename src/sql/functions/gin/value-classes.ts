@@ -10,7 +10,9 @@ const KEY_BYTES_MAX = 512;
 /** Equal values have equal terms (sql-key/canonical). No term is empty. */
 function termOf(value: SqlValue, type: SqlType, types: SqlTypes): string {
   if (type.representation === "text") return `=${value as string}`; // as the representation says
-  const key = encodeKey([value], [{ type, isDescending: false, areNullsFirst: false }], types);
+  // An integer column can be searched for a bigint. One that is rounded here is beyond its range anyway.
+  const own = type.representation === "integer" ? Number(value) : value;
+  const key = encodeKey([own], [{ type, isDescending: false, areNullsFirst: false }], types);
   let term = "";
   for (let i = 0; i < Math.min(key.length, KEY_BYTES_MAX); i++) term += String.fromCharCode((key[i] as number) + 1);
   return term;

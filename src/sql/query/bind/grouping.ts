@@ -110,7 +110,7 @@ function rejectAggregates(binding: Binding, scope: NameScope, e: Expression): Ex
   for (const child of childrenOf(e)) rejectAggregates(binding, scope, child);
   if (e.type !== "variable") return e;
   const isRead = ({ variable }: Pick<Computed, "variable">): boolean => variable.id === e.variable.id;
-  if (scope.aggregates.some(isRead))
+  if (scope.aggregates.some(isRead) || scope.groupings.some(isRead))
     throw binding.error("42803", "aggregate functions are not allowed in GROUP BY", e.location);
   if (scope.windows.some(({ calls }) => calls.some(isRead)))
     throw binding.error("42P20", "window functions are not allowed in GROUP BY", e.location);
