@@ -213,7 +213,8 @@ function parentEntry(
   for (const part of index.key) {
     const at = reference.parentColumns.indexOf(part.column ?? 0);
     const value = values[at] ?? null;
-    const [from, to] = [childTypes[at], types.byOid(part.type)];
+    const declared = types.byOid(part.type);
+    const [from, to] = [childTypes[at], declared?.base ?? declared]; // a domain's modifier would round the value
     if (value === null || from === undefined || to === undefined || from.oid === to.oid) ordered.push(value);
     else {
       try {
