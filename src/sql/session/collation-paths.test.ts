@@ -69,3 +69,16 @@ it.each(Object.entries(variants))("%s", async (_, [prepare, path, options]) => {
       expect.soft(await session.rows(query.replaceAll("$t", table)), `${table}: ${query}`).toEqual(expected);
   }
 });
+
+it.each([
+  ["a merge join", "select b.k from a left join b on a.id = b.id and a.k = b.k"],
+  ["the bound of an OR", `select k from c where k = 'a' collate "en-x-icu" or k < 'B'`],
+  ["the bound of an OR, with a domain", "select k from c where k = 'a'::english or k < 'B'"],
+])("collation/keys-are-bytewise: %s with one collated operand", async (_, query) => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create domain english as text collate "en-x-icu";
+    create table a (id int primary key, k text collate "en-x-icu"); insert into a values (1, 'a');
+    create table b (id int, k text, primary key (id, k)); insert into b values (1, 'B'), (1, 'a');
+    create table c (k text primary key); insert into c values ('a')`);
+  expect(await session.run(query)).toEqual(["a"]);
+});

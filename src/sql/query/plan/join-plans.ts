@@ -2,6 +2,7 @@
 
 import type { Table } from "../../catalog/relation.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
+import { hasIcuOrder } from "../../values/collation.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { widened } from "../bound/cross-type.ts";
 import {
@@ -122,7 +123,10 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
   const isLarge = (left.operator.typed?.scannedRows ?? 0) + (right.typed?.scannedRows ?? 0) >= TYPED_JOIN_ROWS_MIN;
   const prefersHash =
     isLarge && rowGoal === undefined && right.info.rows <= TYPED_JOIN_ROWS_MAX && planner.cardinality.isReliable(node);
-  if (keepsOrder && pairs.length > 0 && !prefersHash && isTable(node.left) && isTable(node.right)) {
+  // collation/keys-are-bytewise: a side with one row per prefix counts as ordered, but compares with its collation.
+  const canMerge =
+    pairs.length > 0 && !pairs.some((it) => hasIcuOrder(it.left.dataType) || hasIcuOrder(it.right.dataType));
+  if (keepsOrder && canMerge && !prefersHash && isTable(node.left) && isTable(node.right)) {
     const order = orderOf(pairs, "left");
     const hasRequiredOrder = isOrderOf(order, required.order);
     const lefts = inOrder(planner, node.left, left.operator, { needed, frame: required.frame, order });

@@ -167,7 +167,8 @@ function alternativeComparisons(
   // the gap between two ranges may cover most of the index
   if (bounds === undefined || (lower !== undefined && upper !== undefined)) return [];
   const args = ofOneType(bounds);
-  const { dataType } = args[0] as Expression; // each has a value
+  const { dataType: first } = args[0] as Expression; // each has a value
+  const dataType = first.uncollated ?? first; // collation/keys-are-bytewise
   const value: Expression = { type: "min-max", isGreatest: lower === undefined, args, dataType, typmod: -1 };
   return [{ operator: lower === undefined ? "<=" : ">=", values: [value], condition, isLossy: true }];
 }
