@@ -225,3 +225,29 @@ it("saga-lock/wake-next: the evicted victim of a deadlock is woken", async () =>
   expect(await rig.failureOf(two.result())).toMatchObject({ details: { reason: expect.stringContaining("deadlock") } });
   await rig.until(one.result(), 10_000);
 });
+
+it.each(journalKinds)("saga-lock/wake-next: so is one that arises when a lock is passed on (%s)", async (kind) => {
+  const rig = new SagaRig(kind);
+  const locker = saga("locker", (ctx, name: string) => ctx.lock(name));
+  const parent = saga("parent", async (ctx) => {
+    await Promise.all(["käse", "other"].map((name) => ctx.child(name, locker, name)));
+  });
+  const both = saga("both", async (ctx) => {
+    await ctx.lock("other");
+    await ctx.signal("go");
+    await ctx.lock("käse");
+  });
+  const engine = await rig.engine([holder, locker, parent, both], settings);
+  const first = await rig.until(engine.start(holder, undefined, { id: "holder" }));
+  const victim = await rig.until(engine.start(both, undefined, { id: "z" }));
+  await evicted(rig, engine, "holder", "z");
+  const survivor = await rig.until(engine.start(parent, undefined, { id: "a" }));
+  await evicted(rig, engine, "a/käse", "a/other");
+  await rig.until(victim.signal("go"));
+  await rig.clock.advance(5_000);
+  await evicted(rig, engine, "z");
+  await rig.until(first.signal("end"));
+  const failure = await rig.failureOf(victim.result());
+  expect(failure).toMatchObject({ details: { reason: expect.stringContaining("deadlock") } });
+  await rig.until(survivor.result(), 10_000);
+});

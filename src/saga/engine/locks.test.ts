@@ -31,6 +31,21 @@ describe("ctx.lock()", () => {
     expect(done).toEqual(["c", "b", "undo b", "a"]);
   });
 
+  it("stores a bounded row for a run that requests its lock again and again", async () => {
+    const rig = new SagaRig();
+    const again = saga("again", async (ctx) => {
+      for (let i = 0; i < 250; i++) await ctx.lock("x");
+      await ctx.step("read", async () => {
+        const stored = await rig.openJournal().share((rows) => rows.get("owner/a/x"));
+        count = (JSON.parse(stored ?? "[]") as readonly string[]).length;
+      });
+    });
+    let count = 0;
+    const engine = await rig.engine([again]);
+    await rig.until((await rig.until(engine.start(again, undefined, { id: "a" }))).result(), 600_000);
+    expect(count).toSatisfy((it: number) => it > 0 && it <= 100);
+  });
+
   it("saga-lock/ended-run: a lock ends with its run, also if it was not released", async () => {
     const rig = new SagaRig();
     const hold = saga("hold", (ctx) => ctx.lock("x"));

@@ -52,6 +52,8 @@ const CHECKS = 16;
 const SEARCH_MAX = 100;
 /** The number of locks of a run that are read or released together. */
 const NAMES_PAGE = 100;
+/** A holder that requests its lock this often keeps it until it ends, so its steps need not be listed. */
+const STEPS_MAX = 100;
 /** More children of one run than this do not wait for one lock in practice. */
 const EVICTED_MAX = 100_000;
 
@@ -83,9 +85,10 @@ export class Locks implements LockService {
   async acquire(name: string, run: string, { step, signal, untilMs }: LockWait): Promise<void> {
     const owner = ownerOf(run);
     await this.#share(async (rows) => {
-      const steps = await stepsOf(rows, owner, name, this.#emit);
+      const steps = (await stepsOf(rows, owner, name, this.#emit)).filter((other) => other !== step);
+      const isHeld = steps.length >= STEPS_MAX && (await headOf(rows, waitQueueOf(name), 1))[0] === owner;
       await enqueue(rows, waitQueueOf(name), owner);
-      rows.put(`owner/${owner}/${name}`, JSON.stringify([...steps.filter((other) => other !== step), step]));
+      rows.put(`owner/${owner}/${name}`, JSON.stringify([...(isHeld ? ["#held"] : steps), step]));
     });
     const waiting: Waiting = { name, owner, untilMs, acquired: new Deferred() };
     this.#waiting.add(waiting);
@@ -128,21 +131,20 @@ export class Locks implements LockService {
     const victim = await this.#share(async (rows) => {
       const [holder] = await headOf(rows, waitQueueOf(name), 1);
       if (holder === owner || (await rows.get(`${waitQueueOf(name)}/ticket/${owner}`)) === undefined) return owner;
-      const greatest = (await cycleFrom(rows, owner, owner, new Set()))?.reduce((a, b) => (a > b ? a : b));
+      const greatest = await wakeVictim(rows, owner);
       if (greatest === undefined) rows.put(`evicted/${owner}/${name}/${run}`, cause);
-      else await wake(rows, greatest);
       return greatest;
     });
     if (victim !== undefined && victim !== owner) this.#onWake();
     return victim === undefined;
   }
 
-  /** saga-lock/ended-run. Has no effect if the id now belongs to a run that has not ended. */
+  /** saga-lock/ended-run. Releases nothing if the id belongs to a run that has not ended. */
   async release(run: string): Promise<void> {
     for (;;) {
       const names = await this.#share((rows) => scanKeys(rows, `owner/${run}/`, NAMES_PAGE));
       if (names.length === 0) return;
-      if (!(await this.#leaveIfEnded(run, names))) return;
+      if (!(await this.#leaveIfEnded(run, names))) return await this.#checkNewHolder(run);
       this.#polls = 0;
       this.#schedulePoll(0);
     }
@@ -151,6 +153,14 @@ export class Locks implements LockService {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
+  }
+
+  /** saga-lock/wake-next. Those behind a new holder now wait for it, which can close a cycle of evicted runs. */
+  async #checkNewHolder(owner: string): Promise<void> {
+    const victim = await this.#share(async (rows) =>
+      (await rows.scan(`evicted/${owner}/`, 1)).length === 0 ? undefined : await wakeVictim(rows, owner),
+    );
+    if (victim !== undefined) this.#onWake();
   }
 
   /** saga-lock/late-abort. False: the run holds the lock, and nothing was changed. */
@@ -261,6 +271,13 @@ async function leave(rows: SharedRows, owner: string, name: string): Promise<voi
   if (holder !== owner || next === undefined) return;
   await wake(rows, next, name); // saga-lock/wake-next
   if (behind !== undefined) rows.put(dueRow(COMMON, 0, "locks", next), ""); // saga-lock/ended-run
+}
+
+/** saga-lock/deadlock-victim. Returns undefined if the run is in no deadlock. */
+async function wakeVictim(rows: SharedRows, owner: string): Promise<string | undefined> {
+  const greatest = (await cycleFrom(rows, owner, owner, new Set()))?.reduce((a, b) => (a > b ? a : b));
+  if (greatest !== undefined) await wake(rows, greatest);
+  return greatest;
 }
 
 /** Wakes the evicted runs of this owner that wait for one lock, or for any. */
