@@ -441,6 +441,25 @@ test("an increment continues the backup of a job that failed at its very end (ba
   expect((await (await world.open()).chainFor({})).backups).toHaveLength(2);
 });
 
+test("a backup shows the error of a target that hangs, while other nodes still try it", async () => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    await world.sql(client, "create table t as select 1 id");
+    world.fault = async (operation, name) => {
+      if (operation !== "put" || !name.startsWith("data/")) return;
+      await client.sleep(10_000);
+      throw new AlthingError("TIMEOUT", "Cannot write: no response");
+    };
+    const job = await world.backUp(client, "full", async (id) => {
+      await client.sleep(19_000);
+      expect(await world.call(client, ({ jobs }) => jobs.get(id))).toMatchObject({ error: { code: "TIMEOUT" } });
+      world.fault = () => undefined;
+    });
+    expect(job).toMatchObject({ state: "succeeded", error: null });
+  });
+  await world.run(2, { ...calm, loads: [story], durationMs: 40_000 });
+});
+
 test("a backup succeeds if its manifest was written despite an error (backup-job/true-outcome)", async () => {
   const world = new World();
   const { put } = MemoryTarget.prototype;

@@ -60,6 +60,8 @@ export class WorkerPool {
         if (!(error instanceof AlthingError) || !(isTransient(error) || error.code === "DATA_CORRUPT")) throw error;
         // The error of a node that was reached says more than that another one is down.
         if (failure.code === "UNREACHABLE") failure = error;
+        // If the target hangs, each further node needs minutes to fail.
+        if (failure.code !== "UNREACHABLE") this.#job.showError(failure);
       }
     }
     throw failure;

@@ -43,6 +43,8 @@ export interface RunningJob extends Pick<JobRow, "id" | "target" | "schedule" | 
   transaction(work: (tx: Transaction) => void | Promise<void>): Promise<void>;
   /** Stored about once per second. */
   progress(progress: JobProgress): void;
+  /** Shows an error that the current attempt retries itself, until the job makes progress. */
+  showError(error: AlthingError): void;
   /** From now on the job cannot be canceled. */
   commit(): Promise<void>;
 }
@@ -159,8 +161,7 @@ export class JobRun {
         return await kind.run(this.#job(signal));
       } catch (error) {
         if (!isTransient(error) || signal.aborted) throw error;
-        this.#error = jobErrorOf(error);
-        this.#isDirty = true;
+        this.#showError(error);
         // backup-job/retry-limit
         const { atMs, doneBytes } = this.#reported ?? { atMs: startMs, doneBytes: 0 };
         if (kind.hasExactProgress === true && doneBytes > this.#furthestBytes) {
@@ -241,8 +242,14 @@ export class JobRun {
         this.#error = null;
       },
       progress: (progress) => this.#noteProgress(progress),
+      showError: (error) => this.#showError(error),
       commit: () => write((row) => ({ ...row, isCancellable: false })),
     };
+  }
+
+  #showError(error: unknown): void {
+    this.#error = jobErrorOf(error);
+    this.#isDirty = true;
   }
 
   #noteProgress(progress: JobProgress): void {
