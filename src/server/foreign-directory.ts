@@ -3,14 +3,28 @@
  *
  * foreign-directory/rejected. A node does not create its files in a directory that Althing uses for something else. It
  *     would start empty there, and on a disk of `blobDirs` it would delete all blobs, because no file references them.
+ * foreign-directory/incomplete. Nothing uses a directory that a restore or a recovery has not finished. A node would
+ *     start there without its users, or without some of its data.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 
+/** A data directory has this file while a restore or a recovery writes it. */
+export const INCOMPLETE_FILE = "incomplete";
+
+/** foreign-directory/incomplete. Fails with DATA_FOREIGN. */
+export function requireComplete(dir: string): void {
+  if (!existsSync(join(dir, INCOMPLETE_FILE))) return;
+  const reason = "the restore or recovery that writes it has not finished; nothing was changed";
+  const next = "run that command again, and use the directory that it prints";
+  throw new AlthingError("DATA_FOREIGN", `Cannot use the data directory ${dir}: ${reason}`, { details: { next } });
+}
+
 /** foreign-directory/rejected. Fails with DATA_FOREIGN, or with DATA_CORRUPT if only the identity is missing. */
 export function requireNoOtherUse(dir: string): void {
   const has = (...names: readonly string[]): boolean => existsSync(join(dir, ...names));
+  requireComplete(dir);
   if (has("identity")) return;
   if (has("wal") && has("meta")) {
     const reason = "it has the data of a node, but the file identity is missing; nothing was changed";

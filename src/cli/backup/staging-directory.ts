@@ -1,6 +1,7 @@
 /**
  * The staging directory of a restore, next to its destination. The restore writes the new cluster's data directories
- * here and finally renames it to the destination, so an interrupted restore leaves nothing that could start.
+ * here and finally renames it to the destination. Until then they are marked (foreign-directory/incomplete), so an
+ * interrupted restore leaves nothing that could start.
  *
  * staging/one-restore. Only one restore at a time uses a staging directory. It holds a lock there, which is released
  *     when it exits.
@@ -8,13 +9,14 @@
  *     file must identify a staging directory, and every name in it must be one that a restore creates.
  */
 
-import { lstat, readdir, rename, rm, stat } from "node:fs/promises";
+import { lstat, mkdir, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { shellWord } from "../../base/shell-word.ts";
 import { DEV_PROFILE_FILE } from "../../client/client-profile.ts";
 import { syncDirectory } from "../../host/sync-directory.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import type { DiskLock } from "../../ports/disk.ts";
+import { INCOMPLETE_FILE } from "../../server/foreign-directory.ts";
 import { DEV_LOCK_FILE, lockDirectory } from "../dev/directory-lock.ts";
 import { CliFailure } from "../failure.ts";
 import { ifMissing } from "../local-files.ts";
@@ -29,6 +31,7 @@ export class StagingDirectory {
   readonly clearedLeftovers: boolean;
   readonly #destination: string;
   readonly #lock: DiskLock;
+  readonly #nodes: string[] = [];
 
   private constructor(destination: string, lock: DiskLock, clearedLeftovers: boolean) {
     this.path = stagingPathOf(destination);
@@ -55,12 +58,20 @@ export class StagingDirectory {
     }
   }
 
+  /** Creates the data directory of a node. No node starts on it before `finish` or `finishNode`. */
+  async addNode(name: string): Promise<void> {
+    const directory = path.join(this.path, name);
+    await mkdir(directory, { mode: 0o700 });
+    await writeFile(path.join(directory, INCOMPLETE_FILE), "");
+    this.#nodes.push(directory);
+  }
+
   /**
    * Renames the directory to its destination, which must be missing or empty. The lock moves with it and is released
    * last. `althing dev` takes the same lock, so a local cluster cannot start there too early.
    */
   async finish(options: { readonly isLocalCluster: boolean }): Promise<void> {
-    await syncDirectory(this.path);
+    await this.#complete();
     await rename(this.path, this.#destination);
     await syncDirectory(path.dirname(this.#destination));
     await rm(path.join(this.#destination, OWNER_FILE), { force: true });
@@ -70,7 +81,7 @@ export class StagingDirectory {
 
   /** Renames one node's directory to the destination, which must be missing or empty, and deletes the rest. */
   async finishNode(name: string): Promise<void> {
-    await syncDirectory(this.path);
+    await this.#complete();
     await rename(path.join(this.path, name), this.#destination);
     await syncDirectory(path.dirname(this.#destination));
     await this.abandon();
@@ -79,6 +90,14 @@ export class StagingDirectory {
   async abandon(): Promise<void> {
     await rm(this.path, { recursive: true, force: true });
     await this.#lock.close();
+  }
+
+  async #complete(): Promise<void> {
+    for (const directory of this.#nodes) {
+      await rm(path.join(directory, INCOMPLETE_FILE));
+      await syncDirectory(directory);
+    }
+    await syncDirectory(this.path);
   }
 }
 

@@ -26,6 +26,7 @@ import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { keyToJson } from "../../protocols/api/keys-json.ts";
 import { CERTS_DIRECTORY } from "../../server/certificates.ts";
 import { parseNodeConfig } from "../../server/config/node-config.ts";
+import { requireComplete } from "../../server/foreign-directory.ts";
 import { requireReplaceable, StagingDirectory } from "../backup/staging-directory.ts";
 import { OTHER_OPTIONS_NOTE, subscriberNotes } from "../backup/summary.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
@@ -134,6 +135,7 @@ async function writeDataDirectory(
   const directory = `node-${survivor.identity.nodeId}`;
   try {
     await requireFreeSpace(staging.path, survivor.usedBytes + (await blobBytesIn(from)));
+    await staging.addNode(directory);
     const recovered = await recoverNode(survivor, {
       directory: path.join(staging.path, directory),
       cluster,
@@ -320,6 +322,7 @@ function printStartCommands(
 async function requireNode(directory: string, name: string): Promise<void> {
   const names = await readdir(directory).catch(ifMissing);
   if (names === undefined) throw new CliFailure("notFound", `Cannot read ${name}: there is no such directory`);
+  requireComplete(directory);
   if (names.includes("identity")) return;
   const nodes = names.filter((one) => /^node-[0-9]+$/.test(one));
   if (nodes.length === 0) throw notNode(name);

@@ -174,6 +174,7 @@ async function writeDataDirectories(
   if (staging.clearedLeftovers) output.note(`Deleted the files of an earlier, interrupted restore in ${staging.path}`);
   try {
     await requireReplaceable("restore", directory, dir); // another restore may have finished first
+    for (const member of target.members) await staging.addNode(member.dir);
     const { lacksKeyspace, lostKeys, ...subscribers } = await createCluster({
       content,
       digest: summary.digest,

@@ -237,13 +237,17 @@ describe("a snapshot taken under load", () => {
   test("a killed restore leaves nothing that can start; the next one reports this and starts again", async () => {
     const args = ["restore", "cluster", "ours", "--dir", "again", "--nodes", "3", "--port", "29500"];
     const killed = startCli(args, { cwd: folder });
-    await until("the first folder", 30_000, () => (existsSync(file("again.restoring/node-1")) ? true : undefined), 1);
+    const staged = "again.restoring/node-1";
+    await until("the first folder", 30_000, () => (existsSync(file(`${staged}/identity`)) ? true : undefined), 1);
     killed.child.kill("SIGSTOP"); // it is certainly still working
     const beside = await runCli(args, { cwd: folder });
     expect(beside).toMatchObject({ code: 5, stderr: expect.stringContaining(`process ${killed.child.pid} on `) });
     killed.child.kill("SIGKILL");
     await killed.done;
     expect(existsSync(file("again"))).toBe(false);
+    const incomplete = { code: 5, stderr: expect.stringContaining("recovery that writes it has not finished") };
+    expect(await althing("node", "--dir", staged, "--listen", "127.0.0.1:29500")).toMatchObject(incomplete);
+    expect(await althing("recover", staged)).toMatchObject(incomplete);
     const next = await runCli(args, { cwd: folder });
     expect([next.code, next.stderr]).toEqual([
       0,
