@@ -1,7 +1,8 @@
 /**
  * After each of a series of random migrations, all stored SQL yields the same as on PostgreSQL 15: views, routines,
  * defaults, checks, index expressions, policies and trigger conditions. A statement that Althing rejects with 0A000 is
- * not run on PostgreSQL, so it must have changed nothing.
+ * not run on PostgreSQL, so it must have changed nothing. A second test migrates tables while their rows change, and
+ * compares those rows: by scan, through indexes and views, and under row security.
  *
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
@@ -10,14 +11,18 @@ import { expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
-import { MemoryServer, type TestSession } from "../../sql/session/testing/memory-server.ts";
+import { MemoryServer, type TestSession, withBatchesOf } from "../../sql/session/testing/memory-server.ts";
 import { DESCRIBE, type Described, INVENTORY, MigrationGenerator, probesOf } from "./testing/random-migrations.ts";
+import { RandomProgram } from "./testing/random-program.ts";
+import { TestPort } from "./testing/raw-client.ts";
 
 const only = process.env["SQL_SEED"];
-const seedCount = process.env["ALTHING_LONG"] === "1" ? 40 : 1;
-const seeds = only !== undefined ? [Number(only)] : Array.from({ length: seedCount }, (_, i) => 1 + i);
+const isLong = process.env["ALTHING_LONG"] === "1";
+const seedsOf = (count: number): readonly number[] =>
+  only !== undefined ? [Number(only)] : Array.from({ length: isLong ? 40 * count : count }, (_, i) => 1 + i);
 const DEFINITIONS = 30;
 const MIGRATIONS = 30;
+const ALTERATIONS = 40;
 
 /** The SQLSTATE, or the sorted rows with the values that `fixed.seen` has reported. */
 type Outcome = string | readonly string[];
@@ -91,19 +96,43 @@ async function compareMigrations(seed: number, ours: TestSession, theirs: pg.Cli
   }
 }
 
+/** `name` is that of the new database, and of a role that `use` may create. */
+async function withDatabase(name: string, use: (theirs: pg.Client) => Promise<void>): Promise<void> {
+  const { url } = await sharedPostgres();
+  await using owner = await connect(url);
+  await owner.query(`create database ${name} template template0 locale 'C.UTF-8'`);
+  try {
+    await using theirs = await connect(new URL(name, url).href);
+    await theirs.query("set jit = off");
+    await use(theirs);
+  } finally {
+    await owner.query(`drop database ${name} with (force)`);
+    await owner.query(`drop role if exists ${name}`);
+  }
+}
+
 whenInstalled(postgresBinDirectory !== undefined, "random migrations (PostgreSQL, Debian: postgresql)", () => {
-  test.each(seeds)("stored-sql/same-references: seed %i", async (seed) => {
-    const { url } = await sharedPostgres();
+  test.each(seedsOf(1))("stored-sql/same-references: seed %i", async (seed) => {
     const name = `migrations_${seed}`;
-    await using owner = await connect(url);
-    await owner.query(`create database ${name} template template0 locale 'C.UTF-8'`);
-    try {
-      await using theirs = await connect(new URL(name, url).href);
-      await theirs.query("set jit = off");
-      await compareMigrations(seed, await new MemoryServer().connect(), theirs, name);
-    } finally {
-      await owner.query(`drop database ${name} with (force)`);
-      await owner.query(`drop role if exists ${name}`);
-    }
+    await withDatabase(name, async (theirs) =>
+      compareMigrations(seed, await new MemoryServer().connect(), theirs, name),
+    );
+  });
+
+  test.each(seedsOf(2))("tables with rows: seed %i", async (seed) => {
+    const name = `alterations_${seed}`;
+    // With small batches, these tables are large enough to be changed online, and long values are stored out of line.
+    await using port = new TestPort({}, seed % 2 === 0 ? withBatchesOf(2, 64) : {});
+    const { host, port: number } = await port.address();
+    await using ours = await connect(`postgres://althing@${host}:${number}/althing`);
+    await withDatabase(name, async (theirs) => {
+      const program = new RandomProgram(seed, ours, theirs);
+      await program.migrate(ALTERATIONS, name).catch((cause: unknown) => {
+        throw new Error(`seed ${seed}:\n${program.script.join("\n")}`, { cause });
+      });
+      const { done, failed, unsupported } = program.counts;
+      expect(done).toBeGreaterThan((done + failed + unsupported) / 4);
+      expect(unsupported).toBeLessThan(done / 2);
+    });
   });
 });

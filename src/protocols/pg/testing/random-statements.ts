@@ -16,6 +16,11 @@ export interface ColumnShape {
 export interface TableShape {
   /** With its schema. */
   readonly name: string;
+  /** `parent` and `bound` are set for a partition, and `partitionKey` for a partitioned table. */
+  readonly parent: string | null;
+  readonly bound: string | null;
+  readonly partitionKey: string | null;
+  readonly hasRowSecurity: boolean;
   readonly columns: readonly ColumnShape[];
   readonly constraints: readonly string[];
   /** `parts` and `where` are SQL. `type` is that of the first part. */
@@ -37,6 +42,9 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
   numeric: [...NUMBERS, "1.0", "2.00", "2.5"],
   bool: ["true", "false"],
   mood: ["'a'", "'b'", "'1'"],
+  bpchar: STRINGS,
+  _mood: ["'{a,b}'", "'{1}'", "'{}'"],
+  pair: ["'(1,a)'::pair", "'(2,é)'::pair", "'(,1)'::pair"],
 };
 export const valuesOf = (type: string): readonly string[] => VALUES[type] ?? NUMBERS;
 
@@ -57,7 +65,7 @@ const TYPES = [
 const TABLES = ["t", "u", "v"];
 const COLUMNS = ["a", "b", "c", "d", "e", "f"];
 const ACTIONS = ["no action", "restrict", "cascade", "cascade", "set null", "set default"];
-const isNumber = (type: string): boolean => VALUES[type] === undefined || type === "numeric";
+export const isNumber = (type: string): boolean => VALUES[type] === undefined || type === "numeric";
 
 export class StatementGenerator {
   readonly #random: Prng;
@@ -110,7 +118,7 @@ export class StatementGenerator {
     const other = prefix + this.#column(table, type).name;
     if (this.#random.chance(0.5)) return this.#value(type);
     if (isNumber(type)) return this.#one(other, `${other} + 1`, `5 - ${other}`, `${other} % 2`);
-    return type === "mood" || type === "bool" ? other : this.#one(other, `upper(${other})`);
+    return /mood|bool|pair/.test(type) ? other : this.#one(other, `upper(${other})`);
   }
 
   #sets(table: TableShape, prefixes: readonly string[]): string {
@@ -131,6 +139,8 @@ export class StatementGenerator {
     const keys = table.indexes.filter(({ isUnique }) => isUnique);
     // PostgreSQL rejects a deferrable arbiter only if no index before it has a conflict.
     if (keys.some(({ isDeferrable }) => isDeferrable)) return "";
+    // After a type change, only PostgreSQL has a cast of the column in the index.
+    if (keys.some(({ parts }) => /[a-z]::numeric/.test(parts.join()))) return "";
     if (keys.length === 0 || this.#random.chance(0.3)) return " on conflict do nothing";
     const { name, parts, where } = this.#random.pick(keys);
     const target = this.#random.chance(0.15)
@@ -225,7 +235,8 @@ export class StatementGenerator {
   }
 
   #foreignKey(table: TableShape): string {
-    const parent = this.#random.pick(this.tables);
+    // PostgreSQL cannot detach a partition that is both partitioned and referenced.
+    const parent = this.#random.pick(this.tables.filter((it) => it.parent === null || it.partitionKey === null));
     const keys = parent.indexes.filter(
       ({ isUnique, parts }) => isUnique && parts.every((part) => COLUMNS.includes(part)),
     );
