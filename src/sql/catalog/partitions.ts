@@ -112,8 +112,8 @@ export interface TypedValue {
   readonly type: SqlType;
 }
 
-/** Sorts after the encoding of every column. */
-const AFTER_ALL = Uint8Array.of(0xff, 0xff);
+/** Sorts after the encoding of every further column, but before `ff 00`, with which a longer bytea can continue. */
+const AFTER_ALL = Uint8Array.of(0xff);
 
 export class PartitionMap {
   readonly strategy: Partitioning["strategy"];

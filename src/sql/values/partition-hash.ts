@@ -22,8 +22,13 @@ const ofInteger: Hash = (value) => {
 
 const ofBinary: Hash = (_, binary) => hashBytes(binary());
 
+/** A computed NaN can have other bits than the constant. */
+const NAN_BYTES = Uint8Array.of(0, 0, 0, 0, 0, 0, 0xf8, 0x7f);
+
 const ofFloat: Hash = (value) =>
-  value === 0 ? SEED : hashBytes(new Uint8Array(Float64Array.of(Number(value)).buffer));
+  value === 0
+    ? SEED
+    : hashBytes(Number.isNaN(value) ? NAN_BYTES : new Uint8Array(Float64Array.of(Number(value)).buffer));
 
 /** The binary format has no leading or trailing zero digits. The sign does not count. */
 const ofNumeric: Hash = (_, binary) => {
