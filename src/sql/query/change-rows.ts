@@ -643,6 +643,8 @@ export function insertedValues(
   let values = cells;
   if (list.some((node) => as(node, "ResTarget")?.indirection !== undefined)) {
     const byName = new Map<string, Expression | undefined>();
+    const { clause } = scope;
+    scope.clause = "VALUES"; // a subscript has no aggregates, window functions or sets
     for (const [i, { name = "", indirection, location }] of nodesOf(list, "ResTarget").entries()) {
       const cell = cells[i];
       if (indirection === undefined) byName.set(name, cell);
@@ -653,6 +655,7 @@ export function insertedValues(
       }
     }
     values = [...byName.values()];
+    scope.clause = clause;
   }
   return values.map((value, i) => value && assign(binding, value, columns[i] as Column));
 }

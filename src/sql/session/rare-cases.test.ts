@@ -528,3 +528,11 @@ test.each(["lc_monetary", "lc_numeric", "lc_time"])("%s rejects a locale that it
   expect(await session.rows(`set ${name} = 'en_US.UTF-8'; set ${name} = 'C'`)).toEqual([]);
   expect(await session.rows(`set ${name} = 'de_DE.UTF-8'`)).toMatch(/^0A000 /);
 });
+
+test.each(["count(2)", "rank() over ()", "generate_series(1, 2)"])(
+  "a subscript in INSERT cannot call %s",
+  async (call) => {
+    const { a } = await setUp("create table t (a int[])");
+    expect(await a.rows(`insert into t (a[${call}]) select 1`)).toMatch(/^(42803|42P20|0A000) .* not allowed in /);
+  },
+);
