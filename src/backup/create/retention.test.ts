@@ -24,3 +24,8 @@ test("expiredBackups() keeps a parent that is older than another full backup (re
 test("expiredBackups() counts only the time that has certainly passed (cluster-time/majority)", () => {
   expect([0, 3, 4].map((nowMs) => expired("AbcDefGh", 1, nowMs))).toEqual(["", "", "cbA"]);
 });
+
+test("expiredBackups() returns only as many as fit into a row, the newest first", () => {
+  const ids = expired(`A${"b".repeat(44_999)}cD`, 0, 50_000);
+  expect([ids.length, ids[0]]).toEqual([10_000, "c"]);
+});

@@ -7,6 +7,9 @@
  */
 import type { Manifest } from "../format/manifest.ts";
 
+/** A job stores the ids in one row. Later jobs remove the others. */
+const EXPIRED_MAX = 10_000;
+
 /** `manifests` are ordered by `to`. Returns ids, in the order in which they must be removed. */
 export function expiredBackups(
   manifests: readonly Pick<Manifest, "id" | "parent" | "takenAtMs">[],
@@ -19,5 +22,5 @@ export function expiredBackups(
     if (takenAtMs >= cutoffMs || needed.has(id)) needed.add(parent);
     else expired.push(id);
   }
-  return expired;
+  return expired.slice(0, EXPIRED_MAX);
 }
