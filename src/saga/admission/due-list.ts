@@ -7,7 +7,7 @@
  *     due/<list>/<time>/start/<order>/<run>         a delayed run starts
  *     due/<list>/<time>/key/<key id>/<cause>        a key may admit a run
  *     due/<list>/<time>/wake/<cause>/<run>          something has happened that the run waits for
- *     due/<list>/<time>/locks/<run>                 an ended run may still hold locks
+ *     due/<list>/<time>/locks/<run>                 a run that holds locks may have ended, or be in a deadlock
  *     due/<list>/<time>/schedule/<id>               a schedule has an occurrence
  *
  * saga-due/with-cause. An entry is written in the transaction that causes the work, and deleted with or after that

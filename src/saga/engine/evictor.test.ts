@@ -226,28 +226,29 @@ it("saga-lock/wake-next: the evicted victim of a deadlock is woken", async () =>
   await rig.until(one.result(), 10_000);
 });
 
-it.each(journalKinds)("saga-lock/wake-next: so is one that arises when a lock is passed on (%s)", async (kind) => {
+it.each(journalKinds)("saga-lock/wake-next: so are those of cycles that a new holder closes (%s)", async (kind) => {
   const rig = new SagaRig(kind);
+  const others = ["x", "y"];
   const locker = saga("locker", (ctx, name: string) => ctx.lock(name));
   const parent = saga("parent", async (ctx) => {
-    await Promise.all(["käse", "other"].map((name) => ctx.child(name, locker, name)));
+    await Promise.all(["käse", ...others].map((name) => ctx.child(name, locker, name)));
   });
   const both = saga("both", async (ctx) => {
-    await ctx.lock("other");
+    await ctx.lock(ctx.run);
     await ctx.signal("go");
     await ctx.lock("käse");
   });
   const engine = await rig.engine([holder, locker, parent, both], settings);
   const first = await rig.until(engine.start(holder, undefined, { id: "holder" }));
-  const victim = await rig.until(engine.start(both, undefined, { id: "z" }));
-  await evicted(rig, engine, "holder", "z");
+  for (const id of others) await rig.until(engine.start(both, undefined, { id }));
+  await evicted(rig, engine, "holder", ...others);
   const survivor = await rig.until(engine.start(parent, undefined, { id: "a" }));
-  await evicted(rig, engine, "a/käse", "a/other");
-  await rig.until(victim.signal("go"));
+  await evicted(rig, engine, "a/käse", "a/x", "a/y");
+  for (const id of others) await rig.until(engine.run(id).signal("go"));
   await rig.clock.advance(5_000);
-  await evicted(rig, engine, "z");
+  await evicted(rig, engine, ...others);
   await rig.until(first.signal("end"));
-  const failure = await rig.failureOf(victim.result());
-  expect(failure).toMatchObject({ details: { reason: expect.stringContaining("deadlock") } });
+  const details = { reason: expect.stringContaining("deadlock") };
+  for (const id of others) expect(await rig.failureOf(engine.run(id).result())).toMatchObject({ details });
   await rig.until(survivor.result(), 10_000);
 });

@@ -48,6 +48,8 @@ interface Waiting {
 const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
 /** The number of runs checked for a deadlock in each poll. */
 const CHECKS = 16;
+/** The time that a deadlock's victim gets to leave, before the next search. */
+const RECHECK_MS = 2_000;
 /** The number of runs that one deadlock search visits. */
 const SEARCH_MAX = 100;
 /** The number of locks of a run that are read or released together. */
@@ -157,10 +159,13 @@ export class Locks implements LockService {
 
   /** saga-lock/wake-next. Those behind a new holder now wait for it, which can close a cycle of evicted runs. */
   async #checkNewHolder(owner: string): Promise<void> {
-    const victim = await this.#share(async (rows) =>
-      (await rows.scan(`evicted/${owner}/`, 1)).length === 0 ? undefined : await wakeVictim(rows, owner),
-    );
-    if (victim !== undefined) this.#onWake();
+    const hasVictim = await this.#share(async (rows) => {
+      if ((await rows.scan(`evicted/${owner}/`, 1)).length === 0 || (await wakeVictim(rows, owner)) === undefined)
+        return false;
+      rows.put(dueRow(COMMON, this.#ports.clock.wallMs() + RECHECK_MS, "locks", owner), ""); // for a further cycle
+      return true;
+    });
+    if (hasVictim) this.#onWake();
   }
 
   /** saga-lock/late-abort. False: the run holds the lock, and nothing was changed. */
@@ -178,7 +183,7 @@ export class Locks implements LockService {
   async #cancelWait(rows: SharedRows, owner: string, name: string, step: string): Promise<void> {
     const others = (await stepsOf(rows, owner, name, this.#emit)).filter((other) => other !== step);
     if (others.length > 0) rows.put(`owner/${owner}/${name}`, JSON.stringify(others));
-    else await leave(rows, owner, name);
+    else await leave(rows, owner, name, this.#ports.clock.wallMs());
   }
 
   /** saga-lock/reused-id. False: the run has not ended. */
@@ -190,7 +195,9 @@ export class Locks implements LockService {
     if (view !== undefined && !hasEnded(view.status)) return false;
     await this.#share(async (rows) => {
       const now = await requestsIn(rows);
-      for (const [index, name] of names.entries()) if (now[index] === before[index]) await leave(rows, owner, name);
+      const nowMs = this.#ports.clock.wallMs();
+      for (const [index, name] of names.entries())
+        if (now[index] === before[index]) await leave(rows, owner, name, nowMs);
     });
     this.#onWake();
     return true;
@@ -263,14 +270,14 @@ export class Locks implements LockService {
   }
 }
 
-async function leave(rows: SharedRows, owner: string, name: string): Promise<void> {
+async function leave(rows: SharedRows, owner: string, name: string, nowMs: number): Promise<void> {
   const [holder, next, behind] = await headOf(rows, waitQueueOf(name), 3);
   await dequeue(rows, waitQueueOf(name), owner);
   rows.delete(`owner/${owner}/${name}`);
   await wake(rows, owner, name);
   if (holder !== owner || next === undefined) return;
   await wake(rows, next, name); // saga-lock/wake-next
-  if (behind !== undefined) rows.put(dueRow(COMMON, 0, "locks", next), ""); // saga-lock/ended-run
+  if (behind !== undefined) rows.put(dueRow(COMMON, nowMs, "locks", next), ""); // saga-lock/ended-run
 }
 
 /** saga-lock/deadlock-victim. Returns undefined if the run is in no deadlock. */
