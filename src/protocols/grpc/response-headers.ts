@@ -28,8 +28,9 @@ export function statusTrailers(status: GrpcStatus): readonly WireField[] {
   return trailers;
 }
 
-/** Percent-encoded, and not cut inside an escape. */
+/** Percent-encoded, and not cut inside an escape or a character. */
 function shortMessage(message: string): string {
   const text = encodeGrpcMessage(message);
-  return text.length <= MESSAGE_BYTES_MAX ? text : text.slice(0, MESSAGE_BYTES_MAX).replace(/%[0-9A-F]?$/, "");
+  if (text.length <= MESSAGE_BYTES_MAX) return text;
+  return text.slice(0, MESSAGE_BYTES_MAX).replace(/(?:%[C-F].(?:%[89AB].){0,3})?(?:%.?)?$/, "");
 }

@@ -3,8 +3,19 @@ import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decompressMessage, frameInPlace, frameMessage, parseEncoding } from "./message.ts";
+import { statusTrailers } from "./response-headers.ts";
 import { encodeGrpcMessage } from "./status.ts";
 import { parseGrpcTimeout } from "./timeout.ts";
+
+it.each(["é", "日", "😀"])("a long message of %s is cut between characters", (character) => {
+  for (let shift = 0; shift < 12; shift++) {
+    const [, field] = statusTrailers({ code: 2, message: "x".repeat(shift) + character.repeat(2_000) });
+    const text = Buffer.from(field?.literal ?? []).toString("latin1");
+    expect(decodeURIComponent(text.slice(-1_000).replace(/^.*?(?=%[C-F])/, ""))).toMatch(
+      new RegExp(`^(${character})+$`),
+    );
+  }
+});
 
 describe("encodeGrpcMessage()", () => {
   it("keeps printable ASCII and escapes the rest", () => {
