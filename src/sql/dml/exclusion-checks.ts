@@ -11,8 +11,8 @@
  * adjacent ones do, and one of these is new. This needs all new entries to be checked against the same state, so a
  * deferred check is never done early.
  */
-import { compareBytes, equalBytes } from "../../base/bytes.ts";
-import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
+import { compareBytes, concatBytes, equalBytes } from "../../base/bytes.ts";
+import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import { keyName } from "../../txn/key-name.ts";
 import { type ExclusionEntry, ExclusionLayout } from "../catalog/exclusion-entries.ts";
 import type { Index } from "../catalog/relation.ts";
@@ -82,6 +82,12 @@ function conflictOf(
   return isConflict ? { own, other } : undefined;
 }
 
+/** No further column begins with `ff`, but a longer bytea, which is another group, can continue with it. */
+const entriesOf = (group: Uint8Array): KeyRange => ({
+  from: successor(group),
+  to: concatBytes([group, Uint8Array.of(0xff)]),
+});
+
 /** `isStored`: the entries are in the index. Otherwise one with the same key belongs to another row. */
 async function amongNeighbors(
   search: Search,
@@ -90,8 +96,8 @@ async function amongNeighbors(
 ): Promise<Conflict | undefined> {
   const reads = search.statement();
   const sides = entries.map(({ key, values }) => {
-    const { from, to } = prefixRange(search.layout.groupOf(values));
-    return { before: { from: successor(from), to: key }, after: { from: isStored ? successor(key) : key, to } };
+    const { from, to } = entriesOf(search.layout.groupOf(values));
+    return { before: { from, to: key }, after: { from: isStored ? successor(key) : key, to } };
   });
   const before = await firstOfEach(
     reads,
@@ -110,8 +116,7 @@ async function amongGroups(search: Search, entries: readonly ExclusionEntry[]): 
   const { layout, environment } = search;
   const reads = search.statement();
   for (const group of Map.groupBy(entries, ({ values }) => keyName(layout.groupOf(values))).values()) {
-    const { from, to } = prefixRange(layout.groupOf(group[0]?.values ?? []));
-    for await (const page of reads.scan({ from: successor(from), to })) {
+    for await (const page of reads.scan(entriesOf(layout.groupOf(group[0]?.values ?? [])))) {
       for (const other of page) {
         const decoded = layout.decode(...other);
         const own = group.find((it) => search.counts(other[0], it) && layout.conflict(it, decoded, environment));
