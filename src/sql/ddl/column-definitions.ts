@@ -233,7 +233,8 @@ export function withOldDefault(ddl: DdlContext, table: Table, old: number, colum
   if (from === to && from.oid !== intervalType.oid) return column; // other modifiers do not affect a literal
   const { sql, searchPath } = column.default;
   const isLiteral = /^[eE]?'(?:[^']|'')*'$/.test(sql);
-  const adapted = { sql: isLiteral ? `${sql}::${relationText(from.schema, from.name)}` : sql, searchPath };
+  const own = from.base === undefined || from.base.oid === intervalType.oid ? from : from.base;
+  const adapted = { sql: isLiteral ? `${sql}::${relationText(own.schema, own.name)}` : sql, searchPath };
   try {
     columnExpression(plan, table, adapted, column, "DEFAULT expressions");
   } catch (error) {

@@ -347,6 +347,8 @@ export class ChangeBinding {
   #assignments(table: Table, list: readonly Node[], shared: Computed[]): readonly Assignment[] {
     const { binding, scope } = this;
     const found = new Map<number, Assignment & { readonly isWholeColumn: boolean }>();
+    /** Before the coercion to the column's type: a domain is checked after the last part. */
+    const partial = new Map<number, Expression>();
     for (const node of list) {
       const { name = "", val, indirection, location } = as(node, "ResTarget") ?? {};
       const column = this.column(table, name, location);
@@ -364,11 +366,12 @@ export class ChangeBinding {
         found.set(column.number, { assigned, expression: constantOf(null, binding.type("text")), isWholeColumn: true });
         continue;
       }
-      const old = before?.expression ?? storedColumn(scope, column);
+      const old = partial.get(column.number) ?? storedColumn(scope, column);
       const e =
         indirection === undefined || old === undefined
           ? value
           : withPart(binding, scope, old, indirection, { ...value, location });
+      partial.set(column.number, e);
       found.set(column.number, {
         assigned,
         expression: assign(binding, e, column),

@@ -56,7 +56,7 @@ function throughText(binding: Binding, e: Expression, { type, typmod }: ValueTyp
     dataType: text,
     typmod: -1,
   };
-  const parsed = coerce(binding, printed, type, { context: "explicit" });
+  const parsed = coerce(binding, printed, baseTypeOf(type), { context: "explicit" }); // a domain would truncate
   const result = parsed && coerce(binding, parsed, type, { typmod, context: "assignment" });
   if (result === undefined) throw new SqlError("42846", `cannot cast type ${from.sqlName} to ${type.sqlName}`);
   return result;

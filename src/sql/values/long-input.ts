@@ -7,7 +7,7 @@ import type { Steps } from "../budget/steps.ts";
 import { arraySteps } from "./array-text.ts";
 import { binaryArraySteps } from "./array-type.ts";
 import { jsonSteps } from "./json-parser.ts";
-import type { SqlType } from "./sql-type.ts";
+import { baseTypeOf, builtinNameOf, type SqlType } from "./sql-type.ts";
 import { Jsonb, type SqlValue } from "./sql-value.ts";
 import { concatSteps, isText } from "./stored-steps.ts";
 import { characterBoundary, parseHex, textOfBytes } from "./text-types.ts";
@@ -67,17 +67,19 @@ export class LongInput {
       parseHex(this.#digit); // fails for a last digit without its second one
       return yield* concatSteps(this.#decoded.splice(0));
     }
-    if (isText(type) && type.name !== "json") return type.parse(budget.strings.join(this.#pieces), typmod, environment);
+    const isJson = builtinNameOf(baseTypeOf(type)) === "json";
+    if (isText(type) && !isJson) return type.parse(budget.strings.join(this.#pieces), typmod, environment);
     const text = this.#pieces.splice(0).join(""); // this copy takes a step of its own
     yield 0;
     if (type.representation === "jsonb") return new Jsonb(yield* jsonSteps(text, "jsonb", budget, size), text.length);
-    if (type.name === "json" && isText(type)) {
+    if (isJson) {
       yield* jsonSteps(text, "json", budget, size);
       return text;
     }
     const { element } = type;
     if (type.representation !== "array" || element === undefined) return type.parse(text, typmod, environment);
-    return yield* arraySteps(text, (item) => element.parse(item, typmod, environment), { budget, size });
+    const itemTypmod = type.baseTypmod ?? typmod;
+    return yield* arraySteps(text, (item) => element.parse(item, itemTypmod, environment), { budget, size });
   }
 }
 
@@ -88,9 +90,14 @@ export function* readSteps(
   environment: ValueEnvironment,
   size: number,
 ): Steps<SqlValue> {
-  const { element, representation } = type;
+  const { element, representation, baseTypmod = -1 } = type;
   if (isBinary && representation === "array" && element !== undefined)
-    return yield* binaryArraySteps(bytes, element.oid, (item) => element.readBinary(item, -1, environment), size);
+    return yield* binaryArraySteps(
+      bytes,
+      element.oid,
+      (item) => element.readBinary(item, baseTypmod, environment),
+      size,
+    );
   const isJsonb = isBinary && representation === "jsonb" && bytes[0] === JSONB_VERSION;
   // For these types both formats have the same text.
   if (isBinary && !isJsonb && !(isText(type) && type.length < 0)) return type.readBinary(bytes, -1, environment);

@@ -4,6 +4,7 @@ import { ByteWriter, concatBytes, utf8 } from "../../base/bytes.ts";
 import { runToEnd } from "../../base/slices.ts";
 import { Budget } from "../budget/budget.ts";
 import { SqlError } from "../sql-error.ts";
+import { domainType } from "./domain-type.ts";
 import { jsonSteps, parseJson } from "./json-parser.ts";
 import { readSteps } from "./long-input.ts";
 import { binaryPieces, textPieces } from "./long-output.ts";
@@ -70,6 +71,20 @@ describe.each([1, 2, 5])("in pieces of %i", (size) => {
     const found = errorOf(() => runToEnd(readSteps(utf8(text), { type, isBinary: false }, environment, size)));
     expect(found).toMatch(/^22/);
     expect(found).toBe(errorOf(() => type.parse(text, -1, environment)));
+  });
+
+  test("a domain has the modifier and the syntax of its base type", () => {
+    const identity = { oid: 20_000, arrayOid: 20_001, name: "json", schema: "public" };
+    const read = (bytes: Uint8Array, type: SqlType, isBinary = false): unknown =>
+      runToEnd(readSteps(bytes, { type, isBinary }, environment, size));
+    const varchars = typeOf(1015);
+    const codes = domainType(identity, varchars, 4 + 3);
+    const binary = varchars.binaryOf(varchars.parse("{abcdef}", -1, environment), environment);
+    expect(() => read(utf8("{abcdef}"), codes)).toThrow("value too long");
+    expect(() => read(binary, codes, true)).toThrow("value too long");
+    expect(read(utf8("no JSON"), domainType(identity, typeOf(TEXT), -1))).toBe("no JSON");
+    const document = domainType({ ...identity, name: "document" }, typeOf(JSON_TEXT), -1);
+    expect(() => read(utf8("no JSON"), document)).toThrow("invalid input syntax");
   });
 
   test("JSON is parsed correctly if the watchdog restarts each piece", () => {

@@ -61,7 +61,7 @@ function convert(
     if (typed !== undefined) return applyTypmod(typed, typmod, isExplicit);
   }
   if (e.dataType.oid === to.oid) return applyTypmod(e, typmod, isExplicit);
-  if (to.name === "any" || isUnknownType(to)) return e;
+  if (builtinNameOf(to) === "any" || isUnknownType(to)) return e;
   if (e.type === "row" && builtinNameOf(e.dataType) === "record" && isComposite(to))
     return asComposite(binding, e, to, context);
   const fields =
