@@ -42,8 +42,13 @@ export const tableKind: ObjectKind<Table> = {
   describe: describeRelation,
   dependencies(table, context) {
     const { schema, materialized, partitionOf, partitioning } = table;
-    const key = (partitioning?.key ?? []).flatMap(({ expression }) =>
-      expression === undefined ? [] : expressionDependencies(context, expression, table),
+    const parts = partitioning?.key ?? [];
+    const key = parts.flatMap(({ column, expression }): readonly Dependency[] =>
+      expression === undefined ? [{ oid: table.oid, column }] : expressionDependencies(context, expression, table),
+    );
+    // The table cannot lose these columns, so it is dropped with what they need.
+    const keyColumns = table.columns.filter(({ number }) =>
+      key.some((it) => it.oid === table.oid && it.column === number),
     );
     return [
       { oid: schema },
@@ -51,7 +56,7 @@ export const tableKind: ObjectKind<Table> = {
       ...(materialized === undefined ? [] : dependsOn(...table.columns.map(({ type }) => type))),
       ...(partitionOf === undefined ? [] : [{ oid: partitionOf.parent, type: "auto" as const }]),
       ...key.filter(({ oid }) => oid !== table.oid),
-      ...dependsOn(...(partitioning?.key ?? []).map(({ type }) => type)),
+      ...[...parts, ...keyColumns].flatMap((it) => [...dependsOn(it.type), ...dependsOnCollation(it.collation)]),
     ];
   },
   async release({ change }, table) {

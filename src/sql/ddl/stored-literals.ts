@@ -12,6 +12,7 @@ import type { Literal, PlanContext } from "../query/query-plan.ts";
 import { notSupported } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { hasPart } from "../values/domain-type.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { rewritten } from "./stored-names.ts";
@@ -54,12 +55,17 @@ function hasRetypedColumn(old: CatalogObject, object: CatalogObject): boolean {
   return object.columns.some(({ number, type }) => (types.get(number) ?? type) !== type);
 }
 
+/** For output that is parsed again: it loses no digit, and means the same in every session. */
+export const withExactText = (environment: SqlEnvironment): SqlEnvironment => ({
+  ...environment,
+  settings: { ...environment.settings, dateStyle: "ISO", intervalStyle: "postgres", extraFloatDigits: 1 },
+});
+
 /** Rewrites date and time literals in explicit form, in the expressions added or retyped since `before`. */
 export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const context = ddl.plan;
   const { environment } = context;
-  const exact = { dateStyle: "ISO", intervalStyle: "postgres", extraFloatDigits: 1 } as const;
-  const iso = { ...environment, settings: { ...environment.settings, ...exact } };
+  const iso = withExactText(environment);
   const replace: Replace = ({ type, value }) => {
     // The names of text search objects are looked up with the search path of the session.
     const name = searchObjectName(context.catalog, { type, value });

@@ -60,7 +60,10 @@ function conditionsOf(options: DefinitionOptions, table: Table): readonly string
   const map = parent && partitionMapOf(catalog, parent);
   const bound = table.partitionOf?.bound;
   if (parent === undefined || map === undefined || bound === undefined) return [];
-  const keys = (parent.partitioning?.key ?? []).map((part) => partValue(options, parent, part));
+  const keys = (parent.partitioning?.key ?? []).map((part) => {
+    const value = partValue(options, parent, part);
+    return part.collation === undefined ? value : `(${value} COLLATE ${collationName(options.plan, part.collation)})`;
+  });
   if (bound.type === "hash")
     return [`satisfies_hash_partition('${parent.oid}'::oid, ${bound.modulus}, ${bound.remainder}, ${keys.join(", ")})`];
   const constant = (stored: string, position: number): string => {

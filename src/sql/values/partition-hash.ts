@@ -5,7 +5,7 @@
  */
 import { utf8 } from "../../base/bytes.ts";
 import { withoutPadding } from "./comparison.ts";
-import type { Representation, SqlType } from "./sql-type.ts";
+import { baseTypeOf, builtinNameOf, type Representation, type SqlType } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
 
@@ -19,6 +19,9 @@ const ofInteger: Hash = (value) => {
   // Integers of all widths have the same hash.
   return hashWords([Number(BigInt.asUintN(32, integer ^ (integer < 0n ? ~high : high)))], 4);
 };
+
+/** `"char"` is a signed byte. */
+const ofChar: Hash = (_, binary) => ofInteger(((binary()[0] ?? 0) << 24) >> 24, binary);
 
 const ofBinary: Hash = (_, binary) => hashBytes(binary());
 
@@ -66,8 +69,8 @@ export function partitionHash(
   let hash = 0n;
   for (const [i, type] of types.entries()) {
     const value = values[i] ?? null;
-    const own =
-      value === null ? undefined : hashes[type.representation]?.(value, () => type.binaryOf(value, environment));
+    const ofType = builtinNameOf(baseTypeOf(type)) === "char" ? ofChar : hashes[type.representation];
+    const own = value === null ? undefined : ofType?.(value, () => type.binaryOf(value, environment));
     if (own !== undefined)
       hash = BigInt.asUintN(64, hash ^ (own + 0x49a0_f4dd_15e5_a8e3n + (hash << 54n) + (hash >> 7n)));
   }

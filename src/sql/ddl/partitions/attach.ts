@@ -14,6 +14,7 @@ import { parseStatements } from "../../syntax/parse-statement.ts";
 import { addConstraint } from "../constraints.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { standalone } from "../like-table.ts";
+import { withExactText } from "../stored-literals.ts";
 import { changeRows, noWork } from "../table-changes.ts";
 import { inheritParts, isSameExpression } from "./inherited-parts.ts";
 import { asPartition, checkBounds, checkDefaultPartition } from "./partition-bound.ts";
@@ -103,7 +104,8 @@ async function inherit(ddl: DdlContext, parent: Table, child: Table, known: Tabl
 async function withBoundCheck(ddl: DdlContext, parent: Table, child: Table): Promise<Table> {
   if (partitionsOf(ddl.change.catalog, parent).some(({ partitionOf }) => partitionOf?.bound.type === "default"))
     throw new SqlError("55000", "cannot detach partitions concurrently when a default partition exists");
-  const text = partitionConstraintText({ plan: ddl.plan, isPretty: false }, child);
+  const plan = { ...ddl.plan, environment: withExactText(ddl.plan.environment) };
+  const text = partitionConstraintText({ plan, isPretty: false }, child);
   const isHashed = [child, ...ancestorsOf(ddl.change.catalog, child)].some(
     (it) => it.partitionOf?.bound.type === "hash",
   );

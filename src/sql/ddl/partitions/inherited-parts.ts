@@ -115,7 +115,7 @@ function constraintFor(parent: Table, model: Constraint, child: Table): Constrai
 export function isSameExpression(ddl: DdlContext, table: Table, a: StoredExpression, b: StoredExpression): boolean {
   const [x, y] = [withoutTable(table.columns, a), withoutTable(table.columns, b)];
   const textOf = (it: StoredExpression): string => expressionText({ plan: ddl.plan, isPretty: false }, it, { table });
-  return x.sql === y.sql || textOf(x) === textOf(y);
+  return (x.sql === y.sql && x.searchPath.join() === y.searchPath.join()) || textOf(x) === textOf(y);
 }
 
 /** A check matches by its name, and a foreign key by its definition. */
