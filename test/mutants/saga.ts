@@ -224,8 +224,8 @@ export const sagaMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/saga/engine/locks.ts",
-        find: "cycle.every((other) => other <= owner)",
-        replace: "cycle.length > 0",
+        find: "if (victim !== one.owner) continue;",
+        replace: "if (victim === undefined) continue;",
       },
     ],
     why: "of two runs that wait for each other both are undone",

@@ -252,3 +252,31 @@ it.each(journalKinds)("saga-lock/wake-next: so are those of cycles that a new ho
   for (const id of others) expect(await rig.failureOf(engine.run(id).result())).toMatchObject({ details });
   await rig.until(survivor.result(), 10_000);
 });
+
+const crossing = saga("crossing", async (ctx, name: string) => {
+  await ctx.lock(name);
+  await ctx.signal("go");
+  await ctx.lock("käse");
+});
+
+it("saga-lock/wake-next: a waiter that is too busy to be evicted wakes the victim", async () => {
+  const rig = new SagaRig();
+  const busy = saga("busy", async (ctx) => {
+    await ctx.lock("käse");
+    await ctx.signal("go");
+    await ctx.race({
+      lock: (c) => c.lock("z"),
+      poll: async (c) => {
+        for (;;) await c.sleep(500);
+      },
+    });
+  });
+  const engine = await rig.engine([busy, crossing], settings);
+  const survivor = await rig.until(engine.start(busy, undefined, { id: "a" }));
+  await evicted(rig, engine, "a");
+  const victim = await rig.until(engine.start(crossing, "z", { id: "z" }));
+  await rig.until(victim.signal("go"));
+  await evicted(rig, engine, "z");
+  await rig.until(survivor.signal("go"));
+  await rig.until(survivor.result(), 60_000);
+});

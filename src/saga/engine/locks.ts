@@ -21,7 +21,7 @@
  *     Otherwise the other process finds the request gone, and fails the step too.
  * saga-lock/wake-next. An evicted waiter has a row `evicted/<owner>/<name>/<run>`. The transaction that makes its owner
  *     the holder, or removes it from the queue, turns that row into a wake-up. No run in a deadlock is evicted, and
- *     its victim is woken.
+ *     its victim is woken by any waiter of the cycle that is in memory.
  *
  * Children share the locks of the run that started them, because otherwise it could deadlock with its own child.
  */
@@ -242,7 +242,11 @@ export class Locks implements LockService {
       this.#waiting.add(one); // the next call checks other waiters
       const isRemoved = async (rows: SharedRows): Promise<boolean> =>
         (await rows.get(`owner/${one.owner}/${one.name}`)) === undefined; // saga-lock/late-abort
-      if (!(await this.#share(async (rows) => (await isRemoved(rows)) || (await isVictim(rows, one.owner))))) continue;
+      const victim = await this.#share(async (rows) =>
+        (await isRemoved(rows)) ? one.owner : await wakeVictim(rows, one.owner),
+      );
+      if (victim !== undefined) this.#onWake();
+      if (victim !== one.owner) continue;
       one.acquired.reject(new SagaAbort(`deadlock with another run; the last lock requested was ${one.name}`));
     }
   }
@@ -308,13 +312,6 @@ async function stepsOf(
   if (stored !== undefined) return stored;
   emit({ type: "journal-corrupt", message: `the steps of the run ${owner} that request the lock ${name}` });
   return ["#unknown"]; // saga-lock/shared-wait: the run keeps the lock until it ends
-}
-
-/** saga-lock/deadlock-victim */
-async function isVictim(rows: SharedRows, owner: string): Promise<boolean> {
-  const seen = new Set<string>();
-  const cycle = await cycleFrom(rows, owner, owner, seen);
-  return cycle !== undefined && cycle.every((other) => other <= owner);
 }
 
 /** Returns the holders of the locks that the run waits for. */
