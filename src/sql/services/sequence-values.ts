@@ -7,7 +7,7 @@
  * sequence/unique-values. Two calls never return the same value, unless the sequence cycles or is set back.
  * sequence/set-everywhere. Once setval has returned, no node uses an earlier block. A node uses its block only for
  *     `LEASE_MS` after it has read that there was no later setval. setval waits that long if another node may have one.
- *     Of overlapping calls of setval, only the first to commit waits.
+ *     Those blocks stay counted until it has waited, so an overlapping setval waits too.
  * sequence/private-in-ddl. A sequence created by a DDL statement counts in memory until that statement ends. No other
  *     transaction can see it, so a new serial column needs no commit for its values, has no gap after them, and leaves
  *     nothing behind if the statement fails.
@@ -36,7 +36,7 @@ interface StoredValue {
   readonly isCalled: boolean;
   /** The number of calls of setval. */
   readonly sets?: number;
-  /** The number of blocks that were reserved since the last one. */
+  /** The number of blocks that were reserved since the last one, and those that it still waits for. */
   readonly blocks?: number;
 }
 
@@ -236,10 +236,11 @@ export class SequenceValues {
     const { storage } = sequence;
     // Values reserved before this commit must not be handed out after it, however late their own commit is reported.
     while (this.#reserving.has(storage)) await this.#reserving.get(storage)?.catch(() => undefined);
-    const others = { blocks: 0 };
+    const written = { sets: 0, blocks: 0 };
     const change = (stored: StoredValue): StoredValue => {
-      others.blocks = (stored.blocks ?? 0) - (ifCurrent(this.#blocks.get(storage), stored)?.ownBlocks ?? 0);
-      return { last: String(value), isCalled, sets: (stored.sets ?? 0) + 1 };
+      written.sets = (stored.sets ?? 0) + 1;
+      written.blocks = (stored.blocks ?? 0) - (ifCurrent(this.#blocks.get(storage), stored)?.ownBlocks ?? 0);
+      return { last: String(value), isCalled, ...written };
     };
     const setting = this.#change(sequence, change, isPrivate).finally(() => {
       this.#blocks.delete(storage);
@@ -250,7 +251,11 @@ export class SequenceValues {
       setting.catch(() => undefined),
     );
     await setting;
-    if (others.blocks > 0) await sleep(this.#clock, LEASE_WAIT_MS); // sequence/set-everywhere
+    if (written.blocks <= 0) return;
+    await sleep(this.#clock, LEASE_WAIT_MS); // sequence/set-everywhere
+    const uncount = (stored: StoredValue): StoredValue =>
+      stored.sets === written.sets ? { ...stored, blocks: (stored.blocks ?? 0) - written.blocks } : stored;
+    await this.#change(sequence, uncount, false).catch(() => undefined); // then the next setval waits needlessly
   }
 
   /** `select last_value, is_called from s`. No node has returned a later value, so a dump can resume from it. */

@@ -407,6 +407,22 @@ describe("sequence/set-everywhere", () => {
     expect(await a.run("select nextval('s')")).toEqual([next]);
   });
 
+  test("a setval that overlaps another one waits too, and a later one does not", async () => {
+    const { server, a, b } = await setUp();
+    await a.run("create sequence s");
+    await a.run("select nextval('s')");
+    const third = await server.connect(server.newServer(3));
+    const first = b.start("select setval('s', 1000)");
+    await server.cluster.pass(50);
+    await server.until(third.start("select setval('s', 2000)"));
+    expect(await a.run("select nextval('s')")).toEqual(["2001"]);
+    await server.until(first);
+    const { clock } = server.cluster.link;
+    const beganMs = clock.monotonicMs();
+    await server.until(a.start("select setval('s', 3000)"));
+    expect(clock.monotonicMs() - beganMs).toBeLessThan(200);
+  });
+
   test("a node keeps its block until then", async () => {
     const { server, a, b } = await setUp();
     await a.run("create sequence s");
