@@ -162,7 +162,9 @@ export class Locks implements LockService {
     const hasVictim = await this.#share(async (rows) => {
       if ((await rows.scan(`evicted/${owner}/`, 1)).length === 0 || (await wakeVictim(rows, owner)) === undefined)
         return false;
-      rows.put(dueRow(COMMON, this.#ports.clock.wallMs() + RECHECK_MS, "locks", owner), ""); // for a further cycle
+      // For a further cycle. The time is rounded, so that workers that handle the same entry write only one.
+      const atMs = (Math.floor(this.#ports.clock.wallMs() / RECHECK_MS) + 2) * RECHECK_MS;
+      rows.put(dueRow(COMMON, atMs, "locks", owner), "");
       return true;
     });
     if (hasVictim) this.#onWake();
