@@ -219,7 +219,11 @@ function hints(kind: Kind, value: string, names: string): readonly Definition[] 
 }
 
 /** Their separators and the names of their months are those of the locale C. */
-const englishLocales = ["", "C", "POSIX", "C.UTF-8", "C.utf8", "en_US", "en_US.UTF-8", "en_US.utf8", "en_US.utf-8"];
+const englishLocales = [
+  "",
+  "POSIX",
+  ...["C", "en_US"].flatMap((name) => ["", ".UTF-8", ".UTF8", ".utf-8", ".utf8"].map((it) => name + it)),
+];
 
 /** Settings that can only have their default, or values with the same effect. */
 export const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
