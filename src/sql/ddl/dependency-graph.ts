@@ -3,6 +3,7 @@ import type { CatalogObject, Oid } from "../catalog/relation.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { Dependency, ObjectAddress, ObjectKind } from "./object-kind.ts";
 import { objectKinds } from "./object-kinds.ts";
+import { referencedPartitions } from "./relation-kinds.ts";
 
 export interface GraphObject {
   readonly kind: ObjectKind;
@@ -12,15 +13,21 @@ export interface GraphObject {
   readonly dependencies: readonly Dependency[];
 }
 
-/** A descriptor is immutable, and DDL replaces it before any of its names would resolve to another object. */
-const cache = new WeakMap<CatalogObject, readonly GraphObject[]>();
+/**
+ * A descriptor is immutable, and DDL replaces it before any of its names would resolve to another object. But a foreign
+ * key also depends on the partitions of the table that it references, which change without it.
+ */
+const cache = new WeakMap<CatalogObject, { readonly partitions: string; readonly objects: readonly GraphObject[] }>();
 
 export function objectsWithin(holder: CatalogObject, context: PlanContext): readonly GraphObject[] {
-  let objects = cache.get(holder);
-  objects ??= objectKinds.flatMap((kind) =>
+  const references = holder.kind === "table" ? holder.constraints.filter((it) => it.type === "foreign-key") : [];
+  const partitions = references.map((it) => referencedPartitions(it, context).join()).join(";");
+  const known = cache.get(holder);
+  if (known?.partitions === partitions) return known.objects;
+  const objects = objectKinds.flatMap((kind) =>
     kind.within(holder).map((object) => ({ kind, object, holder, dependencies: kind.dependencies(object, context) })),
   );
-  cache.set(holder, objects);
+  cache.set(holder, { partitions, objects });
   return objects;
 }
 

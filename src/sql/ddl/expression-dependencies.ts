@@ -2,6 +2,7 @@
 import type { Column, Oid, StoredExpression } from "../catalog/relation.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
+import { coerce } from "../query/bind/coercion.ts";
 import { NameScope } from "../query/bind/scope.ts";
 import { parseStored, tableScope } from "../query/bind/stored-expressions.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
@@ -9,7 +10,7 @@ import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import { requireType } from "../values/sql-type.ts";
+import { builtinNameOf, requireType } from "../values/sql-type.ts";
 import { type Dependency, dependsOn } from "./object-kind.ts";
 import { objectsIn } from "./stored-names.ts";
 import { referencesOf } from "./stored-references.ts";
@@ -26,6 +27,7 @@ export function expressionDependencies(
   context: PlanContext,
   stored: StoredExpression,
   table: RowSource = { oid: 0, name: "", columns: [] },
+  targetType?: Oid,
 ): readonly Dependency[] {
   const { node, text } = parseStored(stored.sql);
   const found = boundDependencies(context, stored, text, (binding) => {
@@ -43,7 +45,11 @@ export function expressionDependencies(
       { ...own, currentSchema },
       ...rows.map((name) => ({ ...own, name, hasPlainColumns: false })),
     ]);
-    binders.expression(binding, scope, node);
+    const bound = binders.expression(binding, scope, node);
+    // A literal for a column of a type such as regclass names an object.
+    const target = context.catalog.types.byOid(targetType ?? 0);
+    if (target !== undefined && builtinNameOf(target).startsWith("reg"))
+      coerce(binding, bound, target, { context: "assignment" });
   });
   return [...(found ?? []), ...namedIn(context, stored, "expression", found === undefined)];
 }

@@ -170,7 +170,9 @@ export const defaultKind: ObjectKind<ColumnObject<Table | View>> = {
   describe: (column, context) => `default value for ${describeColumn(column, context)}`,
   dependencies: ({ oid, column, definition }, context) => [
     { oid, column, type: "auto" },
-    ...(definition.default === undefined ? [] : expressionDependencies(context, definition.default)),
+    ...(definition.default === undefined
+      ? []
+      : expressionDependencies(context, definition.default, undefined, definition.type)),
   ],
   without: (table, { column }) => ({
     ...table,
@@ -219,17 +221,20 @@ export const indexKind: ObjectKind<{ readonly oid: Oid; readonly table: Table; r
   without: (table, { oid }) => ({ ...table, indexes: table.indexes.filter((it) => it.oid !== oid) }),
 };
 
+export function referencedPartitions({ parent }: { readonly parent: Oid }, { catalog }: PlanContext): readonly Oid[] {
+  const referenced = catalog.tableOf(parent);
+  return referenced === undefined ? [] : descendantsOf(catalog, referenced).map(({ oid }) => oid);
+}
+
 function constraintDependencies(table: Table, constraint: Constraint, context: PlanContext): readonly Dependency[] {
   if (constraint.type === "check") return ofPart(table, expressionDependencies(context, constraint.expression, table));
   if (constraint.type === "foreign-key") {
     const { columns, parent, parentColumns, parentIndex } = constraint;
-    const referenced = context.catalog.tableOf(parent);
-    const partitions = referenced === undefined ? [] : descendantsOf(context.catalog, referenced);
     const own = ofPart(table, ofColumns(table.oid, columns));
     return [
       ...own,
       ...ofColumns(parent, parentColumns),
-      ...dependsOn(parentIndex, ...partitions.map(({ oid }) => oid)),
+      ...dependsOn(parentIndex, ...referencedPartitions(constraint, context)),
     ];
   }
   const index = table.indexes.find(({ oid }) => oid === constraint.index);

@@ -62,7 +62,9 @@ function conditionsOf(options: DefinitionOptions, table: Table): readonly string
   if (parent === undefined || map === undefined || bound === undefined) return [];
   const keys = (parent.partitioning?.key ?? []).map((part) => {
     const value = partValue(options, parent, part);
-    return part.collation === undefined ? value : `(${value} COLLATE ${collationName(options.plan, part.collation)})`;
+    return part.collation === undefined || bound.type !== "range"
+      ? value
+      : `(${value} COLLATE ${collationName(options.plan, part.collation)})`;
   });
   if (bound.type === "hash")
     return [`satisfies_hash_partition('${parent.oid}'::oid, ${bound.modulus}, ${bound.remainder}, ${keys.join(", ")})`];

@@ -132,3 +132,10 @@ test("rejects a move whose BEFORE INSERT trigger skips the row, and fires no tri
   ]);
   expect(await session.run("table t")).toEqual(["1|1"]);
 });
+
+test("ATTACH compares checks with all the digits of their constants, unlike PostgreSQL", async () => {
+  const { a } = await setUp();
+  await a.run(`create table p (k int, x float8, constraint c check (x < '1.2')) partition by list (k);
+    create table q (k int, x float8, constraint c check (x < '1.4')); set extra_float_digits = -15`);
+  expect(await a.rows("alter table p attach partition q default")).toMatch(/^42804 .* different definition/);
+});

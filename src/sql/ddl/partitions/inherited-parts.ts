@@ -26,6 +26,7 @@ import { SqlError } from "../../sql-error.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { copyIndex, withoutComment, withoutTable } from "../like-table.ts";
 import { uniqueName } from "../object-names.ts";
+import { withExactText } from "../stored-literals.ts";
 import { checkPartitioned } from "./partition-key.ts";
 
 /** An identity belongs to the parent alone, as in PostgreSQL 15. */
@@ -114,7 +115,8 @@ function constraintFor(parent: Table, model: Constraint, child: Table): Constrai
 /** Whether two expressions over these columns differ at most in spelling, such as casts that pg_dump makes explicit. */
 export function isSameExpression(ddl: DdlContext, table: Table, a: StoredExpression, b: StoredExpression): boolean {
   const [x, y] = [withoutTable(table.columns, a), withoutTable(table.columns, b)];
-  const textOf = (it: StoredExpression): string => expressionText({ plan: ddl.plan, isPretty: false }, it, { table });
+  const plan = { ...ddl.plan, environment: withExactText(ddl.plan.environment) };
+  const textOf = (it: StoredExpression): string => expressionText({ plan, isPretty: false }, it, { table });
   return (x.sql === y.sql && x.searchPath.join() === y.searchPath.join()) || textOf(x) === textOf(y);
 }
 
