@@ -150,7 +150,9 @@ export class AlterationGenerator {
       `add ${this.#definition(fresh, type)}, ${this.#one(restrict(fresh), `alter ${fresh} set default ${this.#value(type)}`)}`,
       other.isGenerated ? false : `add ${fresh} text generated always as (${this.#text(other)} || '.') stored`,
       table.columns.length > 3 && `drop ${name}${cascade}`,
-      `drop ${name}${cascade}, add ${this.#definition(name)}, ${restrict(name)}`,
+      // PostgreSQL does not pass SET NOT NULL on to partitions if the dropped column had it.
+      !(column.isNotNull && table.root !== null) &&
+        `drop ${name}${cascade}, add ${this.#definition(name)}, ${restrict(name)}`,
       `drop ${name}${cascade}, add ${this.#definition(name)}`,
       `alter ${name} type ${wider}`,
       `alter ${name} type ${wider}, ${restrict(name)}`,
@@ -160,7 +162,10 @@ export class AlterationGenerator {
       restrict(name),
       primary !== undefined && `drop constraint ${primary} cascade, add primary key (${keyWith(name)})`,
       column.hasSequence && `alter ${name} drop identity`,
-      this.#one(`alter ${name} drop not null`, `alter ${name} set default ${this.#value(column.type)}`),
+      this.#one(
+        table.root === null && `alter ${name} drop not null`,
+        `alter ${name} set default ${this.#value(column.type)}`,
+      ),
       constraint !== undefined && `drop constraint ${constraint}${cascade}`,
       constraint !== undefined && /check|fkey|^k/.test(constraint) && `validate constraint ${constraint}`,
     );
@@ -245,7 +250,7 @@ export class AlterationGenerator {
       this.#one(
         any.parent !== null && `alter table ${any.parent} detach partition ${any.name}`,
         table.partitionKey !== null && `create table p${++this.#count} partition of ${table.name} ${bound}`,
-        `alter table ${any.name} alter ${last?.name} ${this.#one("set not null", "drop default")}`,
+        `alter table ${any.name} alter ${last?.name} ${this.#one("set not null", "drop not null", "drop default")}`,
         `${this.#one("truncate", "drop table")} ${any.name} cascade`,
         `reindex table ${tables.findLast(({ partitionKey }) => partitionKey === null)?.name}`,
       ),

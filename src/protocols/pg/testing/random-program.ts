@@ -14,8 +14,8 @@ import { StatementGenerator, type TableShape, valuesOf } from "./random-statemen
 const SHAPES = `
 select json_build_object('name', n.nspname || '.' || c.relname,
   'parent', (select relnamespace::regnamespace || '.' || relname from pg_inherits join pg_class on oid = inhparent where inhrelid = c.oid),
-  'bound', pg_get_expr(relpartbound, c.oid), 'partitionKey', pg_get_partkeydef(c.oid), 'hasRowSecurity', relrowsecurity,
-  'columns', (select json_agg(json_build_object('name', attname, 'type', typname, 'isGenerated', attgenerated <> '',
+  'root', pg_partition_root(c.oid), 'bound', pg_get_expr(relpartbound, c.oid), 'partitionKey', pg_get_partkeydef(c.oid), 'hasRowSecurity', relrowsecurity,
+  'columns', (select json_agg(json_build_object('name', attname, 'type', typname, 'isGenerated', attgenerated <> '', 'isNotNull', attnotnull,
       'hasSequence', attidentity <> '' or exists (select from pg_attrdef where adrelid = c.oid and adnum = attnum and pg_get_expr(adbin, adrelid) ~ 'nextval')) order by attnum)
     from pg_attribute join pg_type t on t.oid = atttypid where attrelid = c.oid and attnum > 0),
   'constraints', array(select conname from pg_constraint where conrelid = c.oid and (contype <> 'f' or conparentid = 0) order by 1),
@@ -81,7 +81,8 @@ const postgresOnlyErrors: readonly (readonly [sqlState: string, statement: RegEx
   ["55006", /^(alter|create|drop|truncate)/], // PostgreSQL also queues deferred checks that cannot fail
   ["42883", /^alter table .* type /], // a literal in a check or an index keeps the old type of its column
   ["XX000", /^alter table .* type mood/], // PostgreSQL's bug with an enum in a foreign key
-  ["42703", /add (\w) .*, alter \1 set not null/, /does not exist/], // fails only for a partitioned table
+  // These commands fail only for a partitioned table
+  ["42703", /add (\w) .*, alter \1 set not null|alter (\w) drop .*, drop \2\b/, /of relation/],
   ["0A000", /drop expression/, /must be applied to child tables/], // fails only with several levels of partitions
   ["0A000", /^/, /^(invalid ON UPDATE|moving row to another)/], // Althing may report a constraint of the partition
 ];
@@ -90,9 +91,11 @@ const isAboutRows = ({ error }: Outcome): boolean => /^(2[123]|55000)/.test(erro
 
 const isRejection = ({ error }: Outcome): boolean => error !== undefined && error.code !== "XX000";
 
-/** Also a rename with pending deferred checks, and an operator of an index that the column's new type lacks. */
+/** Also a rename with pending deferred checks, and an operator or a literal that does not fit a column's new type. */
 const isUnsupported = (sql: string, { text }: Outcome): boolean =>
-  text === "0A000" || (text === "55006" && /rename|set schema/.test(sql)) || (text === "42883" && / type /.test(sql));
+  text === "0A000" ||
+  (text === "55006" && /rename|set schema/.test(sql)) ||
+  (/42883|22P02/.test(text) && / type /.test(sql));
 
 function difference(sql: string, theirs: Outcome, ours: Outcome): Error {
   const show = ({ text, error }: Outcome) => `${text} ${error?.message ?? ""}`;

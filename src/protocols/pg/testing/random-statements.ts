@@ -9,6 +9,7 @@ export interface ColumnShape {
   /** As `pg_type` names it. */
   readonly type: string;
   readonly isGenerated: boolean;
+  readonly isNotNull: boolean;
   /** If so, the values that an UPDATE to its default gets depend on the order of the rows. */
   readonly hasSequence: boolean;
 }
@@ -16,7 +17,8 @@ export interface ColumnShape {
 export interface TableShape {
   /** With its schema. */
   readonly name: string;
-  /** `parent` and `bound` are set for a partition, and `partitionKey` for a partitioned table. */
+  /** `parent` and `bound` are set for a partition, and `partitionKey` for a partitioned table. Both have a `root`. */
+  readonly root: string | null;
   readonly parent: string | null;
   readonly bound: string | null;
   readonly partitionKey: string | null;
@@ -236,7 +238,9 @@ export class StatementGenerator {
 
   #foreignKey(table: TableShape): string {
     // PostgreSQL cannot detach a partition that is both partitioned and referenced.
-    const parent = this.#random.pick(this.tables.filter((it) => it.parent === null || it.partitionKey === null));
+    const tables = this.tables.filter((it) => it.parent === null || it.partitionKey === null);
+    // Althing alters one partition at a time, so a key within a partitioned table can make ALTER TABLE fail.
+    const parent = this.#random.pick(tables.filter(({ root }) => root === null || root !== table.root)) ?? table;
     const keys = parent.indexes.filter(
       ({ isUnique, parts }) => isUnique && parts.every((part) => COLUMNS.includes(part)),
     );
