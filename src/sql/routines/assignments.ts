@@ -22,7 +22,7 @@ import { checkedIfNested } from "../values/value-size.ts";
 import { convert, converted, declaredFields, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
 import { type Evaluate, ExpressionSite, isPending, overSlots } from "./expressions.ts";
 import type { Frame, PlanScope } from "./frame.ts";
-import { type Guard, inSource } from "./nested-statements.ts";
+import { type Guard, inSource, whileUnchanged } from "./nested-statements.ts";
 import {
   boundVariable,
   fieldsOfRecord,
@@ -177,6 +177,7 @@ function partStore(typed: TypedBody, variable: Variable, path: SqlText): Store {
       binding,
       converted(binding, changed, { type: old.dataType, typmod: old.typmod }) ?? changed,
     );
+    if (!binding.isReusable) guards.push(whileUnchanged(frame));
     return { scope: frame.scope, guards, to: { type, typmod }, whole };
   };
   let known: PartPlan | undefined;

@@ -93,7 +93,7 @@ function cast(execution: SessionExecution, value: SqlValue, from: SqlType, to: V
     const { layout, prepare } = expressionPlanner(binding, [variable]);
     const e = variableOf(variable);
     compute = compileAsync(prepare(converted(binding, e, to) ?? throughText(binding, e, to)), layout);
-    conversions.set(catalog, known.set(key, compute));
+    if (binding.isReusable) conversions.set(catalog, known.set(key, compute));
   }
   return compute([value], new Runtime(execution));
 }

@@ -25,6 +25,7 @@ import type { RoutineCall, TriggerCall } from "../query/routine-call.ts";
 import { rowExpression } from "../query/row-expressions.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
+import { restrictedKeys } from "../state/setting-definitions.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import { as, nameOf, namesOf, optionNamed } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -256,6 +257,9 @@ function failed(frame: Frame, error: unknown): never {
   );
 }
 
+/** The right to set these is checked at each call, because it depends on the current user. */
+const privilegedKeys = ["role", "session_authorization", ...restrictedKeys];
+
 const derivedSettings = new WeakMap<SessionSettings, WeakMap<Routine, SessionSettings>>();
 
 /** Cached, because plans and environments are found by the identity of the settings. */
@@ -263,8 +267,7 @@ function settingsDuring(routine: Routine, before: SessionSettings): SessionSetti
   const known = derivedSettings.get(before) ?? new WeakMap<Routine, SessionSettings>();
   const during =
     known.get(routine) ?? routine.settings.reduce((settings, [name, value]) => settings.set(name, value, true), before);
-  // The right to assume a role is checked at each call.
-  if (!routine.settings.some(([name]) => /^(role|session_authorization)$/i.test(name)))
+  if (!routine.settings.some(([name]) => privilegedKeys.includes(name.toLowerCase())))
     derivedSettings.set(before, known.set(routine, during));
   return during;
 }

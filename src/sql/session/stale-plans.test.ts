@@ -61,3 +61,30 @@ test("the fast path leaves a prepared query to the regular path if it reads noth
   expect(await memory.until(session.executeDirect("q", () => [1]))).toMatchObject({ rows: [] });
   expect(await memory.until(session.executeDirect("q", () => [null]))).toBeUndefined();
 });
+
+test("the right to a function's SET clause is checked at each call", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create role clerk;
+    create function f() returns int language plpgsql set session_replication_role = replica as 'begin return 1; end';
+    create function trusted() returns int language plpgsql security definer as 'begin return f(); end'; set role clerk`);
+  expect(await session.run("select trusted()")).toEqual(["1"]);
+  expect(await session.rows("select trusted(), f()")).toMatch(/^42501 /);
+});
+
+test.each([
+  ["declare v late; begin select date '2024-01-15' into v; return v; end", /^2024-01-15$/, /^23514 /],
+  [
+    "declare a int[]; begin a[extract(month from '01/02/2024'::date)::int] := 7; return a; end",
+    /^\{7\}$/,
+    /^\[2:2]=\{7\}$/,
+  ],
+])("a literal that depends on settings is not shared between sessions: %s", async (body, first, second) => {
+  const server = new MemoryServer();
+  const [a, b] = [await server.connect(), await server.connect()];
+  await a.run(`create function earliest() returns date stable language sql as $$select '01/02/2024'::date$$;
+    create domain late as date check (value >= earliest());
+    create function f() returns text language plpgsql as $$${body}$$`);
+  expect(String(await a.run("select f()"))).toMatch(first);
+  await b.run("set datestyle = 'ISO, DMY'");
+  expect(String(await b.run("select f()"))).toMatch(second);
+});
