@@ -139,3 +139,30 @@ test("ATTACH compares checks with all the digits of their constants, unlike Post
     create table q (k int, x float8, constraint c check (x < '1.4')); set extra_float_digits = -15`);
   expect(await a.rows("alter table p attach partition q default")).toMatch(/^42804 .* different definition/);
 });
+
+test.each([
+  [
+    "ON COMMIT DELETE ROWS of a referenced partition",
+    `create temp table p (id int primary key) partition by list (id);
+     create temp table p1 partition of p default on commit delete rows; create temp table c (id int references p);
+     insert into p1 values (1); insert into c values (1)`,
+    /^0A000 unsupported ON COMMIT/,
+  ],
+  [
+    "a column that is generated only in the partition",
+    `create table c (k int, id int references t on delete set null) partition by list (k);
+     create table c1 (k int, id int generated always as (k) stored); alter table c attach partition c1 default`,
+    /^0A000 attaching a table whose column "id" is generated/,
+  ],
+  [
+    "a partition's own key, which uses another index",
+    `create table p (id int); create unique index a on p (id); create unique index b on p (id);
+     create table c (id int references p (id)) partition by list (id); alter table p add unique using index a;
+     create table c1 (id int references p (id)); alter table c attach partition c1 default;
+     drop index b cascade; insert into c values (9)`,
+    /^23503 /,
+  ],
+])("no orphan results from %s", async (_, sql, error) => {
+  const { a } = await setUp();
+  expect((await a.run(sql)).at(-1)).toMatch(error);
+});

@@ -1,5 +1,7 @@
 /** ON COMMIT of temporary tables, and DISCARD TEMP. Both are DDL statements of the session's transaction. */
 
+import type { Catalog } from "../catalog/catalog.ts";
+import { ancestorsOf } from "../catalog/partitions.ts";
 import { isTemporary, type Table } from "../catalog/relation.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import { runDdl } from "../ddl/run-ddl.ts";
@@ -24,7 +26,7 @@ export function runCommitActions(runner: DdlRunner, block: TransactionBlock): Pr
   const { session, setup, constraints } = runner;
   return changeTemporary({ session, setup, constraints }, block, async (ddl) => {
     const tables = ddl.change.catalog.tables().filter(needsAction);
-    for (const child of ddl.change.catalog.tables()) checkParentsKept(child, tables);
+    for (const child of ddl.change.catalog.tables()) checkParentsKept(ddl.change.catalog, child, tables);
     for (const table of tables) if (table.onCommit === "delete-rows") ddl.change.put(await withNewStorage(ddl, table));
     const objects = tables
       .filter(({ onCommit }) => onCommit === "drop")
@@ -34,9 +36,11 @@ export function runCommitActions(runner: DdlRunner, block: TransactionBlock): Pr
   });
 }
 
-function checkParentsKept(child: Table, emptied: readonly Table[]): void {
+function checkParentsKept(catalog: Catalog, child: Table, emptied: readonly Table[]): void {
   const parents = referencesOf(child).map(({ parent }) => parent);
-  const parent = emptied.find(({ oid, onCommit }) => onCommit === "delete-rows" && parents.includes(oid));
+  const isReferenced = (table: Table): boolean =>
+    [table, ...ancestorsOf(catalog, table)].some(({ oid }) => parents.includes(oid));
+  const parent = emptied.find((table) => table.onCommit === "delete-rows" && isReferenced(table));
   if (parent === undefined || child.onCommit === "delete-rows") return;
   throw new SqlError("0A000", "unsupported ON COMMIT and foreign key combination", {
     detail: `Table "${child.name}" references "${parent.name}", but they do not have the same ON COMMIT setting.`,

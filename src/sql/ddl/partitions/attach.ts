@@ -8,7 +8,7 @@ import { ancestorsOf, descendantsOf, leavesOf, partitionsOf } from "../../catalo
 import type { Constraint, Table } from "../../catalog/relation.ts";
 import { partitionConstraintText } from "../../definitions/partition-definitions.ts";
 import { referencesOf } from "../../dml/change-work.ts";
-import { hasState, SqlError } from "../../sql-error.ts";
+import { hasState, notSupported, SqlError } from "../../sql-error.ts";
 import { as, firstTarget } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import { addConstraint } from "../constraints.ts";
@@ -84,6 +84,9 @@ function checkColumns(ddl: DdlContext, parent: Table, child: Table): void {
       throw new SqlError("42804", `column "${name}" in child table must be marked NOT NULL`);
     if (generated !== undefined && own.generated === undefined)
       throw new SqlError("42804", `column "${name}" in child table must be a generated column`);
+    // The parent's foreign keys could not set it, and CASCADE could drop it from the partition alone.
+    if (generated === undefined && own.generated !== undefined)
+      throw notSupported(`attaching a table whose column "${name}" is generated, unlike the parent's`);
     if (
       generated !== undefined &&
       own.generated !== undefined &&

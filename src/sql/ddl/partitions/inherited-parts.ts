@@ -128,6 +128,7 @@ function existing(ddl: DdlContext, table: Table, copy: Constraint): Constraint |
           it.columns,
           it.parent,
           it.parentColumns,
+          it.parentIndex,
           it.match,
           it.onUpdate,
           it.onDelete,
