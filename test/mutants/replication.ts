@@ -98,7 +98,7 @@ export const replicationMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "survey/known-gaps",
     test: "src/fs/upkeep/upkeep.test.ts",
-    edits: [{ file: "src/fs/upkeep/upkeep.ts", find: "this.#options.fetcher.hasBacklog ? 0 : ", replace: "" }],
+    edits: [{ file: "src/fs/upkeep/upkeep.ts", find: "hasGaps ? 0 : ", replace: "" }],
     why: "blobs that a full disk has rejected count as copies",
   },
   {

@@ -105,7 +105,7 @@ export function classOfElement(
   return named === defaultClassOf(method, type) ? {} : { operatorClass: named.name };
 }
 
-/** Keys are compared as values of their type. For unique and partition keys, no class may prescribe another equality. */
+/** Keys are compared as values of their type. The class of a unique or partition key must have that equality. */
 export function checkOwnEquality({ operatorClass = "" }: Pick<IndexPart, "operatorClass">, type: SqlType): void {
   const { name } = baseTypeOf(type);
   const isOther =
