@@ -133,7 +133,7 @@ export class Authenticator {
     this.#options = options;
     const { access, signer, ports } = options;
     const verify = (token: string): Principal | undefined => this.#ofToken(token);
-    this.temporaryKeys = new TemporaryKeys({ access, signer, random: ports.random, verify });
+    this.temporaryKeys = new TemporaryKeys({ access, users: this.users, signer, random: ports.random, verify });
   }
 
   get admitsGuests(): boolean {

@@ -6,6 +6,8 @@
  *     audience keeps it from being accepted as a bearer token, and no other token is accepted in its place.
  * temporary-key/ends-with-issuer. It is invalid once it has expired, its issuer's access key or user is removed, or
  *     the key that signs tokens is rotated.
+ * temporary-key/current-role. A key of a role may do only what the role allows now, and only while its user may assume
+ *     the role.
  */
 import { toBase64 } from "../base/base64.ts";
 import { hexOf } from "../base/bytes.ts";
@@ -14,6 +16,7 @@ import type { Random } from "../ports/random.ts";
 import type { Authorizer } from "./authorizer.ts";
 import { atAddress, type Principal, type TokenOptions } from "./principal.ts";
 import type { TokenSigner } from "./token-signer.ts";
+import type { Role, Users } from "./users.ts";
 
 export interface TemporaryKey {
   readonly id: string;
@@ -28,10 +31,13 @@ export interface KeySession {
   readonly secret: string;
   /** The text of the session policy. */
   readonly policy: string | undefined;
+  /** The user can no longer assume the key's role. */
+  readonly hasLostRole: boolean;
 }
 
 export interface TemporaryKeysOptions {
   readonly access: Authorizer;
+  readonly users: Users | undefined;
   readonly signer: TokenSigner;
   readonly random: Random;
   /** Undefined: this cluster did not sign the token. */
@@ -41,7 +47,7 @@ export interface TemporaryKeysOptions {
 const ID_BYTES = 8;
 const SECRET_BYTES = 30;
 
-/** The policy follows it. */
+/** The policy follows it, and then a NUL and the name of the role, if there is one. JSON text has no NUL. */
 const audienceOf = (id: string): string => `s3 ${id}\0`;
 
 export class TemporaryKeys {
@@ -54,11 +60,17 @@ export class TemporaryKeys {
   /** Fails as `Authorizer.issueToken` does. */
   issue(
     issuer: Principal,
-    { ttlMs, permissions, policy = "" }: Pick<TokenOptions, "ttlMs" | "permissions"> & { policy?: string | undefined },
+    {
+      ttlMs,
+      role,
+      policy = "",
+    }: Pick<TokenOptions, "ttlMs"> & { role?: Role | undefined; policy?: string | undefined },
   ): TemporaryKey {
     const { access, random } = this.#options;
     const id = `ASIA${hexOf(random.bytes(ID_BYTES)).toUpperCase()}`;
-    const token = access.issueToken(issuer, { ttlMs, permissions, audience: audienceOf(id) + policy });
+    const permissions = role?.permissions.filter(({ resource }) => resource.type === "bucket");
+    const audience = audienceOf(id) + policy + (role === undefined ? "" : `\0${role.name}`);
+    const token = access.issueToken(issuer, { ttlMs, permissions, audience });
     const session = this.open(id, token, "");
     if (session?.principal.expiresAtMs !== undefined)
       return { id, secret: session.secret, token, expiresAtMs: session.principal.expiresAtMs };
@@ -66,6 +78,13 @@ export class TemporaryKeys {
       "CONFLICT",
       "Cannot issue temporary credentials: the key that signs them has changed; retry",
     );
+  }
+
+  /** Undefined: there is no such role, or the user neither has it nor is an administrator. */
+  assumableRole(user: string, name: string): Role | undefined {
+    const { users } = this.#options;
+    const { isAdmin = false, roles = [] } = users?.user(user) ?? {};
+    return isAdmin || roles.includes(name) ? users?.roles.role(name) : undefined;
   }
 
   /** Undefined: the token was not issued with this key id. */
@@ -76,11 +95,15 @@ export class TemporaryKeys {
     if (principal?.audience?.startsWith(audienceOf(id)) !== true) return undefined;
     const digest = signer.digest(`temporary key ${token}`);
     if (digest === undefined) return undefined;
-    const policy = principal.audience.slice(audienceOf(id).length);
+    const [policy, roleName] = principal.audience.slice(audienceOf(id).length).split("\0");
+    // temporary-key/current-role
+    const role = roleName === undefined ? undefined : this.assumableRole(principal.user, roleName);
+    const restrictions = role === undefined ? principal.restrictions : [...principal.restrictions, role.permissions];
     return {
-      principal: atAddress(principal, address),
+      principal: atAddress({ ...principal, restrictions }, address),
       secret: toBase64(digest.subarray(0, SECRET_BYTES)),
       policy: policy === "" ? undefined : policy,
+      hasLostRole: roleName !== undefined && role === undefined,
     };
   }
 }

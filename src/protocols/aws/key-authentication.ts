@@ -44,8 +44,8 @@ export function sessionOfKey(
   verify: (secret: string) => void,
 ): KeySession {
   const session = authenticator.temporaryKeys.open(id, token, attempt.address);
-  // temporary-key/ends-with-issuer
-  if (session !== undefined && authenticator.access.isAuthenticated(session.principal)) {
+  // temporary-key/ends-with-issuer, temporary-key/current-role
+  if (session !== undefined && !session.hasLostRole && authenticator.access.isAuthenticated(session.principal)) {
     authenticator.checkSignature({ id, secret: session.secret, user: session.principal.user }, attempt, verify);
     return session;
   }

@@ -119,6 +119,21 @@ test("sts/own-roles-only: neither a role nor a policy adds a permission", async 
   expect([await get(whole, B), await get(whole, `/${Bucket}`)]).toEqual(["ok", "AccessDenied"]);
 });
 
+test("temporary-key/current-role: what is revoked from a role, or with it, is revoked from its credentials", async () => {
+  await rig.users.roles.create({ name: "auditor", permissions: [on("", "read")] });
+  const cleo = await rig.addUser({ name: "cleo", isAdmin: false, permissions: [on("", "read")], roles: ["auditor"] });
+  const dora = await rig.addUser({ name: "dora", isAdmin: true, permissions: [], roles: [] });
+  const RoleArn = "arn:aws:iam:::role/auditor";
+  const Policy = JSON.stringify({ Statement: { Effect: "Allow", Action: "s3:GetObject", Resource: "*" } });
+  const [member, admin] = [await assume(cleo, { RoleArn, Policy }), await assume(dora, { RoleArn })];
+  await rig.users.roles.change("auditor", () => [on("b", "read")]);
+  for (const key of [member, admin]) expect([await get(key, A), await get(key, B)]).toEqual(["AccessDenied", "ok"]);
+  await rig.users.change("cleo", () => ({ roles: [] }));
+  expect([await get(member, B), await get(admin, B)]).toEqual(["ExpiredToken", "ok"]);
+  await rig.users.roles.remove("auditor");
+  expect(await get(admin, B)).toBe("ExpiredToken");
+});
+
 test("invalid requests get no credentials", async () => {
   const policy = (more: object) =>
     JSON.stringify({ Statement: { Effect: "Allow", Action: "*", Resource: "*", ...more } });

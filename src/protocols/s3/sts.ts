@@ -9,7 +9,7 @@ import { hash, randomUUID } from "node:crypto";
 import type { Authenticator } from "../../access/authenticator.ts";
 import { MalformedPolicy } from "../../access/policy/malformed-policy.ts";
 import { parsePolicy } from "../../access/policy/policy.ts";
-import type { Permission } from "../../access/principal.ts";
+import type { Role } from "../../access/users.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { whenCaughtUp } from "../aws/key-authentication.ts";
@@ -124,8 +124,8 @@ async function issue(
   const policy = given.get("Policy");
   if (policy !== undefined) checkPolicy(policy);
   const arn = given.get("RoleArn");
-  const permissions = arn === undefined ? undefined : await permissionsOf(authenticator, principal.user, arn);
-  const key = authenticator.temporaryKeys.issue(principal, { ttlMs: seconds * 1_000, permissions, policy });
+  const role = arn === undefined ? undefined : await roleOf(authenticator, principal.user, arn);
+  const key = authenticator.temporaryKeys.issue(principal, { ttlMs: seconds * 1_000, role, policy });
   const details = { role: arn, session: name, seconds };
   const event = { category: "permission", action: "temporary-key.issue", target: key.id, details } as const;
   access.record(principal, { ...event, outcome: "success" });
@@ -137,25 +137,19 @@ async function issue(
     field("Expiration", xmlTime(key.expiresAtMs)),
   );
   if (given.get("Action") !== "AssumeRole") return [credentials];
-  const role = arn?.slice(arn.indexOf("/") + 1) ?? principal.user;
-  const assumed = field("Arn", `arn:aws:sts::${ACCOUNT}:assumed-role/${role}/${name}`);
+  const assumed = field("Arn", `arn:aws:sts::${ACCOUNT}:assumed-role/${role?.name ?? principal.user}/${name}`);
   return [credentials, element("AssumedRoleUser", assumed, field("AssumedRoleId", `${key.id}:${name}`))];
 }
 
 /** sts/own-roles-only. Undefined: all that the user has. */
-async function permissionsOf(
-  { users }: Authenticator,
-  user: string,
-  arn: string,
-): Promise<readonly Permission[] | undefined> {
+async function roleOf({ users, temporaryKeys }: Authenticator, user: string, arn: string): Promise<Role | undefined> {
   const [, kind, name = ""] = /^arn:aws:iam::\d*:(role|user)\/(.+)$/.exec(arn) ?? [];
   if (kind === undefined)
     throw new StsError("ValidationError", `RoleArn must be arn:aws:iam:::role/NAME or arn:aws:iam:::user/${user}`);
   if (kind === "user" && name === user) return undefined;
   await users?.refresh(); // the role may have been granted or changed just now
-  const { isAdmin = false, roles = [] } = users?.user(user) ?? {};
-  const role = kind === "role" && (isAdmin || roles.includes(name)) ? users?.roles.role(name) : undefined;
-  if (role !== undefined) return role.permissions.filter(({ resource }) => resource.type === "bucket");
+  const role = kind === "role" ? temporaryKeys.assumableRole(user, name) : undefined;
+  if (role !== undefined) return role;
   const next = `'althing user show ${user}' prints the user's roles`;
   throw new StsError("AccessDenied", `User ${user} may not assume the ${kind} ${name.slice(0, 128)}: ${next}`);
 }
