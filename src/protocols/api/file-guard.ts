@@ -26,6 +26,7 @@ import {
   isBucketVisible,
   type Listing,
   type RequestContext,
+  testsTags,
 } from "../s3/permission.ts";
 import { s3CallerOf } from "../s3/s3-request.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
@@ -38,6 +39,8 @@ export type FileAccess = readonly [
     Omit<Listing, "prefix"> & {
       /** Needed only if the bucket has versions. */
       readonly ifVersioned?: boolean;
+      /** Needed only if the bucket's policy tests tags, which a copy or a rename takes along. */
+      readonly ifTagsMatter?: boolean;
     },
 ];
 
@@ -53,6 +56,7 @@ export const accessesOf: Accesses = {
   copy: ({ from, to }) => [
     ["s3:GetObject", from],
     ["s3:PutObject", to],
+    ["s3:PutObjectTagging", to, { ifTagsMatter: true }],
   ],
   rename: ({ from, to }) => {
     const isPrefix = from.endsWith("/") || to.endsWith("/");
@@ -62,6 +66,7 @@ export const accessesOf: Accesses = {
       ["s3:GetObject", from, { isPrefix }],
       ["s3:DeleteObject", from, { isPrefix }],
       ["s3:PutObject", to, { isPrefix }],
+      ["s3:PutObjectTagging", to, { isPrefix, ifTagsMatter: true }],
       ...(isPrefix ? [["s3:ListBucket", from] as const] : []),
       ...versions.map((action): FileAccess => [action, from, { isPrefix, ifVersioned: true }]),
     ];
@@ -242,7 +247,7 @@ type Sender = Omit<RequestContext, "caller" | "nowMs">;
 type Denial = (() => AlthingError) | undefined;
 
 /** Those of a rename. */
-const FEW_ACCESSES = 6;
+const FEW_ACCESSES = 7;
 
 /** Fails with NOT_FOUND if there is no such bucket. */
 export async function fileDenial(
@@ -256,12 +261,13 @@ export async function fileDenial(
   if (hasAllFiles(authorizer, principal)) return undefined;
   const context: RequestContext = { ...sender(), caller: s3CallerOf(authorizer, principal), nowMs: Date.now() };
   const decide = accesses.length > FEW_ACCESSES ? isAllowedInTurn : isAllowed; // s3-access/bounded-work
-  for (const [action, path, { isPrefix, versionId, ifVersioned, delimiter, maxKeys } = {}] of accesses) {
+  for (const [action, path, { isPrefix, versionId, ifVersioned, ifTagsMatter, delimiter, maxKeys } = {}] of accesses) {
     const { bucket, key } = bucketAndPrefix("use", path);
     const { on, permission } = s3Actions[action];
     const found = on === "service" ? undefined : await objects.bucket(bucket);
     const settings = found?.settings;
     if (ifVersioned === true && settings?.versioning === "never") continue;
+    if (ifTagsMatter === true && !testsTags(bucket, settings)) continue;
     const listing = permission === "list" ? { prefix: key, delimiter, maxKeys } : undefined;
     const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
     if (await decide(objects, context, access, settings)) {

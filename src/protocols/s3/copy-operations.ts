@@ -22,6 +22,7 @@ import { customerKeyOf, encryptionHeaders, markHeaders, namesKey, requestedKey }
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
+import { denied, isAllowed } from "./permission.ts";
 import { type S3Context, type S3Request, type S3Response, versionOf, xmlResponse } from "./s3-request.ts";
 
 /** A concurrent writer may change the source during a copy; after this many attempts the client gets the error. */
@@ -47,6 +48,21 @@ export function copySourceOf(headers: S3Request["headers"]): CopySource {
     key: path.slice(slash + 1),
     ...versionOf(new Map(new URLSearchParams(query))),
   };
+}
+
+/** The tags of the source need the same permissions as those in a header. Fails with AccessDenied. */
+async function checkCopiedTags(
+  { store }: S3Context,
+  request: S3Request,
+  settings: BucketSettings | undefined,
+  tags: ObjectAttributes["tags"],
+): Promise<void> {
+  if (Object.keys(tags).length === 0) return;
+  const { bucket, key, caller } = request;
+  const tagged = { ...request, declared: { ...request.declared, tags } };
+  for (const action of ["s3:PutObject", "s3:PutObjectTagging"] as const)
+    if (!(await isAllowed(store, tagged, { action, bucket, key, isOfUpload: true }, settings)))
+      throw denied(caller, action);
 }
 
 export async function copyObject(
@@ -89,6 +105,7 @@ export async function copyObject(
         tags: replacesTags ? given.tags : found.info.tags,
         ...(given.acl === undefined ? {} : { acl: given.acl }), // S3 never copies it
       };
+      if (!replacesTags) await checkCopiedTags(context, request, settings, replace.tags);
       const mark = found.info.encryption;
       if (!encryption.matches(mark, keys.target)) {
         const target = { bucket, key, lock, ...replace, ...writeConditions(headers) };

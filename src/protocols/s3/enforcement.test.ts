@@ -315,6 +315,48 @@ test("a copy through the file API is private, like one through S3", async () => 
   expect((await rawCall(rig.endpoint, { path: `/${bucket}/copy` })).status).toBe(403);
 });
 
+test("a copy cannot bring tags that its caller may not set", async () => {
+  const [bucket, Resource] = ["tagging", "arn:aws:s3:::tagging/*"];
+  const permissions = [
+    { actions: ["read", "write", "delete"], resource: { type: "bucket", name: bucket, prefix: "" } },
+  ] as const;
+  const key = await rig.addUser({ name: "tom", isAdmin: false, permissions });
+  await rig.store.createBucket(bucket, { owner: "" });
+  await send({ method: "PUT", path: `/${bucket}/a`, headers: { "x-amz-tagging": "public=yes" }, body: "a" });
+  const allow = { Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource };
+  const statusesWith = async (statement: object, calls: readonly RawCall[]): Promise<readonly number[]> => {
+    const Condition = { StringEquals: { "s3:ExistingObjectTag/public": "yes" } };
+    const Statement = [
+      { ...allow, Condition },
+      { ...allow, Effect: "Deny", ...statement },
+    ];
+    expect(await outcomeOf({ method: "PUT", path: `/${bucket}?policy`, body: JSON.stringify({ Statement }) })).toBe(
+      204,
+    );
+    return await Promise.all(calls.map(async (call) => (await send({ ...call, key })).status));
+  };
+  const copy = { method: "PUT", path: `/${bucket}/b`, headers: { "x-amz-copy-source": `${bucket}/a` } };
+  const untagged = { ...copy, headers: { ...copy.headers, "x-amz-tagging-directive": "REPLACE" } };
+  const body = Buffer.from(JSON.stringify({ from: `${bucket}/a`, to: `${bucket}/c` }));
+  const files = ["copy", "rename"].map((call) => ({ method: "POST", path: `/_althing/v1/files/${call}`, body }));
+  expect(await statusesWith({ Action: "s3:PutObjectTagging" }, [copy, untagged, ...files])).toEqual([
+    403, 200, 403, 403,
+  ]);
+  const Condition = { StringEquals: { "s3:RequestObjectTag/public": "yes" } };
+  expect(await statusesWith({ Action: "s3:PutObject", Condition }, [copy, untagged])).toEqual([403, 200]);
+});
+
+test("the ACL of an object does not outlive its revocation in a snapshot", async () => {
+  const bucket = "revoked";
+  await rig.store.createBucket(bucket, { owner: "" });
+  await send({ method: "PUT", path: `/${bucket}/a`, body: "a" });
+  await rig.store.setAttributes({ bucket, key: "a" }, { acl: "public-read" });
+  await rig.store.snapshots.create(bucket, "", "daily");
+  const statusOf = async (key: string): Promise<number> =>
+    (await rawCall(rig.endpoint, { path: `/${bucket}/${key}` })).status;
+  expect([await statusOf("a"), await statusOf(".snapshot/daily/a")]).toEqual([200, 403]);
+});
+
 test("s3-access/null-version: versionId=null evades no Deny in a bucket without versions", async () => {
   const permissions = [
     { actions: ["read", "write", "delete"], resource: { type: "bucket", name: "denying", prefix: "" } },

@@ -26,6 +26,7 @@ import { withinMatchLimit } from "../../access/policy/wildcards.ts";
 import { DAY_MS } from "../../fs/objects/lifecycle-rules.ts";
 import type { BucketSettings, ObjectInfo, ObjectStore } from "../../fs/objects/object-store.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
+import { S3Error } from "../aws/s3-error.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
 import { areAclsDisabled, isBlocked } from "./access-settings.ts";
 import { aclGrants } from "./acl.ts";
@@ -102,12 +103,24 @@ export function isAllowed(
     const [of, needed] = acl;
     const grantee = { user, ignoresPublic: isBlocked(settings, "IgnorePublicAcls") }; // s3-public/ignored-when-used
     if (of === "bucket") return aclGrants(settings?.documents["acl"], needed, grantee);
+    if (pathsOutsideSnapshots(key).length > 0) return false; // an ACL in a snapshot could not be revoked
     return access.isPrefix !== true && infoOf(store, access).then((info) => aclGrants(info?.acl, needed, grantee));
   };
   if (policy?.keys.has("s3:existingobjecttag/KEY") !== true || s3Actions[action].on !== "object")
     return decide(undefined);
   // The objects below a prefix may have any tags, so a `Deny` may apply to one of them.
   return access.isPrefix !== true && infoOf(store, access).then((info) => decide(info?.tags));
+}
+
+/** Records the denial, and returns its error. */
+export function denied(caller: S3Caller, action: S3Action): S3Error {
+  const { principal, access } = caller;
+  access.record(principal, { category: "access", action, outcome: "denied" });
+  if (caller.type !== "user") return new S3Error("AccessDenied");
+  const name = principal.user;
+  const policies = caller.session === undefined ? "the bucket policy" : "the bucket policy, role or session policy";
+  const next = `'althing user show ${name}' prints the user's permissions; ${policies} may deny more`;
+  return new S3Error("AccessDenied", `User ${name} may not ${s3Actions[action].permission} here (${action}): ${next}`);
 }
 
 /** Whether the caller's own permissions cover the access. Unlike a policy or an ACL, they outlive a bucket. */
@@ -167,6 +180,12 @@ export function testsDeclaredValues(bucket: string, settings: BucketSettings | u
   const text = settings?.documents["policy"];
   if (text === undefined) return false;
   return [...policyOf(text, bucket).keys].some((key) => /^s3:(requestobjecttag|object-lock)/.test(key));
+}
+
+/** Whether the policy has a condition on the tags of objects. */
+export function testsTags(bucket: string, settings: BucketSettings | undefined): boolean {
+  const text = settings?.documents["policy"];
+  return text !== undefined && [...policyOf(text, bucket).keys].some((key) => key.includes("objecttag"));
 }
 
 /** Whether a list of buckets shows this one to the caller. */

@@ -48,6 +48,7 @@ import { bypassesGovernance } from "./lock-operations.ts";
 import { operationOf, type S3Operation } from "./operations.ts";
 import {
   type Access,
+  denied,
   hasOwnPermission,
   isAllowed,
   isAllowedInTurn,
@@ -372,16 +373,6 @@ function checkOwner(bucket: BucketInfo | undefined, expected: string | undefined
 function runnerOf({ name, run }: S3Operation): NonNullable<S3Operation["run"]> {
   if (run === undefined) throw new S3Error("NotImplemented", `${name} is not supported`);
   return run;
-}
-
-function denied(caller: S3Caller, action: S3Action): S3Error {
-  const { principal, access } = caller;
-  access.record(principal, { category: "access", action, outcome: "denied" });
-  if (caller.type !== "user") return new S3Error("AccessDenied");
-  const name = principal.user;
-  const policies = caller.session === undefined ? "the bucket policy" : "the bucket policy, role or session policy";
-  const next = `'althing user show ${name}' prints the user's permissions; ${policies} may deny more`;
-  return new S3Error("AccessDenied", `User ${name} may not ${s3Actions[action].permission} here (${action}): ${next}`);
 }
 
 const NO_HEADERS: Readonly<Record<string, string>> = {};
