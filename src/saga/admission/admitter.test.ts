@@ -112,6 +112,27 @@ it("saga-key/in-order: concurrent starts of one process keep the order of their 
   expect(await order()).toBe(ids.join(" "));
 });
 
+it("a key's waiters are admitted after a deployment has removed its concurrency", async () => {
+  const rig = new SagaRig();
+  const begun: string[] = [];
+  const work = saga("work", async (ctx) => {
+    await ctx.step("begin", () => void begun.push(ctx.run));
+    await ctx.signal("end");
+  });
+  const deploy = (perKey: NonNullable<QueueOptions["perKey"]>) =>
+    rig.engine([work], { queues: { q: { concurrency: 10, perKey } } });
+  const old = await deploy({ concurrency: 1 });
+  await rig.until(old.start(work, undefined, { id: "a", queue: "q", key: "k" }));
+  await rig.clock.advance(3_000);
+  old.kill();
+  const engine = await deploy({ rate: { count: 100, perMs: 60_000 } });
+  for (const id of "bcd") {
+    await rig.until(engine.start(work, undefined, { id, queue: "q", key: "k" }));
+    await rig.clock.advance(3_000);
+  }
+  expect(begun.join("")).toBe("abcd");
+});
+
 it("a deadline counts from the start time", async () => {
   const rig = new SagaRig();
   const quick = saga("quick", { deadlineMs: 1_000 }, (ctx) => ctx.sleep(100).then(() => 1));

@@ -98,7 +98,11 @@ export async function serveKey(rows: SharedRows, keyId: string, service: KeyServ
   // One read. Slots sort first, then `next` and `rate`, then the waiters.
   const found = await scanKeys(rows, prefix, (concurrency === undefined ? count : limit + Math.min(limit, count)) + 3);
   const active = found.filter((rest) => rest.startsWith("active/"));
-  const waiting = found.filter((rest) => rest.startsWith("waiter/"));
+  // Slots can remain from a limit that was removed, and take the place of waiters in that read.
+  const waiting =
+    concurrency === undefined && active.length > 0
+      ? (await scanKeys(rows, `${prefix}waiter/`, count + 1)).map((rest) => `waiter/${rest}`)
+      : found.filter((rest) => rest.startsWith("waiter/"));
   const onCorrupt = (): void => service.onCorrupt("the rate of a key");
   const window = rate && (await RateWindow.read(rows, `${prefix}rate`, rate, nowMs, onCorrupt));
   const slots = Math.max(0, limit - active.length); // saga-key/concurrency
