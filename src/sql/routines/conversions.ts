@@ -62,8 +62,14 @@ function throughText(binding: Binding, e: Expression, { type, typmod }: ValueTyp
   return result;
 }
 
+interface Conversion {
+  readonly compute: AsyncCompute;
+  /** Set if a constant in it depends on the settings or on the start of the transaction. */
+  readonly onlyFor: { readonly values: unknown; readonly startedAt: unknown } | undefined;
+}
+
 /** By catalog version, and by the two types and the typmod. */
-const conversions = new WeakMap<object, Map<string, AsyncCompute>>();
+const conversions = new WeakMap<object, Map<string, Conversion>>();
 
 export function convert(
   execution: SessionExecution,
@@ -82,9 +88,12 @@ export function convert(
 
 function cast(execution: SessionExecution, value: SqlValue, from: SqlType, to: ValueType): MaybePromise<SqlValue> {
   const { catalog, owner, block } = execution;
-  const known = conversions.get(catalog) ?? new Map<string, AsyncCompute>();
+  const known = conversions.get(catalog) ?? new Map<string, Conversion>();
   const key = `${from.oid} ${to.type.oid} ${to.typmod}`;
-  let compute = known.get(key);
+  const [{ values }, { startedAt }] = [owner.settings, block];
+  const { onlyFor, compute: cached } = known.get(key) ?? {};
+  let compute =
+    onlyFor === undefined || (onlyFor.values === values && onlyFor.startedAt === startedAt) ? cached : undefined;
   if (compute === undefined) {
     // The session creates every execution with a version.
     const context = owner.runner.setup.context(block, catalog as Parameters<typeof owner.runner.setup.context>[1], []);
@@ -93,7 +102,10 @@ function cast(execution: SessionExecution, value: SqlValue, from: SqlType, to: V
     const { layout, prepare } = expressionPlanner(binding, [variable]);
     const e = variableOf(variable);
     compute = compileAsync(prepare(converted(binding, e, to) ?? throughText(binding, e, to)), layout);
-    if (binding.isReusable) conversions.set(catalog, known.set(key, compute));
+    conversions.set(
+      catalog,
+      known.set(key, { compute, onlyFor: binding.isReusable ? undefined : { values, startedAt } }),
+    );
   }
   return compute([value], new Runtime(execution));
 }

@@ -38,10 +38,11 @@ export function runCommitActions(runner: DdlRunner, block: TransactionBlock): Pr
 
 function checkParentsKept(catalog: Catalog, child: Table, emptied: readonly Table[]): void {
   const parents = referencesOf(child).map(({ parent }) => parent);
+  if (parents.length === 0 || child.onCommit === "delete-rows") return;
   const isReferenced = (table: Table): boolean =>
     [table, ...ancestorsOf(catalog, table)].some(({ oid }) => parents.includes(oid));
   const parent = emptied.find((table) => table.onCommit === "delete-rows" && isReferenced(table));
-  if (parent === undefined || child.onCommit === "delete-rows") return;
+  if (parent === undefined) return;
   throw new SqlError("0A000", "unsupported ON COMMIT and foreign key combination", {
     detail: `Table "${child.name}" references "${parent.name}", but they do not have the same ON COMMIT setting.`,
   });
