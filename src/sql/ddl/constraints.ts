@@ -20,7 +20,7 @@ import {
 import { referencesOf } from "../dml/change-work.ts";
 import { findCast } from "../functions/casts.ts";
 import { requireOnColumns } from "../query/bind/privileges.ts";
-import { notSupported } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { namesOf } from "../syntax/node-tag.ts";
 import { hasDomainParts } from "../values/domain-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -165,6 +165,8 @@ async function adoptIndex(
   node: ConstraintNode,
   type: "primary-key" | "unique",
 ): Promise<ConstraintResult> {
+  if (table.partitioning !== undefined)
+    throw new SqlError("0A000", "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables");
   const found = table.indexes.find(({ name }) => name === node.indexname);
   if (found === undefined) throw ddl.error("42704", `index "${node.indexname ?? ""}" does not exist`, node.location);
   if (table.constraints.some((constraint) => "index" in constraint && constraint.index === found.oid))

@@ -78,7 +78,7 @@ export class LikeTable {
     const model = change.catalog.relationOf(old.sequence ?? 0);
     if (identity === undefined || model?.kind !== "sequence" || !this.#includes("identity"))
       return { column, sequence: undefined };
-    const { restartAt: _, comment: __, ...numbers } = model;
+    const { restartAt: _, comment: __, acl: ___, ...numbers } = model;
     const sequence: Sequence = {
       ...numbers,
       oid: change.newOid(),
@@ -117,7 +117,8 @@ export class LikeTable {
     if (table.constraints.some(({ name }) => name === check.name))
       throw new SqlError("42710", `constraint "${check.name}" for relation "${table.name}" already exists`);
     const expression = withoutTable(this.columns, check.expression);
-    const copy = { ...this.#withComment(check), expression, oid: this.#ddl.change.newOid(), isValidated: true };
+    const own = standalone(this.#withComment(check));
+    const copy = { ...own, expression, oid: this.#ddl.change.newOid(), isValidated: true };
     return { ...table, constraints: [...table.constraints, copy] };
   }
 

@@ -238,7 +238,12 @@ function constraintDependencies(table: Table, constraint: Constraint, context: P
     ];
   }
   const index = table.indexes.find(({ oid }) => oid === constraint.index);
-  return index === undefined ? [] : indexDependencies(table, index, context);
+  if (index === undefined) return [];
+  // The index can be part of a parent's index that has no constraint.
+  return [
+    ...indexDependencies(table, index, context),
+    ...(constraint.inheritedFrom === undefined ? ofParent(index) : []),
+  ];
 }
 
 export const constraintKind: ObjectKind<{ readonly oid: Oid; readonly table: Table; readonly constraint: Constraint }> =

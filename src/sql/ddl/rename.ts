@@ -72,6 +72,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       if ("partitionOf" in table) throw ddl.error("42P16", `cannot rename inherited column "${subname}"`);
       if (below.length > 0 && range?.inh !== true)
         throw ddl.error("42P16", `inherited column "${subname}" must be renamed in child tables too`);
+      for (const each of below) ddl.authority.requireOwner(each);
       for (const each of [table, ...below]) {
         if (each.kind === "table") await change.lockTable(each.rows);
         putWithViews(ddl, renameColumn(ddl, each, subname, name));
@@ -126,6 +127,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
 function renameInheritedCheck(ddl: DdlContext, table: Table, check: Constraint, name: string): void {
   if (check.inheritedFrom !== undefined) throw ddl.error("42P16", `cannot rename inherited constraint "${check.name}"`);
   for (const child of descendantsOf(ddl.change.catalog, table)) {
+    ddl.authority.requireOwner(child);
     checkConstraintName(ddl, child, name);
     ddl.change.put({
       ...child,

@@ -316,6 +316,7 @@ function arbitersOf(
     const index = unique.find(
       ({ oid }) => constraint !== undefined && "index" in constraint && constraint.index === oid,
     );
+    if (index?.isIncomplete === true) throw noArbiter();
     if (index !== undefined) return [index];
     if (constraint !== undefined)
       throw new SqlError("42809", "constraint in ON CONFLICT clause has no associated index");
@@ -326,5 +327,8 @@ function arbitersOf(
     unique.filter(isKey).filter(({ state, isIncomplete }) => state === "public" && isIncomplete !== true),
   );
   if (found.length > 0) return found;
-  throw new SqlError("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification");
+  throw noArbiter();
 }
+
+const noArbiter = (): SqlError =>
+  new SqlError("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification");

@@ -166,3 +166,26 @@ test.each([
   const { a } = await setUp();
   expect((await a.run(sql)).at(-1)).toMatch(error);
 });
+
+test.each([
+  `create table top (a int) partition by list (a); create trigger g before insert on top for each row execute function g();
+   alter table top attach partition p default`,
+  "create table top (a int) partition by list (f(a)); alter table top attach partition p default",
+  "alter table p rename a to b",
+  "alter table p rename constraint k to l",
+])("partition/owners-consent: the owner of the parent alone cannot run %s", async (sql) => {
+  const { a } = await setUp();
+  const schema = `create role eve; grant create on schema public to eve; set role eve;
+    create table p (a int constraint k check (a > 0)) partition by list (a);
+    create function f(int) returns int immutable language sql as 'select $1';
+    create function g() returns trigger language plpgsql as 'begin return new; end';
+    reset role; create table foreign_part partition of p default; set role eve`;
+  expect(await a.rows(schema)).toEqual([]);
+  expect((await a.run(sql)).at(-1)).toMatch(/^42501 must be owner of table foreign_part/);
+});
+
+test("a partition cannot drop a key whose index is a part of the parent's", async () => {
+  const { a } = await setUp();
+  await a.run("alter table low add constraint own unique (id, n); create unique index whole on t (id, n)");
+  expect(await a.rows("alter table low drop constraint own")).toMatch(/^2BP01 .* because index whole requires it/);
+});

@@ -50,6 +50,13 @@ async function attach(ddl: DdlContext, parent: Table, child: Table, { bound: spe
     throw new SqlError("42P07", "circular inheritance not allowed", {
       detail: `"${parent.name}" is already a child of "${child.name}".`,
     });
+  // partition/owners-consent: the writers of every partition below would run the parent's triggers and key expressions.
+  const keys = [parent, ...ancestorsOf(ddl.change.catalog, parent)].flatMap((it) => it.partitioning?.key ?? []);
+  if (
+    keys.some(({ expression }) => expression !== undefined) ||
+    (parent.triggers ?? []).some(({ level }) => level === "ROW")
+  )
+    for (const below of descendantsOf(ddl.change.catalog, child)) ddl.authority.requireOwner(below);
   const partition = await asPartition(ddl, parent, child, { spec, verb: "attach" });
   checkColumns(ddl, parent, child);
   for (const { type, name } of parent.constraints) {

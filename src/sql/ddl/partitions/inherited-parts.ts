@@ -162,8 +162,9 @@ function shapeOf({ table, index }: TableIndex): string {
     collation,
     operatorClass,
   ]);
-  const { method, isUnique, isDeferrable, nullsAreEqual, included, state } = index;
-  return JSON.stringify([key, method, isUnique, isDeferrable, nullsAreEqual, namesOfColumns(table, included), state]);
+  const { method, isUnique, isDeferrable, nullsAreEqual, included, state, exclusionOperators } = index;
+  const kind = [method, isUnique, isDeferrable, nullsAreEqual, exclusionOperators];
+  return JSON.stringify([key, kind, namesOfColumns(table, included), state]);
 }
 
 function isSameIndex(ddl: DdlContext, parent: TableIndex, child: TableIndex): boolean {
