@@ -269,7 +269,15 @@ export async function fileDenial(
     if (ifVersioned === true && settings?.versioning === "never") continue;
     if (ifTagsMatter === true && !testsTags(bucket, settings)) continue;
     const listing = permission === "list" ? { prefix: key, delimiter, maxKeys } : undefined;
-    const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
+    const access = {
+      action,
+      bucket,
+      key: on === "object" ? key : "",
+      versionId,
+      isPrefix,
+      listing,
+      isOfUpload: ifTagsMatter === true,
+    };
     if (await decide(objects, context, access, settings)) {
       if (found !== undefined && !hasOwnPermission(context.caller, access)) onAdmitted?.(found);
       continue;

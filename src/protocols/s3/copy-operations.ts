@@ -76,7 +76,8 @@ export async function copyObject(
   const replacesTags = directive(headers, "x-amz-tagging-directive");
   const keys = { source: customerKeyOf(request, "source"), target: requestedKey(request, settings) };
   const isChange = replaces || replacesTags || namesKey(headers) || keys.source !== undefined;
-  if (source.bucket === bucket && source.key === key && source.versionId === undefined && !isChange) {
+  const isSelf = source.bucket === bucket && source.key === key && source.versionId === undefined;
+  if (isSelf && !isChange) {
     throw new S3Error(
       "InvalidRequest",
       "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata",
@@ -105,7 +106,7 @@ export async function copyObject(
         tags: replacesTags ? given.tags : found.info.tags,
         ...(given.acl === undefined ? {} : { acl: given.acl }), // S3 never copies it
       };
-      if (!replacesTags) await checkCopiedTags(context, request, settings, replace.tags);
+      if (!replacesTags && !isSelf) await checkCopiedTags(context, request, settings, replace.tags);
       const mark = found.info.encryption;
       if (!encryption.matches(mark, keys.target)) {
         const target = { bucket, key, lock, ...replace, ...writeConditions(headers) };

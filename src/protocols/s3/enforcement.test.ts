@@ -342,6 +342,8 @@ test("a copy cannot bring tags that its caller may not set", async () => {
   expect(await statusesWith({ Action: "s3:PutObjectTagging" }, [copy, untagged, ...files])).toEqual([
     403, 200, 403, 403,
   ]);
+  const self = { ...copy, path: `/${bucket}/a`, headers: { ...copy.headers, "x-amz-metadata-directive": "REPLACE" } };
+  expect(await statusesWith({ Action: "s3:PutObjectTagging" }, [self])).toEqual([200]);
   const Condition = { StringEquals: { "s3:RequestObjectTag/public": "yes" } };
   expect(await statusesWith({ Action: "s3:PutObject", Condition }, [copy, untagged])).toEqual([403, 200]);
 });

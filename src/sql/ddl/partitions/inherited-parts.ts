@@ -6,7 +6,8 @@
  *     that is marked incomplete. A matching one that the partition already has serves as the copy.
  * partition/owners-consent. Only the owner of a partition can give it a constraint or an index that evaluates
  *     expressions, or rebuild such an index through the parent. The build runs as that owner
- *     (session-roles/owners-code), and the owner of the parent may have written the functions.
+ *     (session-roles/owners-code), and the owner of the parent may have written the functions. The same holds for
+ *     attaching it, or a table above it, below row triggers or key expressions.
  */
 import type { RangeVar } from "@pgsql/types";
 import { assert } from "../../../base/assert.ts";
