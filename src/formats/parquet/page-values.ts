@@ -49,8 +49,11 @@ function physicalDecoder(encoding: string, input: Cursor, { leaf, charge }: Page
     };
   const eachBytes = (next: () => Uint8Array): ValueDecoder => each(isText ? () => textOf(next()) : next);
   if (physical === "BOOLEAN" && encoding === "PLAIN") {
-    let bit = 8 * input.at;
-    return each(() => ((input.view.getUint8(Math.floor(bit / 8)) >> (bit++ % 8)) & 1) === 1);
+    let [byte, bit] = [0, 0];
+    return each(() => {
+      if (bit % 8 === 0) byte = input.byte();
+      return ((byte >> (bit++ % 8)) & 1) === 1;
+    });
   }
   if (physical === "BOOLEAN" && encoding === "RLE") {
     input.skip(4);
