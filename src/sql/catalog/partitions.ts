@@ -6,7 +6,7 @@
  */
 import { compareBytes, concatBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
-import { encodeKey, type KeyColumn } from "../values/key-codec.ts";
+import { afterColumns, encodeKey, type KeyColumn } from "../values/key-codec.ts";
 import { partitionHash } from "../values/partition-hash.ts";
 import { decodeConstant } from "../values/row-codec.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
@@ -112,9 +112,6 @@ export interface TypedValue {
   readonly type: SqlType;
 }
 
-/** Sorts after the encoding of every further column, but before `ff 00`, with which a longer bytea can continue. */
-const AFTER_ALL = Uint8Array.of(0xff);
-
 export class PartitionMap {
   readonly strategy: Partitioning["strategy"];
   readonly keyTypes: readonly SqlType[];
@@ -164,7 +161,7 @@ export class PartitionMap {
   intervalOf({ from, to }: Readonly<Record<"from" | "to", readonly RangeDatum[]>>): KeyInterval {
     const keyOf = (datums: readonly RangeDatum[]): Uint8Array => {
       const key = this.#encode(datums.flatMap((it, i) => (typeof it === "string" ? [] : [this.decode(it.value, i)])));
-      return datums.includes("maxvalue") ? concatBytes([key, AFTER_ALL]) : key;
+      return datums.includes("maxvalue") ? afterColumns(key) : key;
     };
     return { from: keyOf(from), to: keyOf(to) };
   }
@@ -217,7 +214,7 @@ export class PartitionMap {
       prefix.map(({ type }) => ascending(type)),
       this.#types,
     );
-    return isAfter ? concatBytes([key, AFTER_ALL]) : key;
+    return isAfter ? afterColumns(key) : key;
   }
 }
 

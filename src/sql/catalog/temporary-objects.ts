@@ -144,7 +144,7 @@ function compositesIn(object: CatalogChange, { types }: Catalog): readonly Compo
   return [...parts].filter((part): part is CompositeType => part.kind === "composite");
 }
 
-/** Stored fields are read by position. Attributes may have been renamed or appended; only a drop moves one forward. */
+/** Stored fields are read by position. Attributes may have been renamed or appended; only a drop lowers a position. */
 function keepsLayout(old: CompositeType, { types }: Catalog): boolean {
   const { fields = [] } = (types.byOid(old.oid) ?? {}) as Partial<CompositeType>;
   const positions = new Map(fields.map(({ name }, at) => [name, at]));

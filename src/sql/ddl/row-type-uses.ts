@@ -42,7 +42,7 @@ export function checkRowTypeUnused(
 /** `p IS NULL` and `p::text` change when the type of `p` gets a field, but `(p).a` with a scalar `a` does not. */
 function isIndexedWhole({ plan }: DdlContext, table: Table, { number }: Column): boolean {
   const planned = (it: StoredExpression) => planStoredExpression(plan, table, it, { clause: "UPDATE" });
-  return table.indexes.flatMap(expressionsOf).some((it) => planned(it).wholeColumns.includes(number));
+  return table.indexes.flatMap(expressionsOf).some((it) => planned(it).wholeColumns().includes(number));
 }
 
 /**

@@ -11,7 +11,7 @@
  * adjacent ones do, and one of these is new. This needs all new entries to be checked against the same state, so a
  * deferred check is never done early.
  */
-import { compareBytes, concatBytes, equalBytes } from "../../base/bytes.ts";
+import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import { keyName } from "../../txn/key-name.ts";
 import { type ExclusionEntry, ExclusionLayout } from "../catalog/exclusion-entries.ts";
@@ -21,6 +21,7 @@ import { concurrentUpdate } from "../sql-error.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { StoredRow } from "../storage/statement-reads.ts";
+import { afterColumns } from "../values/key-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import type { ChangeWork } from "./change-work.ts";
@@ -82,11 +83,7 @@ function conflictOf(
   return isConflict ? { own, other } : undefined;
 }
 
-/** No further column begins with `ff`, but a longer bytea, which is another group, can continue with it. */
-const entriesOf = (group: Uint8Array): KeyRange => ({
-  from: successor(group),
-  to: concatBytes([group, Uint8Array.of(0xff)]),
-});
+const entriesOf = (group: Uint8Array): KeyRange => ({ from: successor(group), to: afterColumns(group) });
 
 /** `isStored`: the entries are in the index. Otherwise one with the same key belongs to another row. */
 async function amongNeighbors(

@@ -261,8 +261,8 @@ export interface RowExpression {
 export interface TableExpression extends RowExpression {
   /** Numbers of the columns that it reads. */
   readonly columns: readonly number[];
-  /** Those of `columns` from which it takes more than scalar fields. */
-  readonly wholeColumns: readonly number[];
+  /** Returns the columns that it reads other than by selecting a scalar field. Only DDL needs them. */
+  readonly wholeColumns: () => readonly number[];
   readonly isImmutable: boolean;
   /** The value may differ for each row. `now()` is neither volatile nor immutable. */
   readonly isVolatile: boolean;

@@ -44,7 +44,7 @@ function planOverTable(binding: Binding, table: Table, node: Node, use: TableExp
   return {
     ...rowExpression(binding, expression, variables),
     columns: numbersOf(variablesIn(expression)),
-    wholeColumns: numbersOf(new Set(wholeVariablesOf(expression))),
+    wholeColumns: () => numbersOf(new Set(wholeVariablesOf(expression))),
     isImmutable,
     isVolatile: isVolatile(expression),
     volatileRoutines: volatileRoutinesOf(expression),

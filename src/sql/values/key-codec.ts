@@ -19,7 +19,7 @@
  * Source  the tuple layer of FoundationDB (specification "tuple.md") for integers, zero bytes in text, and
  *         floating-point numbers.
  */
-import { ByteWriter, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
+import { ByteWriter, concatBytes, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { intervalMicros, withoutPadding } from "./comparison.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import type { Numeric } from "./numeric.ts";
@@ -357,3 +357,9 @@ function writeNode(out: ByteWriter, node: JsonNode): void {
     }
   }
 }
+
+/**
+ * The exclusive end of the keys whose first columns equal those of `prefix`. The key of the bytea `61` is `61 00`, and
+ * that of `61 00` is `61 00 ff 00`. No following column begins with `ff`, so the range ends there.
+ */
+export const afterColumns = (prefix: Uint8Array): Uint8Array => concatBytes([prefix, Uint8Array.of(0xff)]);

@@ -13,7 +13,7 @@ import type { StoredIndex } from "../../catalog/relation.ts";
 import { keyColumnsOf } from "../../catalog/table-entries.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
-import { encodeKey, type KeyColumn } from "../../values/key-codec.ts";
+import { afterColumns, encodeKey, type KeyColumn } from "../../values/key-codec.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
@@ -342,13 +342,10 @@ export function entriesOf(prefix: Uint8Array): KeyRange {
   return { from: successor(prefix), to: prefixRange(prefix).to };
 }
 
-/**
- * The range of keys with this prefix, whose last column is `last`. The key of the bytea `61` is `61 00`, and that of
- * `61 00` is `61 00 ff 00`. No following column begins with ff, so the range ends there.
- */
+/** The range of keys with this prefix, whose last column is `last`. */
 function keysWith(prefix: Uint8Array, last: KeyColumn | undefined): KeyRange {
   if (last?.type.representation !== "bytes") return prefixRange(prefix);
-  return { from: prefix, to: concatBytes([prefix, Uint8Array.of(0xff)]) };
+  return { from: prefix, to: afterColumns(prefix) };
 }
 
 /** The key ranges of a span, in key order. */
