@@ -294,13 +294,14 @@ function printStartCommands(
     readonly blobDirs: readonly string[];
   },
 ): void {
-  const { id, address, clientUrls } = recovered.member;
+  const { id, name, address, clientUrls } = recovered.member;
   const listen = clientUrls[0]?.replace(/^https?:\/\//, "");
   const isOpen = [address, ...(listen === undefined ? [] : [listen])].some(
     (one) => !isLoopback(parseAddress(one).host),
   );
   const flags = [
     `--id ${id}`,
+    ...(name === `node-${id}` ? [] : [`--name ${shellWord(name)}`]),
     `--cluster ${shellWord(cluster)}`,
     `--dir ${shellWord(to)}`,
     ...(blobDirs.length === 0 ? [] : [`--blob-dirs ${shellWord(blobDirs.join(","))}`]),
