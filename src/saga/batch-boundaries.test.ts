@@ -216,6 +216,17 @@ it("a deletion of old runs that another one overtakes does not delete a new run 
   expect(await rig.until(journal.views(["a"]))).toMatchObject([{ seed: "new", status: "running" }]);
 });
 
+it("a run whose long result has been purged no longer exists", async () => {
+  const rig = new SagaRig("database");
+  const journal = rig.openJournal();
+  await rig.until(journal.join("w"));
+  const status = { status: "completed", data: JSON.stringify("x".repeat(2 ** 22)), note: undefined } as const;
+  await rig.until(journal.write("w", [change("a", { header: headerOf("a"), status, endedMs: 1, releases: true })]));
+  await rig.until(journal.purge(9, 1));
+  expect(await rig.until(journal.views(["a"], true))).toMatchObject([{ status: "completed" }]);
+  expect(await rig.until(journal.views(["a"]))).toEqual([undefined]);
+});
+
 /** A journal whose first transaction begins after `meanwhile`. */
 function beforeTransaction({ cluster }: SagaRig, meanwhile: () => Promise<void>): Journal {
   let waited: Promise<void> | undefined;

@@ -204,8 +204,9 @@ export class Results {
     const ended = views.filter((view) => view?.status === "completed" || view?.status === "aborted");
     const omitted = ended.flatMap((view) => (view === undefined || view.data !== undefined ? [] : [view.id]));
     if (omitted.length === 0) return views;
-    const full = new Map((await journal.views(omitted)).map((view) => [view?.id, view]));
-    return views.map((view) => full.get(view?.id) ?? view);
+    // A run can be purged between the two reads.
+    const full = new Map((await journal.views(omitted)).map((view, index) => [omitted[index], view]));
+    return views.map((view) => (full.has(view?.id) ? full.get(view?.id) : view));
   }
 
   async #poll(due: readonly Awaited[]): Promise<void> {

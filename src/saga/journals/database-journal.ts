@@ -78,6 +78,7 @@ import {
   becomesFree,
   CLAIMED_CHARS_MAX,
   endedError,
+  hasEnded,
   isClaimable,
   isServedList,
   PAYLOAD_CHARS_MAX,
@@ -567,7 +568,10 @@ export class DatabaseJournal implements Journal {
         const { header, state } = run;
         const { id } = header;
         const input = await fullValue(id, "input", header.input);
-        return { ...header, ...state, input, data: await fullValue(id, "data", state.data) };
+        const data = await fullValue(id, "data", state.data);
+        // A large run is purged in several transactions, and its state goes last.
+        const isPurged = !isBrief && state.data === OUT_OF_LINE && data === undefined && hasEnded(state.status);
+        return isPurged ? undefined : { ...header, ...state, input, data };
       };
       return await Promise.all(found.map(viewOf));
     };
