@@ -353,7 +353,8 @@ async function changeType(
     type.oid === column.type &&
     typmod === column.typmod &&
     definition?.raw_default === undefined &&
-    collation === old?.collation
+    collation === old?.collation &&
+    !work.values.has(column.number) // this command overrides an earlier USING
   )
     return withColumn(table, column);
   checkRowTypeUnused(ddl, table);
