@@ -88,3 +88,14 @@ test.each([
   await b.run("set datestyle = 'ISO, DMY'");
   expect(String(await b.run("select f()"))).toMatch(second);
 });
+
+test("an enum label that was rolled back cannot be stored from a variable", async () => {
+  const { ddl } = await setUp();
+  await ddl.run("create table labels (v e)");
+  const block = `do $$ declare x e; begin
+    begin alter type e add value 'b'; x := 'b'::e; raise exception 'undo';
+    exception when raise_exception then null; end;
+    insert into labels values (x); end $$`;
+  expect(await ddl.rows(block)).toMatch(/^55P04 /);
+  expect(await ddl.rows("select count(*) from labels")).toEqual([["0"]]);
+});

@@ -1,5 +1,6 @@
 /** The encoding of values in stored rows: compact but cheap to decode. The type comes from the column. */
 import { ByteReader, BytesError, ByteWriter, hexOf } from "../../base/bytes.ts";
+import { SqlError } from "../sql-error.ts";
 import type { EnumType } from "./enum-type.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import { Numeric } from "./numeric.ts";
@@ -25,6 +26,14 @@ const TEXT_SHORT = 24;
 /** Shared, because creating a view costs more than writing through it. */
 const scratch = new DataView(new ArrayBuffer(8));
 const scratchBytes = new Uint8Array(scratch.buffer);
+
+/** A variable can outlive a label whose ADD VALUE was rolled back. A row with that label could not be read. */
+function orderOf({ label, order }: EnumValue, type: EnumType): number {
+  if (type.byOrder(order) !== undefined) return order;
+  throw new SqlError("55P04", `unsafe use of new value "${label}" of enum type ${type.name}`).with({
+    hint: "New enum values must be committed before they can be used.",
+  });
+}
 
 // The casts below are safe, because the type's representation determines the value's type.
 export function writeStored(out: ByteWriter, value: SqlValue, type: SqlType, types: SqlTypes): void {
@@ -70,7 +79,7 @@ export function writeStored(out: ByteWriter, value: SqlValue, type: SqlType, typ
       writeNode(out, (value as Jsonb).root);
       return;
     case "enum":
-      writeFloat(out, (value as EnumValue).order);
+      writeFloat(out, orderOf(value as EnumValue, type as EnumType));
       return;
     case "array":
       writeArray(out, value as SqlArray, type.element as SqlType, types); // array types have an element type
