@@ -58,6 +58,19 @@ describe("ctx.lock()", () => {
 });
 
 describe("ctx.lock()", () => {
+  it("saga-lock/deadlock-victim: ends a deadlock while other locks are released all the time", async () => {
+    const rig = new SagaRig();
+    const both = saga("both", async (ctx, names: readonly string[]) => {
+      for (const name of names) await ctx.lock(name).then(() => ctx.sleep(100));
+    });
+    const engine = await rig.engine([both]);
+    for (let i = 0; i < 400; i++) {
+      await rig.until(engine.start(both, i === 99 ? ["x", "y"] : i === 100 ? ["y", "x"] : [`${i}`], { id: `${i}` }));
+      await rig.clock.advance(20);
+    }
+    expect(await rig.until(rig.openJournal().views(["99"]))).toMatchObject([{ status: "aborted" }]);
+  });
+
   it("saga-lock/deadlock-victim: ends a deadlock: one of the two is compensated, the other continues", async () => {
     const rig = new SagaRig();
     const both = saga("both", async (ctx, [a, b]: readonly [string, string]) => {

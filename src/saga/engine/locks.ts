@@ -48,6 +48,8 @@ interface Waiting {
 const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
 /** The number of runs checked for a deadlock in each poll. */
 const CHECKS = 16;
+/** The first poll after a release skips the search. Frequent releases must not postpone it forever. */
+const UNSEARCHED_POLLS_MAX = 50;
 /** The time that a deadlock's victim gets to leave, before the next search. */
 const RECHECK_MS = 2_000;
 /** The number of runs that one deadlock search visits. */
@@ -74,6 +76,7 @@ export class Locks implements LockService {
   #isPolling = false;
   /** Polls since the last change. */
   #polls = 0;
+  #unsearchedPolls = 0;
   #isClosed = false;
 
   constructor(ports: EnginePorts, share: Share, emit: (event: SagaEvent) => void, onWake: () => void) {
@@ -216,7 +219,10 @@ export class Locks implements LockService {
     try {
       const waiting = [...this.#waiting];
       for (let at = 0; at < waiting.length; at += this.#page) await this.#settle(waiting.slice(at, at + this.#page));
-      if (this.#polls > 0) await this.#breakDeadlocks(waiting.slice(0, CHECKS));
+      if (this.#polls > 0 || ++this.#unsearchedPolls > UNSEARCHED_POLLS_MAX) {
+        this.#unsearchedPolls = 0;
+        await this.#breakDeadlocks(waiting.slice(0, CHECKS));
+      }
     } catch (error) {
       this.#emit({ type: "journal-failed", operation: "check locks", error });
     }
