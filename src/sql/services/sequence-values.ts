@@ -236,16 +236,15 @@ export class SequenceValues {
     const { storage } = sequence;
     // Values reserved before this commit must not be handed out after it, however late their own commit is reported.
     while (this.#reserving.has(storage)) await this.#reserving.get(storage)?.catch(() => undefined);
+    const own = this.#blocks.get(storage);
+    this.#blocks.delete(storage); // sequence/set-everywhere: from this commit on, no other setval waits for it
     const written = { sets: 0, blocks: 0 };
     const change = (stored: StoredValue): StoredValue => {
       written.sets = (stored.sets ?? 0) + 1;
-      written.blocks = (stored.blocks ?? 0) - (ifCurrent(this.#blocks.get(storage), stored)?.ownBlocks ?? 0);
+      written.blocks = (stored.blocks ?? 0) - (ifCurrent(own, stored)?.ownBlocks ?? 0);
       return { last: String(value), isCalled, ...written };
     };
-    const setting = this.#change(sequence, change, isPrivate).finally(() => {
-      this.#blocks.delete(storage);
-      this.#reserving.delete(storage);
-    });
+    const setting = this.#change(sequence, change, isPrivate).finally(() => this.#reserving.delete(storage));
     this.#reserving.set(
       storage,
       setting.catch(() => undefined),

@@ -423,6 +423,21 @@ describe("sequence/set-everywhere", () => {
     expect(clock.monotonicMs() - beganMs).toBeLessThan(200);
   });
 
+  test("a node gives up its block before its own setval is acknowledged", async () => {
+    const { server, a, b } = await setUp();
+    const neighbor = await server.connect();
+    await a.run("create sequence s");
+    await a.run("select nextval('s')");
+    const faults = ["lost-response" as const];
+    server.cluster.link.servesProbes = true;
+    server.cluster.link.onSend = (request) => (request.type === "one-phase-commit" ? faults.pop() : undefined);
+    const first = a.start("select setval('s', 1000)");
+    await server.cluster.pass(10);
+    await server.until(b.start("select setval('s', 2000)"));
+    expect(await neighbor.run("select nextval('s')")).toEqual(["2001"]);
+    await server.until(first);
+  });
+
   test("a node keeps its block until then", async () => {
     const { server, a, b } = await setUp();
     await a.run("create sequence s");
