@@ -33,10 +33,16 @@ export interface InnerStatements {
     sql: string,
     parameters: readonly SqlValue[],
     types: readonly number[],
-    block: TransactionBlock,
-    known: CatalogVersion,
+    outer: OuterStatement,
     isLatest?: boolean,
   ): Promise<readonly SqlRow[]>;
+}
+
+export interface OuterStatement {
+  readonly block: TransactionBlock;
+  readonly catalog: CatalogVersion;
+  /** One of its functions or triggers has run DDL, so `catalog` may lack an index that must be maintained. */
+  readonly hasRunDdl: boolean;
 }
 
 export interface StatementScope {
@@ -52,12 +58,14 @@ export class StatementChanges implements ChangeSession {
   readonly #scope: StatementScope;
   /** The value that `block.changeCount` has unless a nested statement changes rows. */
   #changeCount: number;
+  readonly #initialState: TransactionBlock["state"];
 
   constructor(inner: InnerStatements, services: SharedServices, scope: StatementScope) {
     this.#inner = inner;
     this.#services = services;
     this.#scope = scope;
     this.#changeCount = scope.block.changeCount;
+    this.#initialState = scope.block.state;
   }
 
   get isReplica(): boolean {
@@ -165,8 +173,13 @@ export class StatementChanges implements ChangeSession {
   }
 
   async run(sql: string, parameters: readonly SqlValue[], types: readonly number[]): Promise<readonly SqlRow[]> {
+    return await this.#inner.runInside(sql, parameters, types, this.#outer());
+  }
+
+  #outer(): OuterStatement {
     const { block, catalog } = this.#scope;
-    return await this.#inner.runInside(sql, parameters, types, block, catalog);
+    const { draft, temporary } = this.#initialState;
+    return { block, catalog, hasRunDdl: block.state.draft !== draft || block.state.temporary !== temporary };
   }
 
   async runAsOwner<T>(table: Table, work: () => Promise<T>): Promise<T> {
@@ -183,12 +196,11 @@ export class StatementChanges implements ChangeSession {
   }
 
   get runLatest(): ChangeSession["runLatest"] {
-    const { block, catalog } = this.#scope;
-    if (block.level !== "repeatable-read") return undefined;
+    if (this.#scope.block.level !== "repeatable-read") return undefined;
     return async (table, sql, parameters, types) => {
       // The lock ensures that the table is unchanged since the snapshot, so the catalog is valid for both reads.
       await this.lockForWrites(table);
-      return await this.#inner.runInside(sql, parameters, types, block, catalog, true);
+      return await this.#inner.runInside(sql, parameters, types, this.#outer(), true);
     };
   }
 }

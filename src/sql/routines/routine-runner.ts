@@ -89,6 +89,10 @@ export class RoutineRunner implements SessionRoutines {
     };
   }
 
+  checkNotInDdl(): void {
+    this.#stack.checkNotInDdl();
+  }
+
   checkUnpinned(cursor: string | undefined): void {
     const name = this.#stack.pinned.find((it) => it === (cursor ?? it));
     if (name !== undefined) throw new SqlError("24000", `cannot drop pinned portal "${name}"`);

@@ -99,3 +99,10 @@ test("an enum label that was rolled back cannot be stored from a variable", asyn
   expect(await ddl.rows(block)).toMatch(/^55P04 /);
   expect(await ddl.rows("select count(*) from labels")).toEqual([["0"]]);
 });
+
+test.each(["refresh materialized view m", "create table copied as select 1"])("DDL cannot call %s", async (inner) => {
+  const { ddl } = await setUp();
+  await ddl.run(`create materialized view m as select 1 as n;
+    create function f() returns int language plpgsql as $$ begin ${inner}; return 1; end $$; begin`);
+  expect(await ddl.rows("alter table t add c int default f()")).toMatch(/^0A000 .*DDL in a function that DDL calls/);
+});

@@ -43,6 +43,7 @@ import {
 import { applySagaWrites } from "../execution/saga-writes.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "../execution/session-context.ts";
 import { StatementAttempts } from "../execution/statement-attempts.ts";
+import type { OuterStatement } from "../execution/statement-changes.ts";
 import { checkStatement, checkWritable } from "../execution/statement-permissions.ts";
 import { hasSameTypes, StatementPlans } from "../execution/statement-plans.ts";
 import { Attempts, afterWrites, isRetryable, StatementSetup } from "../execution/statement-setup.ts";
@@ -531,6 +532,7 @@ export class StatementRunner implements StatementServices {
   }
 
   async define<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
+    this.routines.checkNotInDdl();
     const block = this.session.begin();
     block.isUsed = true;
     return await executeDdl(this, statement, block, work, false);
@@ -562,13 +564,13 @@ export class StatementRunner implements StatementServices {
     sql: string,
     parameters: readonly SqlValue[],
     types: readonly number[],
-    block: TransactionBlock,
-    known: CatalogVersion,
+    { block, catalog: known, hasRunDdl }: OuterStatement,
     isLatest = false,
   ): Promise<readonly SqlRow[]> {
     const [statement] = parseStatements(sql);
     assert(statement !== undefined, "an inner statement is not empty");
-    let catalog = known;
+    let catalog = (hasRunDdl ? this.setup.knownCatalog(block) : undefined) ?? known;
+    if (catalog !== known) checkSameNames(statement.node, known, catalog);
     const attempts = new StatementAttempts(this.session, statement.node, block);
     try {
       for (;;) {

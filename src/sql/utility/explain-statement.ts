@@ -51,6 +51,7 @@ export async function explainQuery(
         if ("SelectStmt" in query) {
           queryExecution = execution;
           const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
+          execution.work.reads = reads;
           if (options.isAnalyzed && isWriting) checkWritable(session, block, "SELECT FOR UPDATE");
           const lines = await explain(
             { operator, placements: placementsOf(reads, catalog, placement) },
@@ -61,6 +62,7 @@ export async function explainQuery(
           return lines;
         }
         const plan = planChange({ node: query, text }, context);
+        execution.work.reads = plan.reads;
         if (options.isAnalyzed) checkWritable(session, block, plan.verb.split(" ")[0] ?? "");
         // The planner created it
         const operator = changeOperator(plan.description.title, plan.description.source as Operator | undefined);
