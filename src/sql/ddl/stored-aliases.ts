@@ -7,7 +7,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, visit } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import type { DdlContext } from "./ddl-context.ts";
+import type { RewriteContext } from "./ddl-context.ts";
 import { withOwnNames } from "./stored-references.ts";
 import { bindSql, statementText, storedSqlOf } from "./stored-sql.ts";
 
@@ -18,7 +18,7 @@ function tableNamesIn(item: Node | undefined): readonly string[] {
 }
 
 /** Fails with 0A000 if SQL that was stored or rewritten since `before` has such a FROM clause and is invalid. */
-export function checkTableNames(ddl: DdlContext, before: Catalog): void {
+export function checkTableNames(ddl: RewriteContext, before: Catalog): void {
   const { plan } = ddl;
   for (const object of plan.catalog.objects()) {
     const old = before.objectOf(object.oid);

@@ -17,7 +17,7 @@ import { as, firstTarget, nameOf, namesOf, replaceNode, visit } from "../syntax/
 import { parseStatements } from "../syntax/parse-statement.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { SqlType } from "../values/sql-type.ts";
-import type { DdlContext } from "./ddl-context.ts";
+import type { RewriteContext } from "./ddl-context.ts";
 import { extensionMoves, followMoves, pathAfterMoves } from "./extension-moves.ts";
 import { followingReferences } from "./stored-references.ts";
 import { bindSql, putChanged, type SqlOwner, statementText } from "./stored-sql.ts";
@@ -152,7 +152,7 @@ function anyTypeOfName({ types }: Catalog, names: readonly string[], path: reado
 }
 
 const systemTableOf = (
-  { plan }: DdlContext,
+  { plan }: RewriteContext,
   catalog: Catalog,
   name: string,
   path: readonly string[],
@@ -223,7 +223,7 @@ type Find = (catalog: Catalog, path: readonly string[]) => CatalogObject | undef
  * table name as an alias: `FROM t` becomes `FROM public.u t`.
  */
 export function propagateRenames(
-  ddl: DdlContext,
+  ddl: RewriteContext,
   before: Catalog,
   isAffected?: (stored: StoredExpression) => boolean,
 ): void {
@@ -238,7 +238,7 @@ export type FollowRenames = (
   followColumn?: (reference: ColumnRef) => boolean,
 ) => StoredExpression;
 
-export function followingRenames(ddl: DdlContext, before: Catalog): FollowRenames {
+export function followingRenames(ddl: RewriteContext, before: Catalog): FollowRenames {
   const after = ddl.change.catalog;
   const moves = extensionMoves(before, after);
   const schemaNow = (name: string): string => after.schemaOf(before.schema(name)?.oid ?? 0)?.name ?? name;
@@ -457,7 +457,7 @@ function isRelationAt(
 }
 
 /** A new relation or type, also of an extension, may shadow one later in a search path. Qualifies the old one. */
-export function qualifyShadowed(ddl: DdlContext, before: Catalog): void {
+export function qualifyShadowed(ddl: RewriteContext, before: Catalog): void {
   const objects = [...ddl.change.catalog.objects()].filter((object) => object.kind !== "schema");
   const added = objects.filter(({ oid }) => before.objectOf(oid) === undefined);
   const extensions = installedExtensions(ddl.change.catalog);
@@ -470,6 +470,6 @@ export function qualifyShadowed(ddl: DdlContext, before: Catalog): void {
     [...systemRelations()].some(({ name }) => names.has(name));
   if (!isTaken) return;
   // With one schema per tenant, names repeat constantly. Parse only SQL with that schema in its search path.
-  const schemas = new Set(added.map(({ schema }) => ddl.schemaName(schema)));
+  const schemas = new Set(added.map(({ schema }) => ddl.change.catalog.schemaOf(schema)?.name));
   propagateRenames(ddl, before, ({ searchPath }) => searchPath.some((name) => schemas.has(name)));
 }

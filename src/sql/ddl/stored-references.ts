@@ -13,7 +13,7 @@ import { as, replaceNode } from "../syntax/node-tag.ts";
 import { namedTypes } from "../values/name-types.ts";
 import { baseTypeOf } from "../values/sql-type.ts";
 import type { SqlArray } from "../values/sql-value.ts";
-import type { DdlContext } from "./ddl-context.ts";
+import type { RewriteContext } from "./ddl-context.ts";
 import { literalsOf, type SqlOwner } from "./stored-sql.ts";
 
 /** The objects that a literal of a `reg` type, or of an array of one, names. */
@@ -52,7 +52,7 @@ function changedNames(before: Catalog, after: Catalog): readonly string[] {
 type FollowReferences = (stored: StoredExpression, owner: SqlOwner, path: readonly string[]) => (node: Node) => boolean;
 
 /** stored-sql/same-references. Fails with 0A000. */
-export function followingReferences(ddl: DdlContext, before: Catalog): FollowReferences {
+export function followingReferences(ddl: RewriteContext, before: Catalog): FollowReferences {
   const { plan } = ddl;
   const after = plan.catalog;
   const changed = changedNames(before, after);

@@ -16,7 +16,7 @@ import { viewAsTable } from "../query/view-targets.ts";
 import { SqlError } from "../sql-error.ts";
 import { as, firstTarget } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import type { DdlContext } from "./ddl-context.ts";
+import type { RewriteContext } from "./ddl-context.ts";
 import { planBodyStatement } from "./routines/validation.ts";
 import { valueUse } from "./stored-expression.ts";
 
@@ -74,7 +74,7 @@ export function expressionsOf(table: Table): readonly StoredExpression[] {
 
 /** Stores each object in which `map` has changed some SQL. */
 export function putChanged(
-  ddl: DdlContext,
+  ddl: RewriteContext,
   map: MapSql,
   objects: readonly CatalogObject[] = [...ddl.change.catalog.objects()],
 ): void {

@@ -1,13 +1,15 @@
 /**
- * The user-defined functions and collations that decide where the rows and index entries of a table are stored.
+ * The user-defined objects that decide where the rows and index entries of a table are stored.
  *
  * Example: a backup has an index on `f(n)`, with `f(n) = n + 1`. If `f(n)` is `n + 100` now, the restored entries would
  * answer `WHERE f(n) = 105` with the row 104.
  */
-import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { Table, UserCollation } from "../catalog/relation.ts";
-import type { Routine } from "../catalog/routine.ts";
+import type { Catalog } from "../catalog/catalog.ts";
+import type { Oid, SearchObject, Table } from "../catalog/relation.ts";
+import { inputTypesOf, type Routine } from "../catalog/routine.ts";
+import { isSearchObject, searchObjectOf } from "../catalog/text-search.ts";
 import { expressionDependencies } from "../ddl/expression-dependencies.ts";
+import { nounOf } from "../ddl/text-search-kinds.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 
 export interface KeyFunction {
@@ -17,40 +19,60 @@ export interface KeyFunction {
   readonly definition: string;
 }
 
-/** Those that the indexes and the partition key of `table` use, also through other functions. */
-export function keyFunctions(catalog: CatalogVersion, context: PlanContext, table: Table): readonly KeyFunction[] {
+export interface KeyObjects {
+  readonly functions: readonly KeyFunction[];
+  readonly types: readonly Oid[];
+}
+
+/** Those that the indexes and the partition key of `table` use, also through functions. */
+export function keyObjects(context: PlanContext, table: Table): KeyObjects {
+  const { catalog } = context;
   const parts = [...(table.partitioning?.key ?? []), ...table.indexes.flatMap(({ key }) => key)];
-  const used = new Set<Routine | UserCollation>();
-  for (const stored of [...parts.map((it) => it.expression), ...table.indexes.map((it) => it.where)]) {
-    for (const { oid } of stored === undefined ? [] : expressionDependencies(context, stored, table)) {
-      const object = catalog.objectOf(oid);
-      if (object?.kind === "routine" || object?.kind === "collation") used.add(object);
-    }
+  const used = new Set<Oid>();
+  for (const stored of [...parts.map((it) => it.expression), ...table.indexes.map((it) => it.where)])
+    for (const { oid } of stored === undefined ? [] : expressionDependencies(context, stored, table)) used.add(oid);
+  const functions: KeyFunction[] = [];
+  for (const oid of used) {
+    const object = catalog.objectOf(oid);
+    if (object === undefined || object.kind === "schema") continue;
+    const name = `"${catalog.schemaOf(object.schema)?.name ?? ""}.${object.name}"`;
+    if (object.kind === "routine") {
+      functions.push({ what: `function ${name}`, definition: definitionOf(catalog, object) });
+      for (const it of [...namedBy(catalog, object), object.resultType, ...inputTypesOf(object)]) used.add(it);
+    } else if (object.kind === "collation")
+      functions.push({ what: `collation ${name}`, definition: `${object.provider} ${object.locale}` });
+    else if (isSearchObject(object))
+      functions.push({ what: `${nounOf(object.kind)} ${name}`, definition: searchDefinitionOf(catalog, object) });
   }
-  for (const object of used)
-    if (object.kind === "routine") for (const callee of calleesOf(catalog, object)) used.add(callee);
-  return [...used].map((object) => {
-    const name = `${catalog.schemaOf(object.schema)?.name ?? ""}.${object.name}`;
-    return object.kind === "routine"
-      ? { what: `function "${name}"`, definition: definitionOf(catalog, object) }
-      : { what: `collation "${name}"`, definition: `${object.provider} ${object.locale}` };
-  });
+  return { functions, types: [...used].filter((oid) => catalog.types.byOid(oid) !== undefined) };
 }
 
 const bodyOf = ({ source, standardBody }: Routine): string => standardBody?.statements.join(";") ?? source;
 
-/** A body is bound only when it runs, so this returns every function that its text may name. */
-function calleesOf(catalog: CatalogVersion, caller: Routine): readonly Routine[] {
+/** A body is bound only when it runs, so this returns every object that its text may name. */
+function namedBy(catalog: Catalog, caller: Routine): readonly Oid[] {
   const tokens = bodyOf(caller).match(/[\w$\u0080-\uffff]+/g) ?? [];
   const words = new Set(tokens.flatMap((token) => [token, token.toLowerCase()]));
-  const isVisible = ({ schema }: Routine): boolean => {
+  const isVisible = (schema: Oid): boolean => {
     const name = catalog.schemaOf(schema)?.name ?? "";
     return schema === caller.schema || name === "public" || words.has(name);
   };
-  return [...words].flatMap((word) => catalog.routines(word)).filter(isVisible);
+  return [...catalog.objects()].flatMap((it) =>
+    it.kind !== "schema" && words.has(it.name) && isVisible(it.schema) ? [it.oid] : [],
+  );
 }
 
-function definitionOf(catalog: CatalogVersion, routine: Routine): string {
+/** That of a configuration includes those of its dictionaries. */
+function searchDefinitionOf(catalog: Catalog, object: SearchObject | undefined): string {
+  if (object?.kind !== "search-configuration") return JSON.stringify(object?.definition ?? null);
+  const mappings = Object.entries(object.mappings).map(
+    ([token, oids]) =>
+      `${token} ${oids.map((oid) => searchDefinitionOf(catalog, searchObjectOf(catalog, oid))).join()}`,
+  );
+  return mappings.sort().join();
+}
+
+function definitionOf(catalog: Catalog, routine: Routine): string {
   const typeOf = (oid: number): string | undefined => catalog.types.byOid(oid)?.name;
   const parameters = routine.parameters.map((it) => [it.name, typeOf(it.type), it.default?.sql]);
   return JSON.stringify([bodyOf(routine), parameters, typeOf(routine.resultType), routine.isStrict, routine.settings]);

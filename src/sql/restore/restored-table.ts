@@ -4,8 +4,10 @@
  *
  * restored-table/same-encoding. A type of the backup is replaced only by one that reads its stored values the same way,
  *     and accepts all of them.
- * restored-table/same-keys. Index entries and partitions are restored as they are, so the functions and collations that
- *     have computed them must be unchanged.
+ * restored-table/same-keys. Index entries and partitions are restored as they are, so the functions, types,
+ *     collations and text search objects that have computed them must be unchanged.
+ * restored-table/same-references. Each name in an expression or a policy resolves to the counterpart of its object in
+ *     the backup. Otherwise a later `upper(varchar)` of any role would decide which rows `USING (upper(v) = 'Y')` admits.
  * restored-table/no-outside-keys. Foreign keys to other tables are left out, because those tables have changed.
  */
 import { utf8 } from "../../base/bytes.ts";
@@ -17,14 +19,15 @@ import { descendantsOf } from "../catalog/partitions.ts";
 import type { CatalogObject, Column, Oid, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import { uniqueName } from "../ddl/object-names.ts";
 import { followRelations } from "../ddl/stored-names.ts";
-import { expressionsOf, mapExpressions } from "../ddl/stored-sql.ts";
+import { expressionsOf, mapExpressions, storedSqlOf } from "../ddl/stored-sql.ts";
 import { planTriggerCondition } from "../dml/trigger-condition.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
-import { keyFunctions } from "./key-functions.ts";
+import { type KeyFunction, type KeyObjects, keyObjects } from "./key-functions.ts";
 import { type PolicyTable, restoredCondition } from "./restored-policies.ts";
+import { usedObjects } from "./used-objects.ts";
 
 /** The fields of a table or sequence that define an OID, and those that refer to such an OID. */
 const OWN_OIDS = /^(oid|rowType|rowArrayType)$/;
@@ -104,22 +107,45 @@ export function restoredTable({ objects }: TableParts, target: TableTarget): rea
   const restored = JSON.parse(JSON.stringify(renamed), translate) as readonly CatalogObject[]; // the same descriptors
   const catalog = current.with(-1, restored);
   const context = target.context(catalog);
-  const tables = restored.filter((it) => it.kind === "table");
-  for (const table of tables) checkExpressions(context, table, outside);
-  // restored-table/same-keys
-  const now = tables.flatMap((table) => keyFunctions(catalog, context, table));
-  const changed = objects
-    .flatMap((it) => (it.kind === "table" ? keyFunctions(old, target.context(old), it) : []))
-    .find(({ what, definition }) => !now.some((it) => it.what === what && it.definition === definition));
-  if (changed !== undefined)
-    throw outside.unusable(`the ${changed.what} has changed, and an index or a partition key uses it`);
+  for (const table of restored) if (table.kind === "table") checkExpressions(context, table, outside);
   const before = { context: target.context(old), names };
-  const after = { context, names: new Map(tables.map(({ oid, name }) => [oid, name])) };
+  const after = { context, names: new Map(restored.map(({ oid, name }) => [oid, name])) };
   return restored.map((table, i) => {
     const original = objects[i];
     if (table.kind !== "table" || original?.kind !== "table") return table;
-    return withPolicies({ ...before, table: original }, { ...after, table }, outside);
+    const was = { ...before, table: original };
+    const now = { ...after, table: withPolicies(was, { ...after, table }, outside) };
+    checkReferences(was, now, outside);
+    checkKeys(was, now, outside);
+    return now.table;
   });
+}
+
+/** restored-table/same-references */
+function checkReferences(before: PolicyTable, after: PolicyTable, outside: OutsideObjects): void {
+  const originals = storedSqlOf(before.table);
+  for (const [i, [stored]] of storedSqlOf(after.table).entries()) {
+    const [was, now] = [usedObjects(originals[i]?.[0] ?? stored, before), usedObjects(stored, after)];
+    const [added, lost] = [[...now].find((it) => !was.has(it)), [...was].find((it) => !now.has(it))];
+    if (added !== undefined) {
+      const next = "rename or drop that object, or restore the whole database under another name";
+      throw outside.unusable(`its expression ${stored.sql} would now use the ${added}`, next);
+    }
+    if (lost !== undefined) throw outside.unusable(`its expression ${stored.sql} would no longer use the ${lost}`);
+  }
+}
+
+/** restored-table/same-keys */
+function checkKeys(before: PolicyTable, after: PolicyTable, outside: OutsideObjects): void {
+  const [was, now] = [keyObjects(before.context, before.table), keyObjects(after.context, after.table)];
+  for (const type of was.types) outside.type(type);
+  const onlyIn = (a: KeyObjects, b: KeyObjects): KeyFunction | undefined =>
+    a.functions.find(
+      ({ what, definition }) => !b.functions.some((it) => it.what === what && it.definition === definition),
+    );
+  const changed = onlyIn(was, now) ?? onlyIn(now, was);
+  if (changed !== undefined)
+    throw outside.unusable(`the ${changed.what} has changed, and an index or a partition key uses it`);
 }
 
 function checkExpressions(context: PlanContext, table: Table, outside: OutsideObjects): void {

@@ -280,6 +280,79 @@ test("restored-table/same-keys: the collation of a domain must be unchanged", as
   expect(await outcomeOf(started, "t")).toMatch(/"public.word" has changed/);
 });
 
+const UPPER = "create function upper(varchar) returns text immutable return 'Y'";
+
+test.each([
+  ["create index on t (upper(v))", UPPER],
+  ["create policy p on t using (upper(v) = 'Y')", UPPER],
+  ["create policy p on t using (to_jsonb(t) ? upper(public.t.v))", UPPER],
+  ["create policy p on t using (exists (select from pg_roles where rolname = upper(althing.public.t.v)))", UPPER],
+  ["alter table t add check (upper(v) <> '')", UPPER],
+  ["alter table t add d text default upper('n'::varchar)", UPPER],
+  ["alter table t add g text generated always as (upper(v)) stored", UPPER],
+  ["create trigger g before insert on t for each row when (upper(new.v) = 'Y') execute function pass()", UPPER],
+  ["create policy p on t using (f(1))", "create function f(int) returns bool return true"],
+  ["create policy p on t using (f(1))", "create function app.f(bigint) returns bool return true"],
+  ["create policy p on t using (exists (table members))", "create table app.members ()"],
+  ["alter table t add n int default nextval('s')", "create sequence app.s"],
+  ["alter table t add check (v::word <> '')", "create domain app.word as char"],
+])("restored-table/same-references: after %s, %s captures a name", async (definition, later) => {
+  const started = await start(`create table t (v varchar); insert into t values ('n'); create table members ();
+    create function f(bigint) returns bool return false; create sequence s; create domain word as text;
+    create function pass() returns trigger language plpgsql as 'begin return new; end';
+    create schema app; set search_path = app, public; ${definition}`);
+  expect(await outcomeOf(started, "t", "same")).toBe("restored");
+  await started.sql.run(`reset search_path; ${later}`);
+  expect(await outcomeOf(started, "t")).toMatch(/would now use the \w+ "(public.upper|public.f|app\.\w+)/);
+});
+
+const REMAP = "alter text search configuration c alter mapping for asciiword with english_stem";
+
+test.each([
+  ["using gin (to_tsvector('c', v))", REMAP, "c"],
+  ["using gin (words(v))", REMAP, "c"],
+  ["using gin (to_tsvector('c', v))", "alter text search dictionary d (stopwords = english)", "c"],
+  ["(ts_lexize('d', v))", "alter text search dictionary d (stopwords = english)", "d"],
+  ["((v::short || ''))", "drop domain short; create domain short as varchar(1)", "short"],
+  ["(((row(1, n)::pair).a))", "drop type pair; create type pair as (b int, a int)", "pair"],
+  ["(n) where is_low(n)", "drop type mood; create type mood as enum ('high', 'low')", "mood"],
+  ["(loud(v))", UPPER, "upper"],
+])("restored-table/same-keys: an index %s is rejected after %s", async (index, later, name) => {
+  const started = await start(`create text search dictionary d (template = simple);
+    create text search configuration c (copy = simple);
+    alter text search configuration c alter mapping for asciiword with d;
+    create domain short as varchar(3); create type pair as (a int, b int); create type mood as enum ('low', 'high');
+    create function words(v text) returns tsvector immutable return to_tsvector('c', v);
+    create function is_low(n int) returns bool immutable language sql as $$ select 'low'::mood < 'high' $$;
+    create function loud(v varchar) returns text immutable language sql as 'select upper(v)';
+    create table t (v text, n int); insert into t values ('the cats', 2); create index on t ${index}`);
+  expect(await outcomeOf(started, "t", "same")).toBe("restored");
+  await started.sql.run(`drop table t, same; ${later}`);
+  expect(await outcomeOf(started, "t")).toContain(`"public.${name}" has changed`);
+});
+
+test("a restored table does not capture the names in other definitions, and keeps its own", async () => {
+  const { server, sql, backup } = await start(`create schema app; set search_path = app, public; create role ann;
+    create table t (id serial); insert into t values (1); alter table t enable row level security;
+    create policy reads on t for select using (true); create policy p on t for delete using (id in (table t));
+    grant usage on schema app to ann; grant all on t to ann`);
+  await sql.run(`drop table t; create table public.t (id serial); insert into t values (7); select setval('t_id_seq', 70);
+    create view v as table t; create table u (n int default nextval('t_id_seq'))`);
+  await restore(server, sourceOf(backup), { table: { schema: "app", name: "t" } });
+  expect(await sql.run("table v; insert into u default values returning n")).toEqual(["7", "71"]);
+  expect(await sql.run("set role ann; delete from app.t returning id")).toEqual(["SET", "1"]);
+});
+
+test("a restore fails if a definition cannot keep the table that it would shadow", async () => {
+  const { server, sql, backup } = await start("create schema app; create table app.t ()");
+  await sql.run(`drop table app.t; create table t (); create schema b; create table b.t ();
+    set search_path = app, public; create view v as select from t, b.t`);
+  await expect(restore(server, sourceOf(backup), { table: { schema: "app", name: "t" } })).rejects.toMatchObject({
+    code: "REQUEST_INVALID",
+    message: expect.stringContaining("v reads two tables named t") as string,
+  });
+});
+
 test("a restore fails if the receiving database is dropped just before the table is published", async () => {
   const { server, backup } = await start("create table t (n int)");
   await (await server.connect()).run("create database other");

@@ -29,6 +29,8 @@ import { type CatalogObject, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts
 import { actsAsOwner } from "../catalog/roles.ts";
 import { withStorages } from "../catalog/storage-copy.ts";
 import type { SqlRestoreRequest, SqlRestoreResult, SqlRestorer } from "../contract/sql-restore.ts";
+import { checkTableNames } from "../ddl/stored-aliases.ts";
+import { qualifyShadowed } from "../ddl/stored-names.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import type { SharedServices } from "../execution/session-context.ts";
 import { NAME_BYTES_MAX } from "../name-limit.ts";
@@ -212,12 +214,13 @@ export class SqlRestore implements SqlRestorer {
       publish: async (transaction, moved) => {
         const statement = transaction.statement();
         const change = await CatalogChange.begin(await database(), store, statement, undefined);
-        change.put(
-          ...restoredTable(
-            parts,
-            target(change.catalog, () => change.newOid()),
-          ).map(moved),
-        );
+        const before = change.catalog;
+        const destination = target(before, () => change.newOid());
+        const objects = restoredTable(parts, destination).map(moved);
+        change.put(...objects);
+        qualifyShadowed({ change, plan: destination.context(change.catalog) }, before);
+        change.put(...objects); // again, because their own names must refer to them, and not to what they shadow
+        checkTableNames({ change, plan: destination.context(change.catalog) }, before);
         await change.finish();
         await statement.finish();
       },
