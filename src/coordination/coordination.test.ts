@@ -28,6 +28,7 @@ import { checkTxn } from "./request-check.ts";
 import { snapshotContent } from "./snapshot-file.ts";
 import { Store } from "./store/store.ts";
 import type { StoreResult } from "./store/store-result.ts";
+import { storeResultCodec } from "./store/store-result.ts";
 import { Fixture, type FixtureOptions } from "./testing/fixture.ts";
 import { MapEngine } from "./testing/map-engine.ts";
 
@@ -146,6 +147,20 @@ describe("errors", () => {
       await expect(twice, key).rejects.toMatchObject({ code: "DUPLICATE_KEY" });
     }
     expect(f.store.revision).toBe(4); // a put, its deletion, the other put
+  });
+
+  test("the result of every accepted nesting can be decoded, as a checkpoint requires", async () => {
+    const f = open();
+    await f.put("a");
+    let success = [put("a"), { request: { type: "requestRange", value: { key: b("a") } } } as const];
+    for (let depth = 1; depth <= 50; depth++, success = [nest(success)]) {
+      const outcome = f.coordination.kv.txn(TxnRequest.make({ success }));
+      if (depth > 40) await expect(outcome).rejects.toMatchObject({ code: "TOO_MANY_OPS" });
+      else {
+        const stored = storeResultCodec.encode({ type: "txn", revision: 1, response: await outcome });
+        expect(storeResultCodec.decode(stored).type).toBe("txn");
+      }
+    }
   });
 
   test("the largest transaction is checked quickly", async () => {

@@ -29,19 +29,25 @@ export function checkTxn(request: TxnRequest, operationsMax: number, latin1: Nam
   return checkOperations(request, operationsMax) ?? checkKeys(request, latin1);
 }
 
+/**
+ * A transaction is two levels of protobuf. Its result is stored in checkpoints, inside other messages, and must stay
+ * within the 100 levels that can be decoded.
+ */
+const TXN_DEPTH_MAX = 40;
+
 /** The longest of the three lists must be within the limit. Nested transactions may use only the rest of it. */
-function checkOperations(request: TxnRequest, operationsMax: number): Check {
+function checkOperations(request: TxnRequest, operationsMax: number, depth = 1): Check {
   const count = Math.max(request.compare.length, request.success.length, request.failure.length);
-  if (count > operationsMax) return "TOO_MANY_OPS";
+  if (count > operationsMax || depth > TXN_DEPTH_MAX) return "TOO_MANY_OPS";
   if (request.compare.some((compare) => compare.key.length === 0)) return "EMPTY_KEY";
   for (const op of [...request.success, ...request.failure]) {
-    const error = checkOperation(op, operationsMax - count);
+    const error = checkOperation(op, operationsMax - count, depth);
     if (error !== undefined) return error;
   }
   return undefined;
 }
 
-function checkOperation({ request }: RequestOp, operationsLeft: number): Check {
+function checkOperation({ request }: RequestOp, operationsLeft: number, depth: number): Check {
   switch (request?.type) {
     case "requestRange":
       return checkRange(request.value);
@@ -50,7 +56,7 @@ function checkOperation({ request }: RequestOp, operationsLeft: number): Check {
     case "requestDeleteRange":
       return checkDeleteRange(request.value);
     case "requestTxn":
-      return checkOperations(request.value, operationsLeft);
+      return checkOperations(request.value, operationsLeft, depth + 1);
     case undefined:
       return "KEY_NOT_FOUND"; // etcd's error for an operation without a type
   }
