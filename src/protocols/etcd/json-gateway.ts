@@ -145,13 +145,10 @@ export class JsonGateway {
         request.resume();
         return;
       }
-      const message = requestBytes(route, () => firstValue(body.bytes, this.#options), grpcCode.invalidArgument);
-      if (message.type === "rejected") {
-        call.fail(message.status);
-        return;
-      }
       try {
-        handle(message.bytes, call);
+        const message = requestBytes(route, () => firstValue(body.bytes, this.#options), grpcCode.invalidArgument);
+        if (message.type === "rejected") call.fail(message.status);
+        else handle(message.bytes, call);
       } catch (error) {
         call.fail(handlerFailure(observer, request.url ?? "", error));
       }
@@ -541,12 +538,14 @@ class HttpStream implements StreamCall {
       while (!this.#paused && !this.#ended) {
         const next = this.#waiting.shift();
         if (next === undefined) break;
-        const message =
-          typeof next === "string"
-            ? requestBytes(this.#route, () => parseJson(next), MALFORMED_ON_STREAM)
-            : ({ type: "rejected", status: next } as const);
-        if (message.type === "bytes") this.#guard(() => this.#handler?.message(message.bytes));
-        else this.#reject(message.status);
+        this.#guard(() => {
+          const message =
+            typeof next === "string"
+              ? requestBytes(this.#route, () => parseJson(next), MALFORMED_ON_STREAM)
+              : ({ type: "rejected", status: next } as const);
+          if (message.type === "bytes") this.#handler?.message(message.bytes);
+          else this.#reject(message.status);
+        });
       }
       if (this.#requestEnded && !this.#halfClosed && !this.#paused && !this.#ended) {
         this.#halfClosed = true;

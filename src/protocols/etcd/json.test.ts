@@ -184,6 +184,19 @@ describe("fromJson()", () => {
     );
   });
 
+  it("reads a value of many megabytes", () => {
+    expect(fromJson(m.PutRequest, { value: "A".repeat(12_000_000) })).toHaveProperty("value.length", 9_000_000);
+  });
+
+  it("does not parse a list or an object in a quoted integer", () => {
+    expect(() => fromJson(m.RangeRequest, { limit: " [0,!" })).toThrow("cannot unmarshal array");
+    expect(() => fromJson(m.RangeRequest, { limit: "{!" })).toThrow("cannot unmarshal object");
+  });
+
+  it("rejects a comparison with two operands", () => {
+    expect(() => fromJson(m.Compare, { mod_revision: "100", lease: "0" })).toThrow("only one field of target_union");
+  });
+
   it("rejects values of the wrong type with etcd's text", () => {
     const cases: readonly (readonly [string, string])[] = [
       ['{"key":"!!"}', "illegal base64 data at input byte 0"],

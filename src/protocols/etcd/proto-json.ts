@@ -90,7 +90,9 @@ export function fromJson(message: AnyMessage, json: unknown): Json {
     if (info.kind === "oneof") {
       for (const [type, member] of Object.entries(info.members ?? {})) {
         const value = pick(given, protoName(type, member));
-        if (value !== undefined && value !== null) out[name] = { type, value: singleFromJson(member, value) };
+        if (value === undefined || value === null) continue;
+        if (name in out) throw new BytesError(`only one field of ${protoName(name, info)} may be set`);
+        out[name] = { type, value: singleFromJson(member, value) };
       }
       continue;
     }
@@ -145,14 +147,15 @@ function singleFromJson(info: FieldInfo, value: unknown): unknown {
   }
 }
 
-const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
+/** Without a repeated group, which would overflow the stack on a few megabytes. */
+const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** Reads base64, or a list of numbers, which Go accepts too. */
 function bytesFromJson(value: unknown): Uint8Array {
   if (Array.isArray(value)) return Uint8Array.from(value, (one) => integerOf(one, "uint8", [0n, 255n]));
   if (typeof value !== "string") throw mismatch(jsonKind(value), "[]uint8");
   const text = value.replace(/[\r\n]/g, ""); // Go's decoder ignores line breaks
-  if (!base64.test(text)) {
+  if (text.length % 4 !== 0 || !base64.test(text)) {
     const at = text.search(/[^A-Za-z0-9+/]/);
     throw new BytesError(
       `illegal base64 data at input byte ${at === -1 ? Math.max(0, text.length - (text.length % 4)) : at}`,
@@ -181,6 +184,9 @@ function integerFromJson(kind: IntegerKind, value: unknown): number | bigint {
 }
 
 function integerInQuotes(text: string): unknown {
+  // The limit on the items of a request does not count those inside a string, so these must not be parsed.
+  const [first] = text.trimStart();
+  if (first === "[" || first === "{") return first === "[" ? [] : {};
   return /^-?(?:0|[1-9][0-9]*)$/.test(text) ? new JsonNumber(text) : parseJson(text);
 }
 
