@@ -17,14 +17,14 @@ export const BINARY_HEADERS = {
   "x-content-type-options": "nosniff",
 } as const;
 
-/** Calls `done` unless the client disconnects. `bytes` throws REQUEST_TOO_LARGE or GROUP_OVERLOADED. */
+/** Calls `done` unless the request is aborted. `bytes` throws REQUEST_TOO_LARGE or GROUP_OVERLOADED. */
 export function receiveApiBody(
   response: ServerResponse,
   { bytesMax, budget, what }: { readonly bytesMax: number; readonly budget: ByteBudget; readonly what: string },
   done: (bytes: () => Uint8Array) => void,
 ): void {
   readBody(response.req, { bytesMax, budget }, (body) => {
-    if (body.type === "aborted") return;
+    if (body.type === "aborted" || response.headersSent) return; // the request may have timed out
     if (body.type === "complete") return done(() => body.bytes);
     response.setHeader("connection", "close");
     response.req.resume();

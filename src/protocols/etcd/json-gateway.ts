@@ -137,7 +137,7 @@ export class JsonGateway {
     const { bodyBytesMax, budget, observer } = this.#options;
     readBody(request, { bytesMax: bodyBytesMax, budget }, (body) => {
       const call = new HttpUnary(route, response, this.#options);
-      if (body.type === "aborted") return;
+      if (body.type === "aborted" || response.headersSent) return; // the request may have timed out
       if (body.type !== "complete") {
         const reason = body.type === "too-large" ? `the JSON request is over ${bodyBytesMax} bytes` : TOO_MANY_REQUESTS;
         response.setHeader("connection", "close");

@@ -3,6 +3,8 @@ import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { expect, test } from "vitest";
+import { ByteBudget } from "../../base/byte-budget.ts";
+import { receiveApiBody } from "../api/api-body.ts";
 import { setRequestTimeout } from "./request-timeout.ts";
 
 const LIMIT_MS = 50;
@@ -32,6 +34,17 @@ const unfinished = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 100\r\n\r\nbeg
 
 test("a request that does not end gets 408, and loses the connection", async () => {
   expect(await exchange(unfinished, () => undefined)).toMatch(/^HTTP\/1\.1 408 /);
+});
+
+test("a body that exceeds its limit just after the 408 is ignored", async () => {
+  const outcomes: unknown[] = [];
+  const received = await exchange(unfinished, (response) => {
+    const limits = { bytesMax: 100, budget: new ByteBudget(1_000), what: "request" };
+    receiveApiBody(response, limits, () => outcomes.push("handled"));
+    // With TLS, data can arrive between the end of the response and this event.
+    response.prependOnceListener("finish", () => outcomes.push(response.req.emit("data", Buffer.alloc(100))));
+  });
+  expect([received.slice(0, 12), outcomes]).toEqual(["HTTP/1.1 408", [true]]);
 });
 
 test("a request that got its response before its end loses the connection, and nothing else happens", async () => {
