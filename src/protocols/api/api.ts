@@ -226,12 +226,13 @@ export class JsonApi {
       result = await (action === undefined
         ? handle()
         : this.#options.http.access.audited(principal, { category: "admin", action, target: names[0] }, handle));
+      // Fails if the result exceeds the longest string.
+      if (!(result instanceof EventStream)) return respondJson(response, 200, `${JSON.stringify(result)}\n`);
     } catch (error) {
       this.#fail(error, path, response);
       return;
     }
-    if (result instanceof EventStream) await result.send(response, path, this.#options.observer);
-    else respondJson(response, 200, `${JSON.stringify(result)}\n`);
+    await result.send(response, path, this.#options.observer);
   }
 
   /** http-api/json-response */

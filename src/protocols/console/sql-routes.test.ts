@@ -96,6 +96,13 @@ test("console/sql-result-limit a response is truncated at 1,000 rows, and a larg
   expect(long.results[0]?.rows[0]?.[0]).toMatch(/x … \(200000 characters\)$/);
 });
 
+test("long notices and errors are truncated", async () => {
+  const long = "repeat('x', 1000000)";
+  const response = await run(`do $$ begin raise notice '%', ${long}; raise '%', ${long} using hint = ${long}; end $$`);
+  expect(response).toMatchObject({ notices: [expect.stringContaining("xx")], failure: { sqlState: "P0001" } });
+  expect(JSON.stringify(response).length).toBeLessThan(40_000);
+});
+
 test("an error has a position, earlier results are returned, and an open transaction is rolled back", async () => {
   expect(await run("select nothing")).toMatchObject({ results: [], failure: { sqlState: "42703", position: 8 } });
   const opened = await run("begin; create table gone (id int)");

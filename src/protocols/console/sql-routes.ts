@@ -72,6 +72,8 @@ const VALUE_MAX = 100_000;
 /** The maximum length of the remaining values in the row that exceeds `BYTES_MAX`. */
 const LATE_VALUE_MAX = 100;
 const NOTICES_MAX = 100;
+/** Characters of a notice, and of each part of an error. */
+const MESSAGE_MAX = 10_000;
 const RELATIONS_MAX = 1_000;
 
 const outlineFields = fields({ database: v.optional(text, "althing") });
@@ -150,7 +152,8 @@ async function run(
       ...(connection && { connection }),
       settings: new Map([["application_name", "console"]]),
       listener: {
-        notice: ({ severity, message }) => notices.length < NOTICES_MAX && notices.push(`${severity}: ${message}`),
+        notice: ({ severity, message }) =>
+          notices.length < NOTICES_MAX && notices.push(`${severity}: ${truncate(message, MESSAGE_MAX)}`),
         notification: () => undefined,
         setting: () => undefined,
       },
@@ -166,7 +169,10 @@ async function run(
   } catch (error) {
     if (!(error instanceof SqlError)) throw error;
     const { message, sqlState, fields } = error;
-    failure = { sqlState, message, detail: fields.detail, hint: fields.hint, position: fields.position };
+    const [detail, hint] = [fields.detail, fields.hint].map((it) =>
+      it === undefined ? it : truncate(it, MESSAGE_MAX),
+    );
+    failure = { sqlState, message: truncate(message, MESSAGE_MAX), detail, hint, position: fields.position };
   } finally {
     stopWatching();
     signal.removeEventListener("abort", cancel);
