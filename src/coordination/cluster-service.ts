@@ -1,7 +1,8 @@
 /** etcd's Cluster service: the members of the meta group. */
-import { assert } from "../base/assert.ts";
+
 import { AlthingError } from "../base/errors.ts";
 import { type NodeId, nodeId } from "../base/ids.ts";
+import { splitAddress } from "../base/split-address.ts";
 import type { Member as GroupMember } from "../consensus/contract/configuration.ts";
 import { isAtVoterLimit, isDataOnly, META_VOTERS_MAX } from "../consensus/contract/learners.ts";
 import { memberQuorums } from "../consensus/quorum/member-quorums.ts";
@@ -253,13 +254,8 @@ export class ClusterService {
 
   /** The `host:port` of the only peer URL. etcd allows several. */
   #addressOf(urls: readonly string[]): string {
-    const match = /^https?:\/\/([^/?#\s@\p{Cc}]+):(\d{1,5})$/u.exec(urls[0] ?? "");
-    const host = match?.[1];
-    const port = Number(match?.[2]);
-    if (urls.length !== 1 || host === undefined || !(port >= 1 && port <= 65_535)) {
-      throw new EtcdError("MEMBER_BAD_URLS");
-    }
-    assert(host.length > 0, "the pattern contains a host");
-    return `${host}:${port}`;
+    const address = splitAddress(/^https?:\/\/([^?#\p{Cc}]+)$/u.exec(urls[0] ?? "")?.[1] ?? "");
+    if (urls.length !== 1 || address === undefined || address.port === 0) throw new EtcdError("MEMBER_BAD_URLS");
+    return `${address.host}:${address.port}`;
   }
 }

@@ -10,6 +10,13 @@ const open = () => new Fixture(simKernels);
 const put = (key: string): RequestOpInput => ({ request: { type: "requestPut", value: { key: b(key) } } });
 const remove = (key: string): RequestOpInput => ({ request: { type: "requestDeleteRange", value: { key: b(key) } } });
 
+test("an alarm of a negative type is rejected, because no checkpoint could store it", async () => {
+  const { maintenance } = open().coordination;
+  const raised = maintenance.alarm(AlarmRequest.make({ action: 1, alarm: -1 }));
+  await expect(raised).rejects.toMatchObject({ code: "REQUEST_MALFORMED" });
+  expect((await maintenance.alarm(AlarmRequest.make())).alarms).toEqual([]);
+});
+
 test("a full disk raises NOSPACE: puts fail, the status shows it, and it clears automatically", async () => {
   const f = open();
   await f.put("k", "v");

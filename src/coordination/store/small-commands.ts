@@ -109,6 +109,7 @@ function checkpointLeases(
 
 function changeAlarms({ mvcc, alarms: table }: StoreData, request: AlarmRequest): StoreResult {
   const { alarm, memberId } = request;
+  if (alarm < 0) return { type: "error", error: "REQUEST_MALFORMED" }; // a checkpoint could not encode it
   let alarms = table.all.filter((one) => alarm === AlarmType.NONE || one.alarm === alarm);
   if (request.action === AlarmAction.ACTIVATE) {
     if (alarm !== AlarmType.NONE) table.raise(alarm, memberId);
