@@ -154,7 +154,7 @@ export function takeState({ operation, kind, isBigint }: Accumulator, sums: Floa
   if (kind === "boolean") return number === 1;
   const value = kind === "numeric" ? new Numeric(BigInt(number), scale) : number;
   if (operation === "avg") return new Average(count, value);
-  return isBigint && operation !== "sum" ? BigInt(number) : value;
+  return isBigint ? BigInt(number) : value;
 }
 
 /** The inverse of `takeState`, for a floating-point sum or average. */

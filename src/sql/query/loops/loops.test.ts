@@ -307,6 +307,7 @@ test("a session reads added, dropped, long and enum columns alike with each sett
     insert into t select i, i, repeat('é', (array[1, 200, 40000])[1 + i % 3]), array[i::text::bytea] from generate_series(1, 9) i;
     alter table t drop column gone, add column m mood default 'glad', add column late numeric default 1.50;
     insert into t values (10, null, null, null, null), (11, '', '{}', 'sad', 2);
+    create table prices as select i::money as price from generate_series(1, 11) i;
     create table wide (${fillers}, id int);
     insert into wide (f3, id) select nullif(i % 3, 0), i from generate_series(1, 11) i`);
   expect(created.at(-1)).toBe("INSERT 0 11");
@@ -314,6 +315,7 @@ test("a session reads added, dropped, long and enum columns alike with each sett
     "select m, sum(late), sum(length(note)), count(f3), max(data::text) from t join wide on t.id + 0 = wide.id group by m order by m",
     "select id, data, m, late from t where late > 1 and m <> 'sad'",
     "select sum(f3), sum(id) from wide where f259 is null",
+    "select sum(price) + 1::money from prices",
   ];
   const results = [];
   for (const setting of ["off", "on"]) {
