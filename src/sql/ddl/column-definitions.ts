@@ -232,7 +232,7 @@ export function withOldDefault(ddl: DdlContext, table: Table, old: number, colum
   if (column.default === undefined || from === undefined || to === undefined) return column;
   if (from === to && from.oid !== intervalType.oid) return column; // other modifiers do not affect a literal
   const { sql, searchPath } = column.default;
-  const isLiteral = /^[eE]?'(?:[^']|'')*'$/.test(sql);
+  const isLiteral = /^[eE]?'[^']*(?:''[^']*)*'$/.test(sql);
   const own = from.base === undefined || from.base.oid === intervalType.oid ? from : from.base;
   const adapted = { sql: isLiteral ? `${sql}::${relationText(own.schema, own.name)}` : sql, searchPath };
   try {

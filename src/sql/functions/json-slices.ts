@@ -1,7 +1,8 @@
 /** Slices members and elements out of json text. The text is valid, so finding the end of each part is enough. */
 import { parseJson } from "../values/json-parser.ts";
 
-const string = /"[^"\\]*(?:\\[^][^"\\]*)*"/y;
+/** Part of a string. Without a bound, millions of escapes would overflow the stack. */
+const stringPart = /[^"\\]*(?:\\[^][^"\\]*){0,1000}/y;
 const scalar = /[^\s,\]}]+/y;
 const space = /\s*/y;
 
@@ -26,14 +27,20 @@ function matchAt(pattern: RegExp, text: string, at: number): number {
   return at + (pattern.exec(text)?.[0].length ?? 0);
 }
 
+function endOfString(text: string, at: number): number {
+  let end = matchAt(stringPart, text, at + 1);
+  while (end + 1 < text.length && text.charAt(end) === "\\") end = matchAt(stringPart, text, end);
+  return end + 1;
+}
+
 function endOfValue(text: string, at: number): number {
   const first = text.charAt(at);
-  if (first === '"') return matchAt(string, text, at);
+  if (first === '"') return endOfString(text, at);
   if (first !== "{" && first !== "[") return matchAt(scalar, text, at);
   let depth = 0;
   for (let i = at; i < text.length; i++) {
     const character = text.charAt(i);
-    if (character === '"') i = matchAt(string, text, i) - 1;
+    if (character === '"') i = endOfString(text, i) - 1;
     else if (character === "{" || character === "[") depth++;
     else if ((character === "}" || character === "]") && --depth === 0) return i + 1;
   }
@@ -49,7 +56,7 @@ export function* jsonSlices(text: string): Iterable<JsonSlice> {
   while (at < text.length && text.charAt(at) !== "}" && text.charAt(at) !== "]") {
     let key: string | undefined;
     if (isObject) {
-      const end = matchAt(string, text, at);
+      const end = endOfString(text, at);
       key = stringOfJson(text.slice(at, end));
       at = matchAt(space, text, matchAt(space, text, end) + 1); // after the colon
     }
