@@ -118,13 +118,16 @@ export class JobRun {
       if (this.#row.state !== "running") throw stopped();
       end = { state: "succeeded", result: await this.#retrying(kind), error: null };
     } catch (error) {
-      if (error instanceof AssertionError) throw error;
-      if (this.#abandoned.signal.aborted) return undefined;
       // backup-job/stops-cleanly
-      const row = await this.#update((it) =>
-        it.state === "running" ? { ...it, state: "stopping", error: jobErrorOf(error) } : it,
-      );
-      end = await this.#cleanUp(kind, row);
+      const stop = (): Promise<JobRow> =>
+        this.#update((it) => (it.state === "running" ? { ...it, state: "stopping", error: jobErrorOf(error) } : it));
+      if (error instanceof AssertionError) {
+        // The cause may be in the backup. Then every node that resumed the job would stop too.
+        await stop().catch(() => undefined);
+        throw error;
+      }
+      if (this.#abandoned.signal.aborted) return undefined;
+      end = await this.#cleanUp(kind, await stop());
     }
     await this.#finish(end);
     return end.state;
