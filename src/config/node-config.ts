@@ -92,6 +92,8 @@ export const nodeDefaults: Omit<NodeConfig, "id" | "name" | "peerListen" | "clie
 
 /** The greatest node id that fits into a Paxos ballot. */
 export const PAXOS_ID_MAX = 1_023;
+/** The id of a transaction has 16 bits for its node. */
+const NODE_ID_MAX = 65_535;
 
 /** Checks the rules between fields. Throws CONFIG_INVALID. */
 export function checkNodeConfig(config: NodeConfig): void {
@@ -100,6 +102,7 @@ export function checkNodeConfig(config: NodeConfig): void {
   };
   const { heartbeatMs, electionMs, diskStallMs, leaseMs } = config.timings;
   if (!Number.isSafeInteger(config.id) || config.id < 1) fail(`id must be a positive integer, not ${config.id}`);
+  if (config.id > NODE_ID_MAX) fail(`id must be at most ${NODE_ID_MAX}, not ${config.id}`);
   if (config.consensus === "paxos" && config.id > PAXOS_ID_MAX)
     fail(`id must be at most ${PAXOS_ID_MAX} with Paxos, not ${config.id}`);
   if (!(heartbeatMs >= 1)) fail(`heartbeatMs must be at least 1, not ${heartbeatMs}`);

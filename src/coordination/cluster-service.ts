@@ -64,6 +64,10 @@ export class ClusterService {
   async add(request: MemberAddRequest, options?: CallOptions): Promise<MemberAddResponse> {
     const address = this.#addressOf(request.peerUrls);
     const quorums = requestedQuorums(request.quorums);
+    // Ids are never reused, so a script that repeats this request must not use them up.
+    const exists = (): boolean => this.#members.some((member) => member.address === address);
+    if (exists()) await this.#store.confirm(options);
+    if (exists()) throw new EtcdError("PEER_URL_EXISTS");
     const least = Math.max(0, ...this.#members.map((member) => member.id)) + 1;
     const bytes = command(CommandTag.memberId, MemberIdRequest, { least });
     const id = nodeId(resultOf(await this.#store.propose(bytes, { ...options, urgent: true }), "member-id").id);

@@ -476,6 +476,14 @@ describe("Cluster", () => {
     expect(f.group.members.find((member) => member.id === 3)).toMatchObject({ promote: false });
   });
 
+  test("adding an existing address, or one that cannot be dialed, uses no id", async () => {
+    const { coordination: c } = open();
+    const add = (url: string) => c.cluster.add(MemberAddRequest.make({ peerUrls: [url] }));
+    await expect(add("http://127.0.0.1:7401")).rejects.toMatchObject({ code: "PEER_URL_EXISTS" });
+    await expect(add("http://::1:7401")).rejects.toMatchObject({ code: "MEMBER_BAD_URLS" });
+    expect((await add("http://[::1]:7401")).member?.id).toBe(2n);
+  });
+
   test("invalid changes fail as in etcd", async () => {
     const { coordination: c } = open();
     const add = (url: string) => c.cluster.add(MemberAddRequest.make({ peerUrls: [url] }));

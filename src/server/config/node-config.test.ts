@@ -90,6 +90,7 @@ describe("completeSettings()", () => {
     expect(settle(1_023, "paxos")).toBe(1_023);
     expect(() => settle(1_024, "paxos")).toThrow("id must be at most 1023 with Paxos, not 1024");
     expect(settle(1_024, "raft")).toBe(1_024);
+    expect(() => settle(65_536, "raft")).toThrow("id must be at most 65535, not 65536");
   });
 
   test("with Paxos, the same holds for the ids of the other initial members", () => {
