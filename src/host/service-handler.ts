@@ -39,7 +39,12 @@ export const serviceHandler =
     const original: unknown = Reflect.get(request, "originalUrl");
     const target = typeof original === "string" ? original : url;
     const headers = Object.fromEntries(Object.entries(request.headers).map(([name, value]) => [name, String(value)]));
-    send(await respond({ method, target, headers, body: Buffer.concat(pieces) }));
+    try {
+      send(await respond({ method, target, headers, body: Buffer.concat(pieces) }));
+    } catch (error) {
+      warnOfError(error);
+      send({ status: 500, headers: {}, body: "" });
+    }
   };
 
 export function warnOfError(error: unknown): void {

@@ -40,6 +40,7 @@ export class EventStream {
 
   /** An error before the first batch is an ordinary error response. A later one is the last event, `failure`. */
   async send(response: ServerResponse, path: string, observer: Observer): Promise<void> {
+    if (response.headersSent) return; // the request has timed out
     const source = this.#source;
     if (source === undefined) return void response.writeHead(204).end();
     async function* parts(events: NonNullable<typeof source>): AsyncGenerator<Uint8Array> {

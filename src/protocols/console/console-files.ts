@@ -80,6 +80,7 @@ export class ConsoleFiles {
     const isPage = name === "";
     const isImmutable = /-[\w-]{8}\.\w+$/.test(name); // console/cache-by-hash
     const origins = isPage ? await this.#origins(request.headers.host ?? "") : [];
+    if (response.headersSent) return; // the request has timed out
     const acceptsGzip = /\bgzip\b/.test(String(request.headers["accept-encoding"] ?? ""));
     response.setHeader("etag", file.etag);
     response.setHeader("vary", "accept-encoding");

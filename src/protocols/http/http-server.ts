@@ -200,6 +200,7 @@ export class HttpServer {
         if (mayRead === undefined || (request.method !== "GET" && request.method !== "OPTIONS")) reject(reason);
         else
           void mayRead(origin, path, request.headers.host ?? "").then((may) => {
+            if (response.headersSent) return; // the request has timed out
             if (!may) return reject(reason);
             response.setHeader("access-control-allow-origin", origin);
             response.setHeader("vary", "origin");
