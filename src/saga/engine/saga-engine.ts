@@ -294,7 +294,7 @@ export class SagaEngine implements api.SagaEngine {
     if (this.#ports.journal.start !== undefined || needsAdmission(header)) return await this.#createUnowned(header);
     const worker = this.#worker;
     const isServed = this.#settings.sagas.some(({ name, version }) => name === saga.name && version === saga.version);
-    if (!isServed || worker?.hasCapacity !== true || worker.owns(header.id) || this.#starting.has(header.id)) {
+    if (!isServed || worker?.acceptsStarts !== true || worker.owns(header.id) || this.#starting.has(header.id)) {
       return await this.#ports.journal.create(header);
     }
     const begun = new Deferred<boolean>();

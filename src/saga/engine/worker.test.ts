@@ -114,3 +114,34 @@ describe.each(journalKinds)("a write that parks a run is repeated, on the %s jou
     },
   );
 });
+
+describe.each(journalKinds)("saga-worker/fair-claims: a full worker, on the %s journal", (kind) => {
+  const busyOn = (rig: SagaRig) => saga("busy", (ctx) => ctx.step("work", () => sleep(rig.clock, 330)));
+
+  it("executes a run of its last saga, although the first one always has a backlog", async () => {
+    const rig = new SagaRig(kind);
+    const busy = busyOn(rig);
+    const starter = await rig.engine([]);
+    for (let i = 0; i < 3; i++) await rig.until(starter.start(busy, undefined));
+    await rig.engine([busy, work], { maxRuns: 1 });
+    const run = await rig.until(starter.start(work, undefined));
+    for (let i = 0; i < 40; i++) await rig.until(starter.start(busy, undefined).then(() => sleep(rig.clock, 200)));
+    expect(await rig.until(run.status())).toMatchObject({ status: "completed" });
+  });
+
+  it("executes an unowned run, although a local start follows each end", async () => {
+    const rig = new SagaRig(kind);
+    const busy = busyOn(rig);
+    const starter = await rig.engine([]);
+    const engine = await rig.engine([busy, work], { maxRuns: 1 });
+    const loop = async (): Promise<void> => {
+      for (;;) await (await engine.start(busy, undefined)).result();
+    };
+    loop().catch(() => undefined); // it ends with the engine
+    await rig.clock.advance(100);
+    const run = await rig.until(starter.start(work, undefined));
+    await rig.clock.advance(5_000);
+    expect(await rig.until(run.status())).toMatchObject({ status: "completed" });
+    await rig.until(engine.close());
+  });
+});

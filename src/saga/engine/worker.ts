@@ -15,6 +15,9 @@
  *     is not durable yet. The worker omits them, because after a checkpoint the run remembers only the newest ids.
  * saga-worker/graceful-shutdown. A graceful shutdown starts no attempt, and waits until those in flight have ended and
  *     are durable. So it causes no retries.
+ * saga-worker/fair-claims. A worker claims unowned runs in the order in which its polls first listed them, so a backlog
+ *     of one saga does not starve the others. After a poll without capacity, the next free slot is offered to them
+ *     before a run that starts in this process.
  *
  *     ms      0      500    1,000            3,400         4,000
  *     A       beat   beat   paused …         no attempt                wakes up: its next write fails; it rejoins
@@ -106,6 +109,10 @@ export class Worker implements RunHost {
   readonly #timings: WorkerTimings;
   /** Unowned runs with a pending claim. A claim whose response was lost is retried. */
   readonly #claiming = new Set<string>();
+  /** saga-worker/fair-claims: the unowned runs that the last poll with capacity left, the longest known first. */
+  #free: readonly string[] = [];
+  /** The last poll had no capacity, so it did not list unowned runs. */
+  #mayHaveBacklog = false;
   #pollTimer: Timer | undefined;
   #isPolling = false;
   /** An event has arrived since the last poll started. */
@@ -173,7 +180,12 @@ export class Worker implements RunHost {
     this.#expiry = new ExpiryTracker(ports.clock);
   }
 
-  get hasCapacity(): boolean {
+  /** saga-worker/fair-claims */
+  get acceptsStarts(): boolean {
+    return this.#hasCapacity && !this.#mayHaveBacklog;
+  }
+
+  get #hasCapacity(): boolean {
     return this.#runs.size < this.#settings.maxRuns && !this.#isDraining;
   }
 
@@ -297,7 +309,7 @@ export class Worker implements RunHost {
     this.#departures.left(run.run);
     this.#host.finished(run.run, last);
     this.#suspensions.left(run.run, isSuspended(last.status));
-    if (isSuspended(last.status)) this.wake();
+    if (isSuspended(last.status) || this.#mayHaveBacklog || this.#free.length > 0) this.wake();
     const { name: saga } = run.saga;
     if (last.status !== "parked" && last.status !== "paused")
       this.#settings.onEvent({ type: "run-ended", run: run.run, saga, status: last.status, reason: last.note });
@@ -310,7 +322,7 @@ export class Worker implements RunHost {
     const eviction = { wakeMs, seen: run.activity.messages };
     run.drop();
     const written = (): void => {
-      const wasFull = !this.hasCapacity;
+      const wasFull = !this.#hasCapacity;
       this.#runs.delete(run.run);
       this.#suspensions.left(run.run, false);
       this.#host.evicted(run.run);
@@ -382,18 +394,24 @@ export class Worker implements RunHost {
     const { journal } = this.#ports;
     // First, so that the poll finds the runs that this resumes
     if (!this.#suspensions.isDone) await this.#suspensions.checkOwn();
-    const served = this.hasCapacity ? this.#served : [];
+    const served = this.#hasCapacity ? this.#served : [];
+    if (served.length === 0) this.#mayHaveBacklog = true;
     const { workers, signaled, free } = await journal.poll(this.id, served, this.#sizes.moved);
     if (this.#isStopped) return false;
     for (const run of signaled) this.#signaled.add(run);
     await Promise.all([...this.#signaled].slice(0, this.#sizes.page).map((run) => this.#readInbox(run)));
     // An unowned run in memory was started twice, which will be rejected, or was just parked (saga-worker/no-reclaim).
     const others = free.filter((run) => !this.#runs.has(run) && !this.#suspensions.isDue(run));
-    for (const run of others.slice(0, this.#settings.maxRuns - this.#runs.size)) this.#claiming.add(run);
+    const ordered = inKnownOrder(others, this.#free);
+    for (const run of ordered.splice(0, this.#settings.maxRuns - this.#runs.size)) this.#claiming.add(run);
     if (this.#claiming.size > 0) await this.#claim([...this.#claiming]);
+    if (served.length > 0) {
+      this.#free = ordered;
+      this.#mayHaveBacklog = false;
+    }
     await this.#takeOver(workers);
     // No notification is sent when capacity frees up, or when such a run leaves memory.
-    const isDone = this.hasCapacity && !this.#isFull && others.length === free.length;
+    const isDone = this.#hasCapacity && !this.#isFull && others.length === free.length;
     this.#isAlone =
       isDone && workers.every(({ id, beat, isEnded }) => id === this.id || (isIdleHeartbeat(beat) && !isEnded));
     const hasMore = free.length >= this.#sizes.moved && others.length > 0;
@@ -406,8 +424,8 @@ export class Worker implements RunHost {
   #reportIfFull(): void {
     if (this.#isDraining) return;
     const { maxRuns, onEvent } = this.#settings;
-    if (!this.hasCapacity && !this.#isFull) onEvent({ type: "worker-full", runs: this.#runs.size });
-    this.#isFull = !this.hasCapacity || (this.#isFull && this.#runs.size > 0.9 * maxRuns);
+    if (!this.#hasCapacity && !this.#isFull) onEvent({ type: "worker-full", runs: this.#runs.size });
+    this.#isFull = !this.#hasCapacity || (this.#isFull && this.#runs.size > 0.9 * maxRuns);
   }
 
   async #readInbox(id: string): Promise<void> {
@@ -522,6 +540,12 @@ export class Worker implements RunHost {
     this.#settings.onEvent({ type: "worker-ended", runs: this.#runs.size });
     this.#host.ended();
   }
+}
+
+/** Orders `runs`: first those in `known`, in its order. */
+function inKnownOrder(runs: readonly string[], known: readonly string[]): string[] {
+  const rest = new Set(runs);
+  return [...known.filter((run) => rest.delete(run)), ...rest];
 }
 
 /** The id includes the process, so every journal returns it in polls. */
