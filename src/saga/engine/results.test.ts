@@ -143,3 +143,23 @@ it("notifications that come while a run is being watched are not overwritten by 
   expect(calls).toBe(2);
   await rig.until(client.close());
 });
+
+it("polls every run, although the pages before it take longer than the polling interval", async () => {
+  const rig = new SagaRig();
+  const wait = saga("wait", (ctx) => ctx.signal("end"));
+  const engine = await rig.engine([wait]);
+  for (const id of ["a", "b", "c"]) await rig.until(engine.start(wait, undefined, { id }));
+  await rig.until(engine.run("c").signal("end", "done"));
+  rig.sizes = { page: 1, moved: 1, written: 1 };
+  const slow = intercepted((name, call) => (name === "views" ? sleep(rig.clock, 600).then(call) : call()));
+  const client = await rig.engine([], {}, slow);
+  expect(await rig.until(Promise.race(["a", "b", "c"].map((id) => client.run(id).result())), 10_000)).toBe("done");
+  await rig.until(client.close());
+});
+
+it("a wait for a result fails with CLOSED after the engine was closed", async () => {
+  const rig = new SagaRig();
+  const client = await rig.engine([]);
+  await rig.until(client.close());
+  expect(await rig.failureOf(client.run("r").result())).toMatchObject({ code: "CLOSED" });
+});

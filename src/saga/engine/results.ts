@@ -62,7 +62,8 @@ export class Results {
   #timer: { readonly dueMs: number; readonly timer: Timer } | undefined;
   #deniedSinceMs: number | undefined;
   #isPolling = false;
-  #isClosed = false;
+  /** Set by `close`. */
+  #closedError: Error | undefined;
 
   constructor(ports: EnginePorts, isLocal: (run: string) => boolean, emit: (event: SagaEvent) => void) {
     this.#ports = ports;
@@ -77,6 +78,7 @@ export class Results {
    */
   async of(run: string, signal?: AbortSignal): Promise<RunEnd> {
     signal?.throwIfAborted();
+    if (this.#closedError !== undefined) throw this.#closedError;
     let awaited = this.#awaited.get(run);
     if (awaited === undefined) {
       const schedule = { callers: 0, dueMs: 0, polls: 0, isSubscribed: false, isNotified: false };
@@ -95,6 +97,7 @@ export class Results {
 
   /** Resolves when a run in this process ends or is parked, or with undefined when it leaves. It is never polled. */
   ofLocal(run: string): Promise<RunEnd | undefined> {
+    if (this.#closedError !== undefined) return Promise.reject(this.#closedError);
     const end = this.#local.get(run) ?? new Deferred();
     this.#local.set(run, end);
     return end.promise;
@@ -136,7 +139,7 @@ export class Results {
   }
 
   close(error: Error): void {
-    this.#isClosed = true;
+    this.#closedError = error;
     this.#timer?.timer.cancel();
     for (const { end } of this.#awaited.values()) end.reject(error);
     this.#awaited.clear();
@@ -151,7 +154,7 @@ export class Results {
   }
 
   #arm(dueMs: number): void {
-    if (this.#isPolling || this.#isClosed || (this.#timer !== undefined && this.#timer.dueMs <= dueMs)) return;
+    if (this.#isPolling || (this.#timer !== undefined && this.#timer.dueMs <= dueMs)) return;
     this.#timer?.timer.cancel();
     const { clock } = this.#ports;
     const timer = clock.timer(Math.max(0, dueMs - clock.monotonicMs()), () => void this.#pollAll());
@@ -193,6 +196,12 @@ export class Results {
       awaited.dueMs = nowMs + pollDelayOf(awaited);
       awaited.polls++;
       if (!this.#isLocal(awaited.run)) due.push(awaited);
+    }
+    if (due.length < this.#page) return due;
+    // They move to the end, because they may be due again before the runs behind them have been polled.
+    for (const awaited of due) {
+      this.#awaited.delete(awaited.run);
+      this.#awaited.set(awaited.run, awaited);
     }
     return due;
   }
