@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
-import { journalKinds, SagaRig } from "../testing/saga-rig.ts";
+import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
 
 it("saga-fork/entry-numbers: a fork of a run with a checkpoint keeps what it does, when another process continues", async () => {
   const rig = new SagaRig("database");
@@ -137,5 +137,27 @@ describe.each(journalKinds)("a fork on the %s journal", (kind) => {
       expect.stringContaining("exists already"),
       "made",
     ]);
+  });
+});
+
+describe("saga-fork/whole-history: a fork fails if its source", () => {
+  const long = saga("long", async (ctx) => {
+    for (let i = 0; i < 30; i++) await ctx.step("pay", () => i);
+  });
+
+  it.each(["is deleted", "is replaced", "is partly deleted"])("%s before its history is read", async (what) => {
+    const rig = new SagaRig("database");
+    const engine = await rig.engine([long]);
+    const execute = async (): Promise<void> => await (await engine.start(long, undefined, { id: "a" })).result();
+    await rig.until(execute());
+    const overtaken = intercepted(async (name, call) => {
+      if (name !== "entries") return await call();
+      await rig.openJournal().purge(Number.MAX_SAFE_INTEGER, what === "is partly deleted" ? 1 : 100);
+      if (what === "is replaced") await execute();
+      return await call();
+    });
+    const client = await rig.engine([], {}, overtaken);
+    expect(await rig.failureOf(client.fork("a", { id: "b" }))).toMatchObject({ code: "NOT_FOUND" });
+    expect(await rig.failureOf(client.run("b").status())).toMatchObject({ code: "NOT_FOUND" });
   });
 });

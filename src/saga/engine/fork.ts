@@ -7,6 +7,8 @@
  * saga-fork/no-compensation. Steps that had ended at the fork point belong to the original run. The fork does not
  *     compensate them. It executes those that were in progress, and so owes their compensation.
  * saga-fork/entry-numbers. Entries keep the numbers that a copied checkpoint relies on: entry numbers have no gaps.
+ * saga-fork/whole-history. The original run must still exist after its entries were read. Otherwise a purge may have
+ *     deleted some of them, and the fork would execute completed steps again.
  */
 
 import { AlthingError } from "../../base/errors.ts";
@@ -43,6 +45,8 @@ export async function forkRun(
     throw new AlthingError("CONFLICT", `Cannot fork the run ${from}: it is ${source.status}; pause it first`);
   }
   const stored = (await journal.entries(from)).flatMap(decodeEntries);
+  // saga-fork/whole-history. A brief view would not show that a purge has begun.
+  if ((await journal.views([from]))[0]?.seed !== source.seed) throw unknownRunError(from);
   // The row of a checkpoint may also have the last entries before it.
   const checkpoint = stored.findLastIndex(({ type }) => type === "checkpoint");
   const entries = copiedPrefix(stored.slice(Math.max(0, checkpoint)), before);

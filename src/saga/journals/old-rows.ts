@@ -1,10 +1,20 @@
 /** Deletes entries before a checkpoint, and runs that ended long ago, from the journal in Althing's keyspace. */
 import type { Database } from "../../database/database.ts";
 import type { Key } from "../../database/database-key.ts";
-import { entryParts, isFirst, type JournalRow, key, lastOf, numberOf, pagesOf, scanned } from "./journal-rows.ts";
+import {
+  entryParts,
+  isFirst,
+  type JournalRow,
+  key,
+  lastOf,
+  numberOf,
+  OUT_OF_LINE,
+  pagesOf,
+  scanned,
+} from "./journal-rows.ts";
 import { hasEnded } from "./journal-rules.ts";
 import { listedIn, putList } from "./run-lists.ts";
-import { isCorrupt, readRuns, rowsOfRuns } from "./run-rows.ts";
+import { isCorrupt, putState, readRuns, rowsOfRuns, type StoredRun } from "./run-rows.ts";
 
 const TRIM_ROWS = 1_000;
 /** Rows deleted per batch, for each run of a page. A run of ten steps has about this many. */
@@ -58,7 +68,7 @@ export async function purgeRuns(
       const history = histories[index] ?? [];
       const isComplete = history.length < rowsMax;
       const rows = isComplete ? [...history, ...rowsOfRuns([run])] : history;
-      purged.push({ list, run, rows, isComplete });
+      purged.push({ list, run, rows, isComplete, stored });
       count += rows.length;
     }
   }
@@ -69,7 +79,12 @@ export async function purgeRuns(
     for (const [index, [list, runs]] of byList.entries()) {
       // Another process may have deleted a run meanwhile, and then its id may belong to a new one.
       if (found[index] !== list[1]) continue;
-      for (const { rows } of runs) for (const row of rows) tx.delete(row);
+      for (const { run, rows, isComplete, stored } of runs) {
+        for (const row of rows) tx.delete(row);
+        if (isComplete || stored === undefined || isCorrupt(stored)) continue;
+        // `views` treats a run whose result row is missing as deleted (saga-fork/whole-history).
+        putState(tx, run, { ...stored.state, data: OUT_OF_LINE }, stored.last);
+      }
       const left = (listedIn(list) ?? []).filter((id) => !runs.some(({ run, isComplete }) => run === id && isComplete));
       putList(tx, list[0], left);
     }
@@ -83,6 +98,7 @@ interface Purged {
   readonly run: string;
   readonly rows: readonly Key[];
   readonly isComplete: boolean;
+  readonly stored?: StoredRun | undefined;
 }
 
 async function historyOf(
