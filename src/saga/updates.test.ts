@@ -153,14 +153,30 @@ test("saga-stream/complete: an update that is written with the end, between two 
   const run = await rig.until((await rig.engine([late])).start(late, undefined));
   let isFirst = true;
   const overtaken = intercepted(async (name, call) => {
-    if (name !== "views" || !isFirst) return await call();
+    const result = await call();
+    if (name !== "updates" || !isFirst) return result;
     isFirst = false;
     await run.signal("go", "last");
     await run.result();
-    return await call();
+    return result;
   });
   const client = await rig.engine([], {}, overtaken);
   expect(await rig.until(streamOf(client.run(run.id)))).toEqual([{ id: 1, type: "progress", data: "last" }]);
+});
+
+test("saga-stream/same-run: a slow reader receives no update of a later run with the same id", async () => {
+  const rig = new SagaRig();
+  const says = saga("says", async (ctx, words: readonly string[]) => {
+    for (const word of words) ctx.progress(word);
+    await Promise.resolve();
+  });
+  const engine = await rig.engine([says]);
+  await rig.until((await rig.until(engine.start(says, ["old"], { id: "r" }))).result());
+  const stream = engine.run("r").stream();
+  expect((await rig.until(stream.next())).value).toMatchObject({ data: "old" });
+  await rig.until(rig.openJournal().purge(Number.MAX_SAFE_INTEGER, 100));
+  await rig.until((await rig.until(engine.start(says, ["new", "new"], { id: "r" }))).result());
+  expect(await rig.failureOf(stream.next())).toMatchObject({ code: "NOT_FOUND" });
 });
 
 test("each attempt of a step reports its progress, and new calls in a deployment leave the others alone", async () => {

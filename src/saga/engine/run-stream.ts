@@ -3,12 +3,13 @@
  *
  * saga-stream/no-silent-gap. A reader receives the updates after its position in order, each once, or an error.
  * saga-stream/complete. The stream ends only with an empty read that began after the run was seen to have ended.
+ * saga-stream/same-run. The run is read after each page, because it may have been deleted, and its id reused.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { WaitOptions } from "../../ports/deadline.ts";
-import type { RunStore } from "../journal.ts";
+import type { RunStore, RunView } from "../journal.ts";
 import { hasEnded, unknownRunError } from "../journals/journal-rules.ts";
 import { type StoredUpdate, UPDATES_RETAINED } from "../updates.ts";
 
@@ -54,16 +55,23 @@ export async function* updatePages(
   let failingSinceMs: number | undefined;
   let last = after;
   let isEnded = false;
+  let seed: string | undefined;
+  const read = async (): Promise<RunView> => {
+    const [view] = await journal.views([run], true);
+    seed ??= view?.seed;
+    if (view === undefined || view.seed !== seed) throw unknownRunError(run); // saga-stream/same-run
+    return view;
+  };
   for (let idle = 0; ; ) {
     signal.throwIfAborted();
     source.checkOpen?.();
     let page: readonly StoredUpdate[] = [];
     try {
-      page = await journal.updates(run, last ?? 0);
+      if (seed === undefined) await read();
+      const updates = await journal.updates(run, last ?? 0);
+      const view = await read();
+      page = updates;
       if (page.length === 0) {
-        // Also after the end: the page is empty too if the run has been deleted meanwhile.
-        const [view] = await journal.views([run], true);
-        if (view === undefined) throw unknownRunError(run);
         if (isEnded) return; // saga-stream/complete
         isEnded = hasEnded(view.status);
         if (isEnded) continue;
