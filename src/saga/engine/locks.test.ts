@@ -10,6 +10,14 @@ import type { QueueOptions } from "./engine-options.ts";
 import { Locks } from "./locks.ts";
 import { checkQueues } from "./queues.ts";
 
+const locksOf = (rig: SagaRig, journal: Journal): Locks =>
+  new Locks(
+    { journal, clock: rig.clock, random: rig.random },
+    (work) => journal.share(work),
+    () => undefined,
+    () => undefined,
+  );
+
 describe("ctx.lock()", () => {
   it("saga-lock/owned-by-run: lets one run at a time change a customer, in order of arrival, until it is compensated", async () => {
     const rig = new SagaRig();
@@ -60,15 +68,25 @@ describe("ctx.lock()", () => {
 describe("ctx.lock()", () => {
   it("saga-lock/deadlock-victim: ends a deadlock while other locks are released all the time", async () => {
     const rig = new SagaRig();
-    const both = saga("both", async (ctx, names: readonly string[]) => {
-      for (const name of names) await ctx.lock(name).then(() => ctx.sleep(100));
+    const journal = rig.openJournal();
+    const locks = locksOf(rig, journal);
+    const wait = { step: "", signal: new AbortController().signal, untilMs: undefined };
+    for (const id of ["1", "2"]) {
+      await journal.create({ id, saga: "a", version: 1, input: undefined, seed: id, createdMs: 0 });
+      await rig.until(locks.acquire(id, id, wait));
+    }
+    let failure: unknown;
+    void locks.acquire("2", "1", wait);
+    locks.acquire("1", "2", wait).catch((error: unknown) => {
+      failure = error;
     });
-    const engine = await rig.engine([both]);
-    for (let i = 0; i < 400; i++) {
-      await rig.until(engine.start(both, i === 99 ? ["x", "y"] : i === 100 ? ["y", "x"] : [`${i}`], { id: `${i}` }));
+    // The ended runs are from other processes: a request in this one would trigger a search.
+    for (let i = 0; i < 100; i++) {
+      await journal.share((rows) => Promise.resolve(rows.put("owner/ended/x", "[]")));
+      await locks.release("ended");
       await rig.clock.advance(20);
     }
-    expect(await rig.until(rig.openJournal().views(["99"]))).toMatchObject([{ status: "aborted" }]);
+    expect(failure).toMatchObject({ message: expect.stringContaining("deadlock") });
   });
 
   it("saga-lock/deadlock-victim: ends a deadlock: one of the two is compensated, the other continues", async () => {
@@ -255,13 +273,6 @@ describe("saga-lock/ended-run: a process that is paused", () => {
       await ctx.step("work", () => void holders.push(name));
       await ctx.signal("end");
     });
-  const locksOf = (rig: SagaRig, journal: Journal): Locks =>
-    new Locks(
-      { journal, clock: rig.clock, random: rig.random },
-      (work) => journal.share(work),
-      () => undefined,
-      () => undefined,
-    );
 
   it("before it requests a lock for a run that has ended since does not block an evicted waiter", async () => {
     const rig = new SagaRig();
