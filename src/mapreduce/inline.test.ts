@@ -514,6 +514,19 @@ test.each([
   expect(runInline(one, { input: ["x"] }).text).toBe(expected);
 });
 
+test.each([
+  ["COPY's end-of-data marker", "\\.", '"\\."\n'],
+  ["a byte order mark", "\ufeffa", '"\ufeffa"\n'],
+  ["a blank line", "", '""\n'],
+])("CSV output quotes a field that readers would take for %s", (_, field, expected) => {
+  const one = job<string, null, unknown>({
+    input: lines(),
+    map: (_line, emit) => emit(null, [field]),
+    output: csvOutput(),
+  });
+  expect(runInline(one, { input: ["x"] }).text).toBe(expected);
+});
+
 test("CSV output writes null as an empty field", () => {
   const one = job({ input: lines(), value: json(), map: (line, emit) => emit(line, [null, 1]), output: csvOutput() });
   expect(runInline(one, { input: ["é"] }).text).toBe("é,,1\n");

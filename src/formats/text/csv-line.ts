@@ -1,12 +1,11 @@
 /** Writes CSV (RFC 4180). */
 
-/** One row without its terminator. Null is an empty field; with `isEmptyNull`, an empty string is quoted. */
-export function csvLine(fields: readonly (string | null)[], separator = ",", isEmptyNull = false): string {
-  const cells = fields.map((field) => {
-    if (field === null) return "";
-    const needsQuotes = field === "" ? isEmptyNull : /["\r\n]/.test(field) || field.includes(separator);
-    return needsQuotes ? `"${field.replaceAll('"', '""')}"` : field;
-  });
-  const line = cells.join(separator);
-  return line === "" ? '""' : line; // readers skip a blank line
+/** Readers skip a byte order mark at the start of a file. */
+const NEEDS_QUOTES = /[",\r\n]|^\ufeff/;
+
+/** One row without its terminator. */
+export function csvLine(fields: readonly string[]): string {
+  const line = fields.map((field) => (NEEDS_QUOTES.test(field) ? `"${field.replaceAll('"', '""')}"` : field)).join(",");
+  // Readers skip a blank line, and COPY stops at `\.` without an error.
+  return line === "" || line === "\\." ? `"${line}"` : line;
 }
