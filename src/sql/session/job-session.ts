@@ -28,6 +28,7 @@ import { as } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { enterSnapshot } from "../utility/as-of.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
+import { defaultValueSettings } from "../values/value-environment.ts";
 import type { Session } from "./session.ts";
 
 const PAGE_CHARACTERS = 64 * 1024;
@@ -108,7 +109,7 @@ export class LocalJobSession implements JobSession {
     const { columns, rows } = await session.guarded(() => this.#open(statement, range));
     try {
       const { environment, budget } = session;
-      const lineOf = jsonLineOf(columns, environment);
+      const lineOf = jsonLineOf(columns, { ...environment, settings: defaultValueSettings }); // as for a table
       let text = "";
       for (;;) {
         const batch = await session.guarded(() => rows.next());
