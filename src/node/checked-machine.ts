@@ -82,8 +82,9 @@ export function checkedMachine<Result, Query, QueryResult>(
 }
 
 function synchronous<Result>(result: Result): Result {
-  if (result instanceof Promise) throw new TypeError("apply() must not be async or return a promise");
-  return result;
+  if (!(result instanceof Promise)) return result;
+  result.catch(() => undefined); // a rejection would end the process
+  throw new TypeError("apply() must not be async or return a promise");
 }
 
 function applying<T>(point: Pick<ApplyPoint, "index">, work: () => T): T {

@@ -1,7 +1,9 @@
 /** Prepared reads by key that need another node, and the snapshots of follower reads. */
+import { setImmediate } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import { NodeWatchdog } from "../../host/node-watchdog.ts";
 import type { StaleSnapshots } from "../../txn/transaction-service.ts";
 import { MemoryServer } from "./testing/memory-server.ts";
 
@@ -110,4 +112,16 @@ describe("althing.max_staleness", () => {
     expect(await reader.run("set althing.max_staleness = '2min'")).toEqual([expect.stringMatching(/^22023/)]);
     expect(await reader.run("set althing.max_stalenes = '1s'")).toEqual([expect.stringMatching(/^42602/)]);
   });
+});
+
+test("a direct read that outlasts its time slice and then fails leaves no unhandled rejection", async () => {
+  const steps = { watchdog: new NodeWatchdog({}), stepMsMax: () => 60_000 };
+  const client = await new MemoryServer([], { steps, pause: () => setImmediate() }).connect();
+  await client.run("create table t (id int primary key, v text); insert into t values (1, 'a'), (2, 'b')");
+  const rows = "select id, v, random() as r from t where id in (1, 2)";
+  for (let i = 0; i < 3; i++) {
+    const outcome = await client.start(`select id from (${rows}) s where length(repeat(v, 5000000)) / (2 - id) < r`);
+    expect(outcome).toEqual([expect.stringMatching(/^22012/)]);
+  }
+  await setImmediate(); // Vitest fails on an unhandled rejection
 });

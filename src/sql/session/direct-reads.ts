@@ -72,7 +72,9 @@ export class DirectReads implements StatementReads {
     try {
       const rows = plan.run({ environment, parameters, reads: this, memoryBytesMax: 0, check: bailOut }).next();
       if (!(rows instanceof Promise)) return this.#isUnverified ? undefined : wholeResult(rows, environment);
-      return this.#isWaiting ? rows.then((batch) => wholeResult(batch, environment), leaveToRegularPath) : undefined;
+      if (this.#isWaiting) return rows.then((batch) => wholeResult(batch, environment), leaveToRegularPath);
+      rows.catch(() => undefined); // its time slice has ended, and the regular path reports any error
+      return undefined;
     } catch (error) {
       if (error === notApplicable) return undefined;
       throw error;

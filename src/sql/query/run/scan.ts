@@ -21,7 +21,6 @@ import {
   type Batch,
   type BatchCursor,
   batchRows,
-  emptyCursor,
   failAfter,
   fromGenerator,
   fromProducer,
@@ -323,15 +322,15 @@ export function lookup({ parts, variables, keys, frame, condition, isDirect, inf
     isDirect,
     isByKey: isDirect && condition === undefined,
     open: (runtime) => {
-      const requested = keys(runtime);
-      if (requested instanceof Promise) return fromGenerator(inBatches(requested, runtime));
-      if (requested.length === 0) return emptyCursor;
       let isRead = false;
       let rest: BatchCursor | undefined;
       return {
         next: () => {
           if (isRead) return rest?.next();
           isRead = true;
+          const requested = keys(runtime); // not earlier: nobody would await a subquery of a cursor that is never read
+          if (requested instanceof Promise) return (rest = fromGenerator(inBatches(requested, runtime))).next();
+          if (requested.length === 0) return undefined;
           return andThen(readerOf(runtime).get(requested), (values) => {
             if (!hasLarge(values)) return decodeInSteps(requested, values, runtime);
             runtime.execution.check?.(); // direct-read/one-snapshot: the fast path gives up here
