@@ -9,7 +9,7 @@ import type { CatalogObject, Oid, StoredExpression } from "../catalog/relation.t
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
-import { notSupported } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { hasPart } from "../values/domain-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -66,11 +66,15 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const context = ddl.plan;
   const { environment } = context;
   const iso = withExactText(environment);
-  const replace: Replace = ({ type, value }) => {
+  const replace: Replace = ({ type, value }, text) => {
     // The names of text search objects are looked up with the search path of the session.
     const name = searchObjectName(context.catalog, { type, value });
     if (name !== undefined) return name;
-    return hasPart(type, dependsOnSettings) ? type.textOf(value, iso) : undefined;
+    // Roles belong to the cluster, so a rename could not update the text.
+    if (type.name === "regrole") throw new SqlError("0A000", "constant of the type regrole cannot be used here");
+    // With the IntervalStyle sql_standard, a leading minus applies to all fields.
+    const hasSign = text.includes("-") && hasPart(type, ({ category }) => category === "T");
+    return hasSign || hasPart(type, dependsOnSettings) ? type.textOf(value, iso) : undefined;
   };
   for (const object of [...context.catalog.objects()]) {
     const old = before.objectOf(object.oid);
@@ -105,7 +109,8 @@ export function propagateLabelRename(
     const labelOf = (item: string): string =>
       item.startsWith('"') ? item.slice(1, -1).replaceAll(/\\(.)/g, "$1") : item;
     const items = /"(?:[^"\\]|\\.)*"|[^{},"]+/g;
-    return type.textOf(value, environment).replace(items, (item) => (labelOf(item) === names.from ? quoted : item));
+    const rename = (item: string): string => (item !== "NULL" && labelOf(item) === names.from ? quoted : item);
+    return type.textOf(value, environment).replace(items, rename);
   };
   const old: PlanContext = { ...ddl.plan, catalog: before };
   putChanged(ddl, (stored, owner) => withLiterals(old, stored, owner, replace));
