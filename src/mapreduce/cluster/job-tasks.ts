@@ -161,7 +161,7 @@ export class JobTasks implements ExecutorListener {
   }
 
   async #report(name: string, offered: Offered, message: ExecutorMessage): Promise<void> {
-    const { folder } = offered;
+    const { folder, attempt } = offered;
     offered.folder = undefined;
     const isLost = message.type === "lost";
     const leaves = isLost || this.#surplus > 0;
@@ -176,8 +176,9 @@ export class JobTasks implements ExecutorListener {
         try {
           return await workStore.report(this.#worker, this.header.id, name, { number, message: sent, leaves });
         } catch (error) {
-          if (!hasCode(error, "REQUEST_TOO_LARGE") || sent.type === "failed") throw error;
-          sent = tooLarge(sent, error.message); // it would never fit, and the master would wait forever
+          if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
+          // It would never fit, and the master would wait forever. The process's own attempt id may be the cause.
+          sent = tooLarge("attempt" in sent && sent.attempt !== undefined ? attempt : undefined, error.message);
           return await workStore.report(this.#worker, this.header.id, name, { number, message: sent, leaves });
         }
       },
@@ -243,9 +244,11 @@ export class JobTasks implements ExecutorListener {
 }
 
 const truncated = (message: ExecutorMessage): ExecutorMessage =>
-  "reason" in message ? { ...message, reason: message.reason.slice(0, REASON_CHARACTERS) } : message;
+  message.type === "failed" || message.type === "lost"
+    ? { ...message, reason: message.reason.slice(0, REASON_CHARACTERS) }
+    : message;
 
-function tooLarge(message: ExecutorMessage, detail: string): ExecutorMessage {
+function tooLarge(attempt: Offered["attempt"], detail: string): ExecutorMessage {
   const reason = "Cannot report what a task has done: it has too many partitions or counters; use fewer of them";
-  return finalFailure(`${reason} (${detail})`, "attempt" in message ? message.attempt : undefined);
+  return finalFailure(`${reason} (${detail})`, attempt);
 }

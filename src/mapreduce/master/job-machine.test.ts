@@ -268,9 +268,9 @@ test("one output of one attempt each, whatever dies", () => {
 
 const one: readonly TaskSpec[] = [{ key: "map-0", phase: "map", nodes: [] }];
 
-/** A job of one task, with an executor that has it. */
-function begun(rules: Partial<JobRules> = {}): { readonly machine: JobMachine; readonly attempt: string } {
-  const machine = new JobMachine(one, { ...defaultJobRules, ...rules });
+/** A job with one executor, which has the first task. */
+function begun(rules: Partial<JobRules> = {}, tasks = one): { readonly machine: JobMachine; readonly attempt: string } {
+  const machine = new JobMachine(tasks, { ...defaultJobRules, ...rules });
   machine.open([]);
   const effects = machine.step({ type: "executor-joined", executor: "a", node: "n", nowMs: 0 });
   const start = effects.find((effect) => effect.type === "start");
@@ -401,6 +401,18 @@ test("counters that are too large to be recorded end the job before its output i
   const counters = { ["é".repeat(50)]: 1 };
   const effects = machine.step({ type: "attempt-done", attempt, output: 1, counters, nowMs: 1 });
   expect(effects.map((effect) => effect.type)).not.toContain("publish");
+  expect(outcomeOf(effects)).toEqual({ type: "failed", reason: expect.stringContaining("more than 100 bytes") });
+});
+
+test("too many counters end the job before its other tasks have finished", () => {
+  const { machine, attempt } = begun({ counterBytesMax: 100 }, mapsOf(2));
+  const effects = machine.step({
+    type: "attempt-done",
+    attempt,
+    output: 1,
+    counters: { ["é".repeat(50)]: 1 },
+    nowMs: 1,
+  });
   expect(outcomeOf(effects)).toEqual({ type: "failed", reason: expect.stringContaining("more than 100 bytes") });
 });
 

@@ -256,12 +256,13 @@ export class JobMachine {
       this.#end({ type: "failed", reason: `${bad} records are bad, and the job allows ${badRecordsMax}` });
       return;
     }
-    if (this.#tasks.some((task) => task.winner === undefined)) return;
+    // After every task, or the winners of a large job would exhaust the master's memory first.
     if (utf8(JSON.stringify(counters)).length > counterBytesMax) {
       const reason = `Cannot finish the job: its counters have more than ${counterBytesMax} bytes; use fewer of them`;
       this.#end({ type: "failed", reason });
       return;
     }
+    if (this.#tasks.some((task) => task.winner === undefined)) return;
     this.#phase = "publishing";
     this.#record({ type: "publishing" });
     this.#publish();
