@@ -72,6 +72,8 @@ export function parseEntryKey(key: Uint8Array): LogPosition & { readonly part: n
   const [, area, , ...rest] = parsed(() => decodeTuple(key));
   const [at, id, part] = area === "inbox" ? [0, ...rest] : rest;
   if (typeof at !== "number" || typeof id !== "string" || typeof part !== "number") throw damaged();
+  // Other positions would not compare as their keys do.
+  if (!Number.isSafeInteger(at) || at < 0 || /\P{ASCII}/u.test(id)) throw damaged();
   return { at, id, part };
 }
 
