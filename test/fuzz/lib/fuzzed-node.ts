@@ -1,4 +1,8 @@
-/** A complete node in memory, whose internal errors are reported to the engine. */
+/** A complete node, whose internal errors are reported to the engine. */
+import { existsSync } from "node:fs";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { defaultLimits, defaultTimings } from "../../../src/config/limits.ts";
 import type { ObservedEvent } from "../../../src/ports/observer.ts";
 import type { ServerOptions } from "../../../src/server/server.ts";
@@ -17,5 +21,21 @@ export async function openNode(probe: Probe, options: Partial<ServerOptions> = {
   void node.server.failed.then((reason) => {
     throw reason;
   });
+  return node;
+}
+
+/** Has a data directory. Closing it also restarts it once: whatever it has accepted, it must be able to read again. */
+export async function openDurableNode(probe: Probe, options: Partial<ServerOptions> = {}): Promise<SecuredNode> {
+  const dir = await mkdtemp(join(existsSync("/dev/shm") ? "/dev/shm" : tmpdir(), "althing-fuzz-")); // syncs are slow
+  const node = await openNode(probe, { ...options, dir });
+  const close = node.close.bind(node);
+  node.close = async () => {
+    try {
+      await close();
+      await (await openNode(probe, { ...options, dir })).close();
+    } finally {
+      await rm(dir, { recursive: true });
+    }
+  };
   return node;
 }

@@ -14,7 +14,7 @@ import { makeFrame, mutateFrame } from "../../../src/protocols/testing/http2-fra
 import { blockBytes, frameBytes, settingsBytes, uint32Bytes } from "../../../src/protocols/testing/http2-peer.ts";
 import type { SecuredNode } from "../../../src/server/testing/secured-node.ts";
 import { Connection, HttpClient, requestBytes, WAIT_MS } from "../lib/connection.ts";
-import { openNode } from "../lib/fuzzed-node.ts";
+import { openDurableNode } from "../lib/fuzzed-node.ts";
 import { edgeInteger, edgeString, mutateBytes, mutateJson, mutateText } from "../lib/mutate.ts";
 import { checkMessage, kindOf, type Outcome, type Target } from "../lib/target.ts";
 
@@ -48,7 +48,7 @@ type Fields = Readonly<Record<string, FieldInfo>>;
 
 function messageOf(random: Prng, fields: Fields, depth: number): Readonly<Record<string, unknown>> {
   const isUsual = (name: string, { kind }: FieldInfo): boolean =>
-    kind === "oneof" || /^(?:key|name|id|ttl|leader|user|role|perm|success)$/.test(name);
+    kind === "oneof" || /^(?:key|name|id|ttl|leader|user|role|perm|success|action|alarm)$/.test(name);
   const present = Object.entries(fields).filter(([name, info]) => random.chance(isUsual(name, info) ? 0.95 : 0.3));
   return Object.fromEntries(
     present.map(([name, info]) => {
@@ -57,6 +57,8 @@ function messageOf(random: Prng, fields: Fields, depth: number): Readonly<Record
     }),
   );
 }
+
+const EDGE_ENUMS = [-(2 ** 31), -2, -1, 3, 9, 2 ** 31 - 1];
 
 /** Most keys, ids and revisions are from a small set, so that requests meet the results of earlier ones. */
 function fieldOf(random: Prng, info: FieldInfo, depth: number): unknown {
@@ -70,7 +72,7 @@ function fieldOf(random: Prng, info: FieldInfo, depth: number): unknown {
     const [type, member] = random.pick(Object.entries(info.members ?? {}));
     return { type, value: fieldOf(random, member, depth) };
   }
-  if (info.kind === "enum") return isEdge ? random.between(-1, 9) : random.pick(Object.values(info.values ?? {}));
+  if (info.kind === "enum") return random.pick(isEdge ? EDGE_ENUMS : Object.values(info.values ?? {}));
   if (info.kind === "bytes" || info.kind === "string") return info.kind === "bytes" ? Buffer.from(text) : text;
   if (info.kind === "bool") return true;
   const bits = Number(info.kind.slice(-2));
@@ -78,8 +80,17 @@ function fieldOf(random: Prng, info: FieldInfo, depth: number): unknown {
   return info.kind.endsWith("64") ? fitted : Number(fitted);
 }
 
-const requestsOf = (random: Prng, { request, isBidi }: Rpc): readonly Uint8Array[] =>
-  Array.from({ length: isBidi ? random.between(1, 4) : 1 }, () => request.encode(messageOf(random, request.fields, 0)));
+function requestOf(random: Prng, { request, grpcPath }: Rpc): Uint8Array {
+  if (!grpcPath.endsWith("/Txn") || random.chance(0.98)) return request.encode(messageOf(random, request.fields, 0));
+  // Nested up to the limit of the decoder, which the response would exceed.
+  let message: object = { success: [{ request: { type: "requestPut", value: { key: Buffer.from("a") } } }] };
+  for (let levels = random.between(37, 49); levels > 0; levels--)
+    message = { success: [{ request: { type: "requestTxn", value: message } }] };
+  return request.encode(message);
+}
+
+const requestsOf = (random: Prng, rpc: Rpc): readonly Uint8Array[] =>
+  Array.from({ length: rpc.isBidi ? random.between(1, 4) : 1 }, () => requestOf(random, rpc));
 
 /** etcd has INTERNAL or UNKNOWN for these errors too. */
 const LIKE_ETCD = /^(?:grpc: |election: |mutex: |"leader" field|malformed grpc-timeout|(?:unexpected )?EOF)/;
@@ -94,6 +105,7 @@ function outcomeOf(path: string, code: number, text: string): Outcome {
 /** Alarms reject writes, as they should. */
 async function disarm(node: SecuredNode): Promise<void> {
   const { alarms = [] } = await node.administer("/v3/maintenance/alarm", {});
+  if ((alarms as readonly object[]).length > 0) await node.administer("/v3/maintenance/hash", {}); // encodes them
   for (const alarm of alarms as readonly object[])
     await node.administer("/v3/maintenance/alarm", { ...alarm, action: "DEACTIVATE" });
 }
@@ -156,7 +168,7 @@ class GrpcConnection {
 }
 
 export const grpc: Target = async (probe) => {
-  const node = await openNode(probe);
+  const node = await openDurableNode(probe);
   const rpcs = rpcsOf(node);
   const open = async (): Promise<GrpcConnection> => new GrpcConnection(await Connection.open(node.server.address));
   let peer = await open();
@@ -212,7 +224,7 @@ export const grpc: Target = async (probe) => {
 };
 
 export const gateway: Target = async (probe) => {
-  const node = await openNode(probe);
+  const node = await openDurableNode(probe);
   const rpcs = rpcsOf(node);
   const client = new HttpClient(node.server.address);
   const headers = { host: node.server.address, authorization: node.root.token };

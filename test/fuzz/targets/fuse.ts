@@ -15,7 +15,7 @@ import { errnoOf, SyscallError } from "../../../src/mount/fuse/errno.ts";
 import { type Operation, opcodes, ROOT_ID, readU64, TRANSFER_BYTES_MAX } from "../../../src/mount/fuse/protocol.ts";
 import { Statistics } from "../../../src/mount/statistics.ts";
 import { WAIT_MS } from "../lib/connection.ts";
-import { openNode } from "../lib/fuzzed-node.ts";
+import { openDurableNode } from "../lib/fuzzed-node.ts";
 import { edgeInteger, edgeString, mutateBytes } from "../lib/mutate.ts";
 import { checkMessage, type Target } from "../lib/target.ts";
 
@@ -83,7 +83,7 @@ function bodyOf(random: Prng, layout: string, { handle = 0 }: Known, nodes: read
 }
 
 export const fuse: Target = async (probe) => {
-  const node = await openNode(probe);
+  const node = await openDurableNode(probe);
   await node.administer("files/create-bucket", { bucket: "aaa" });
   const service = new HttpInodes({ urls: [node.endpoint], clock, credentials: { token: node.root.token } });
   const statistics = new Statistics();

@@ -14,7 +14,7 @@ import { bucket, job, put, rows, run, staging } from "../../../src/server/testin
 import { matrixSchema } from "../../../src/server/testing/matrix-statements.ts";
 import type { SecuredNode } from "../../../src/server/testing/secured-node.ts";
 import { HttpClient, type HttpResponse, headerText, pathText, requestBytes } from "../lib/connection.ts";
-import { openNode } from "../lib/fuzzed-node.ts";
+import { openDurableNode } from "../lib/fuzzed-node.ts";
 import { edgeString, mutateBytes, mutateJson, mutateText, mutateValue } from "../lib/mutate.ts";
 import { PgClient } from "../lib/pg-client.ts";
 import { KnownValues, valueOf } from "../lib/schema-values.ts";
@@ -98,7 +98,9 @@ const existing: Readonly<Record<string, string>> = { tablets: "1000", nodes: "1"
 const schemas = new Map<string, GenericSchema | undefined>();
 
 export const api: Target = async (probe) => {
-  const node = await openNode(probe, { dev: { around: (network) => network, states: {}, request: () => undefined } });
+  const node = await openDurableNode(probe, {
+    dev: { around: (network) => network, states: {}, request: () => undefined },
+  });
   const client = new HttpClient(node.server.address);
   const known = new KnownValues();
   await populate(node, known);
@@ -188,7 +190,7 @@ function withFewKeys(random: Prng, value: unknown): unknown {
 
 /** One transaction is open at a time, so that only a watch can wait. */
 export const calls: Target = async (probe) => {
-  const node = await openNode(probe);
+  const node = await openDurableNode(probe);
   const client = new HttpClient(node.server.address);
   const headers = { host: node.server.address, authorization: `Bearer ${node.root.token}` };
   const post = (body: Uint8Array, mayWait: boolean): Promise<HttpResponse> =>

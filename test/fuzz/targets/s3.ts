@@ -13,7 +13,7 @@ import {
   sampleRequests,
 } from "../../../src/protocols/testing/s3-samples.ts";
 import { HttpClient, type HttpRequest, headerText, pathText, requestBytes } from "../lib/connection.ts";
-import { openNode } from "../lib/fuzzed-node.ts";
+import { openDurableNode } from "../lib/fuzzed-node.ts";
 import { edgeNumberText, edgeString, mutateBytes, mutateJson, mutateText } from "../lib/mutate.ts";
 import { fullBodies, listParameters, objectParameters, optionalHeaders, policyOf } from "../lib/s3-documents.ts";
 import { S3Signer } from "../lib/s3-signing.ts";
@@ -142,7 +142,7 @@ export const s3: Target = async (probe) => {
   const directory = await mkdtemp(join(tmpdir(), "althing-fuzz-"));
   const masterKeyFile = join(directory, "master.key");
   await writeFile(masterKeyFile, "7".repeat(64), { mode: 0o600 });
-  const node = await openNode(probe, { masterKeyFile });
+  const node = await openDurableNode(probe, { masterKeyFile });
   const store = node.server.node.files?.objects;
   assert(store !== undefined, "the node stores files");
   await node.administer("users", { name: "ada", admin: true });
