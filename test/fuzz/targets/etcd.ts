@@ -83,7 +83,9 @@ function fieldOf(random: Prng, info: FieldInfo, depth: number): unknown {
 function requestOf(random: Prng, { request, grpcPath }: Rpc): Uint8Array {
   if (!grpcPath.endsWith("/Txn") || random.chance(0.98)) return request.encode(messageOf(random, request.fields, 0));
   // Nested up to the limit of the decoder, which the response would exceed.
-  let message: object = { success: [{ request: { type: "requestPut", value: { key: Buffer.from("a") } } }] };
+  let message: Readonly<Record<string, unknown>> = {
+    success: [{ request: { type: "requestPut", value: { key: Buffer.from("a") } } }],
+  };
   for (let levels = random.between(37, 49); levels > 0; levels--)
     message = { success: [{ request: { type: "requestTxn", value: message } }] };
   return request.encode(message);
