@@ -49,16 +49,21 @@ export function keyObjects(context: PlanContext, table: Table): KeyObjects {
 
 const bodyOf = ({ source, standardBody }: Routine): string => standardBody?.statements.join(";") ?? source;
 
+const wordsIn = (text: string): ReadonlySet<string> =>
+  new Set((text.match(/[\w$\u0080-\uffff]+/g) ?? []).flatMap((token) => [token, token.toLowerCase()]));
+
 /** A body is bound only when it runs, so this returns every object that its text may name. */
 function namedBy(catalog: Catalog, caller: Routine): readonly Oid[] {
-  const tokens = bodyOf(caller).match(/[\w$\u0080-\uffff]+/g) ?? [];
-  const words = new Set(tokens.flatMap((token) => [token, token.toLowerCase()]));
+  const body = bodyOf(caller);
+  const words = wordsIn(body);
+  // Strings name text search objects, and are mostly data otherwise.
+  const inCode = /\bexecute\b|--|\/\*|\\'/i.test(body) ? words : wordsIn(body.replaceAll(/'[^']*'/g, " "));
   const isVisible = (schema: Oid): boolean => {
     const name = catalog.schemaOf(schema)?.name ?? "";
     return schema === caller.schema || name === "public" || words.has(name);
   };
   return [...catalog.objects()].flatMap((it) =>
-    it.kind !== "schema" && words.has(it.name) && isVisible(it.schema) ? [it.oid] : [],
+    it.kind !== "schema" && (isSearchObject(it) ? words : inCode).has(it.name) && isVisible(it.schema) ? [it.oid] : [],
   );
 }
 

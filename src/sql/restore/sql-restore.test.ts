@@ -331,6 +331,14 @@ test.each([
   expect(await outcomeOf(started, "t")).toContain(`"public.${name}" has changed`);
 });
 
+test("restored-table/same-keys: a string in an index's function does not name a type", async () => {
+  const started = await start(`create type status as enum ('a'); create table t (j jsonb);
+    create function f(j jsonb) returns text immutable language sql as $$ select j ->> 'status' $$;
+    create index on t (f(j))`);
+  await started.sql.run("drop type status");
+  expect(await outcomeOf(started, "t")).toBe("restored");
+});
+
 test("a restored table does not capture the names in other definitions, and keeps its own", async () => {
   const { server, sql, backup } = await start(`create schema app; set search_path = app, public; create role ann;
     create table t (id serial); insert into t values (1); alter table t enable row level security;
