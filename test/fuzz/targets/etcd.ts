@@ -86,7 +86,7 @@ function requestOf(random: Prng, { request, grpcPath }: Rpc): Uint8Array {
   let message: Readonly<Record<string, unknown>> = {
     success: [{ request: { type: "requestPut", value: { key: Buffer.from("a") } } }],
   };
-  for (let levels = random.between(37, 49); levels > 0; levels--)
+  for (let levels = random.pick([39, 40, 48, 49]); levels > 0; levels--)
     message = { success: [{ request: { type: "requestTxn", value: message } }] };
   return request.encode(message);
 }
@@ -243,6 +243,7 @@ export const gateway: Target = async (probe) => {
       const error = /^\{"error":.*/m.exec(text)?.[0];
       if (error === undefined) return outcomeOf(path, status > 200 ? grpcCode.unknown : 0, status > 200 ? text : "");
       const message = String(JSON.parse(/"message":("(?:[^"\\]|\\.)*")/.exec(error)?.[1] ?? '""'));
+      if (!isMutated && message.includes("nested deeper")) throw new Error(`a response cannot be decoded: ${message}`);
       const code = Number(/"(?:grpc_)?code":(\d+)/.exec(error)?.[1]);
       // Like etcd's gateway, ours reports malformed JSON on a stream as UNKNOWN.
       return outcomeOf(
