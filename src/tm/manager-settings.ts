@@ -22,7 +22,7 @@ export interface ManagerSettings<R extends Resources = Resources> {
   readonly keyRetentionMs?: number | undefined;
   /** How long `close` waits for running transactions. Default 10 s. */
   readonly shutdownTimeoutMs?: number | undefined;
-  /** Receives recoveries and failures, for the application's log. */
+  /** Receives recoveries and failures, for the application's log. An error that it throws is an unhandled rejection. */
   readonly onEvent?: ((event: ManagerEvent) => void) | undefined;
 }
 
