@@ -6,12 +6,14 @@
  * trigger/once-per-statement. The statement-level triggers of a relation fire once for each operation, even if the
  *     statement has several parts that perform it.
  */
+
 import type { Table, View } from "../catalog/relation.ts";
 import { isEnabled, type RowOperation, type Trigger, type TriggerOperation } from "../catalog/trigger.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext, RowExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import type { SqlRow } from "../values/sql-row.ts";
+import { compareText } from "../values/text-order.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
 import type { ChangeRun } from "./planned-change.ts";
 import { planTriggerCondition } from "./trigger-condition.ts";
@@ -76,7 +78,7 @@ export class RelationTriggers {
         condition: trigger.condition && planTriggerCondition(context, relation, trigger.condition),
         call: triggerFunction(context, relation, trigger, updated),
       }))
-      .sort((a, b) => (a.trigger.name < b.trigger.name ? -1 : 1));
+      .sort((a, b) => compareText(a.trigger.name, b.trigger.name));
     const listsOf = (isAfter: boolean, level: Trigger["level"]): Lists => {
       const list = (operation: TriggerOperation): TriggerList => {
         const found = planned.filter(

@@ -106,3 +106,16 @@ test.each(["refresh materialized view m", "create table copied as select 1"])("D
     create function f() returns int language plpgsql as $$ begin ${inner}; return 1; end $$; begin`);
   expect(await ddl.rows("alter table t add c int default f()")).toMatch(/^0A000 .*DDL in a function that DDL calls/);
 });
+
+test.each([
+  ["select '2020-01-01 00:00'::timetz", "timezone = 'Asia/Tokyo'", "00:00:00+09"],
+  [`select '{"{02/03/2020}"}'::dates[]`, "datestyle = 'ISO, DMY'", "{{2020-03-02}}"],
+  ["select r = 'public.t'::regclass from named", "search_path = other, public", "t"],
+])("%s after SET %s", async (query, setting, expected) => {
+  const { ddl } = await setUp();
+  await ddl.run(`create domain dates as date[]; create type reference as (r regclass);
+    create view named as select ('(t)'::reference).r; create schema other; create table other.t ()`);
+  for (let i = 0; i < 3; i++) await ddl.run(query);
+  await ddl.run(`set ${setting}`);
+  expect(String(await ddl.run(query)).replaceAll('"', "")).toBe(expected);
+});

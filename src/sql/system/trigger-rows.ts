@@ -10,6 +10,7 @@ import { fullName, functionName, relationName, stringLiteral } from "../definiti
 import type { SessionExecution } from "../execution/session-context.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { compareText } from "../values/text-order.ts";
 import { definitionOptions } from "./definition-functions.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { nodeTree } from "./node-tree.ts";
@@ -139,7 +140,7 @@ function standardRows(catalog: Catalog, placed: PlacedTrigger): readonly SystemR
   const { relation, trigger } = placed;
   const { name, timing, level } = trigger;
   const earlier = (relation.triggers ?? []).filter(
-    (it) => it.name < name && it.timing === timing && it.level === level,
+    (it) => compareText(it.name, name) < 0 && it.timing === timing && it.level === level,
   );
   return trigger.operations
     .filter((operation) => operation !== "TRUNCATE")

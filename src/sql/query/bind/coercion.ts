@@ -125,6 +125,12 @@ function asComposite(
 const fixedDate = /^\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d(\.\d+)?)?)?$/;
 const fixedInstant = /^\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d(:\d\d)?)$/;
 
+/** Without all its arrays and domains. */
+function innermost(type: SqlType): SqlType {
+  const base = baseTypeOf(type);
+  return base.element === undefined ? base : innermost(base.element);
+}
+
 function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number): Expression | undefined {
   if (isUnknownType(to)) return e;
   if (e.type === "parameter") {
@@ -139,16 +145,16 @@ function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number
   if (e.value === null) return { ...e, dataType: to, typmod: -1 };
   if (to.kind === "pseudo" && builtinNameOf(to) !== "record" && to.name !== "cstring") return undefined;
   const text = e.value as string; // of the type unknown
-  const { category, name } = to.element ?? to;
+  const { category, name } = innermost(to);
   // Dates, ranges, and composite types, which may contain them. A `regclass`, as in the default of a serial column,
   // depends only on the catalog version and the search path, as every plan does.
   const isPlain =
     !("DRC".includes(category) || (name.startsWith("reg") && !/^reg(class|config|dictionary)$/.test(name))) ||
-    (to.name === "timestamptz" ? fixedInstant : fixedDate).test(text);
+    (name === "timestamptz" || name === "timetz" ? fixedInstant : fixedDate).test(text);
   spend(category === "D" || category === "T" ? 40 : 2);
   // IntervalStyle decides whether the minus of `-1 day 2 hours` also applies to the hours.
   if (!isPlain || (category === "T" && text.includes("-") && /\d[^\d.]+\d/.test(text))) binding.markNotReusable();
-  const environment = name.startsWith("reg") ? withOwnPath(binding) : binding.context.environment;
+  const environment = name.startsWith("reg") || category === "C" ? withOwnPath(binding) : binding.context.environment;
   const value = binding.at(e.location, () => to.parse(text, to.name === "interval" ? typmod : -1, environment));
   binding.context.onLiteral?.({ statement: binding.text, location: e.location ?? -1, type: to, value });
   return { type: "constant", value, dataType: to, typmod: -1, location: e.location };
