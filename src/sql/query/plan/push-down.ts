@@ -10,6 +10,7 @@
 import { isCanonical } from "../../values/exact-key.ts";
 import type { Expression, JoinKind, QueryNode, Variable } from "../bound/bound-tree.ts";
 import {
+  childrenOf,
   conjunction,
   isNullFor,
   isVolatile,
@@ -63,7 +64,10 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
       );
       const [below, above] = split(conditions, (condition) => {
         const ids = [...variablesIn(condition)];
-        return ids.some((id) => keys.has(id)) && ids.every((id) => keys.has(id) || !produces(node, id));
+        const others = ids.filter((id) => !keys.has(id));
+        if (others.length === ids.length || others.some((id) => produces(node, id))) return false;
+        // PostgreSQL also lets a condition on the keys alone split a group, but not a join condition.
+        return others.length === 0 || !distinguishesEqualKeys(condition, keys);
       });
       const input = pushDown(node.input, substituteAll(below, keys));
       return filtered({ ...mapExpressions(node, pushInside), input } as QueryNode, above);
@@ -121,6 +125,17 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
       return filtered(mapExpressions(pushed, pushInside), conditions);
     }
   }
+}
+
+/** Whether the result can differ between two keys of one group, as `n::text` does between 1.0 and 1.00. */
+function distinguishesEqualKeys(e: Expression, keys: ReadonlyMap<number, Expression>): boolean {
+  if (e.type === "variable") return keys.has(e.variable.id) && !isCanonical(e.dataType);
+  if (e.type === "subquery") return [...variablesIn(e)].some((id) => keys.has(id));
+  const isComparison = e.type === "call" && /^([<>]=?|=)$/.test(e.call.name);
+  const isKey = (at: Expression): boolean =>
+    at.type === "variable" ||
+    (at.type === "relabel" && at.dataType.representation === at.argument.dataType.representation && isKey(at.argument));
+  return childrenOf(e).some((child) => !(isComparison && isKey(child)) && distinguishesEqualKeys(child, keys));
 }
 
 const pushInside = (e: Expression): Expression => mapSubqueries(e, (query) => pushDown(query));

@@ -107,6 +107,19 @@ describe("hashed-rescan/known-keys", () => {
   });
 });
 
+it.each(["", "AND g.n::text = o.text", "AND scale(g.n) = o.id"])(
+  "a lookup join keeps groups whole: %s",
+  async (and) => {
+    const rows = Array.from({ length: 2_000 }, (_, i) => [String(i), `${i >> 1}.${i % 2 === 0 ? "0" : "00"}`]);
+    const columns = [...integers("id"), ["n", "numeric"] as const];
+    const numerics = new MemoryTables([{ name: "s", columns, primaryKey: ["n", "id"], rows }]);
+    const sql = `SELECT g.count FROM (VALUES (1, 1.0, '1.0'), (2, 1.0, '1.00')) o (id, n, text)
+    JOIN (SELECT n, count(*) FROM s GROUP BY n) g ON g.n = o.n ${and} LIMIT 1`;
+    expect((await runQuery(numerics, sql)).rows).toEqual([["2"]]);
+    expect(numerics.counts.scanned).toBeLessThan(10);
+  },
+);
+
 describe("count(DISTINCT) over many rows counts groups", () => {
   const numerics = ["1.0", "1.00", "2", null, "NaN"];
   const definition: TableDefinition = {
