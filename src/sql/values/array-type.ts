@@ -42,7 +42,9 @@ export function arrayTypeOf(element: SqlType): SqlType {
       ),
     typmodOf: (modifiers) => element.typmodOf(modifiers),
   });
-  return { ...type, collationUse: element.collationUse, nameWith: (typmod) => `${element.nameWith(typmod)}[]` };
+  const { collationUse } = element;
+  const uncollated = element.uncollated && arrayTypeOf(element.uncollated);
+  return { ...type, collationUse, uncollated, nameWith: (typmod) => `${element.nameWith(typmod)}[]` };
 }
 
 /** `array[array[1, 2], array[3, 4]]`: arrays of one shape as an array with one more dimension. */

@@ -3,12 +3,15 @@
  * binder enforces them (`query/bind/domain-checks.ts`): the input functions here do not.
  */
 import { SqlError } from "../sql-error.ts";
+import { collatedType } from "./collation.ts";
 import { isRangeType, type TypeIdentity } from "./range-types.ts";
 import { isComposite } from "./record-type.ts";
 import { baseTypeOf, type SqlType } from "./sql-type.ts";
 
 /** `parent` may be a domain too. */
 export function domainType(identity: TypeIdentity, parent: SqlType, parentTypmod: number): SqlType {
+  if (parent.uncollated !== undefined)
+    return collatedType(domainType(identity, parent.uncollated, parentTypmod), parent.collationUse);
   const { oid, arrayOid, name, schema } = identity;
   const base = baseTypeOf(parent);
   const baseTypmod = parent.baseTypmod ?? parentTypmod;
@@ -19,7 +22,6 @@ export function domainType(identity: TypeIdentity, parent: SqlType, parentTypmod
     sqlName: name,
     isPreferred: false,
     casts: undefined,
-    uncollated: undefined,
     parse: (text, _typmod, environment) => base.parse(text, baseTypmod, environment),
     readBinary: (bytes, _typmod, environment) => base.readBinary(bytes, baseTypmod, environment),
     coerce: (value) => value,

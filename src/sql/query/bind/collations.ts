@@ -63,16 +63,19 @@ function mismatch(strength: string, a: Collation, b: Collation): SqlError {
   return new SqlError("42P21", message, strength === "implicit" ? { hint } : {});
 }
 
+const DEFAULT_USE: CollationUse = { collation: { id: "default", name: "default" }, strength: "implicit" };
 const RANKS = { implicit: 0, conflict: 1, explicit: 2 } as const;
 
-/** Undefined: all inputs have the default collation or none. */
+/** Undefined: no input has a collation other than that of the built-in types. */
 export function mergedCollation(binding: Binding, inputs: readonly Expression[]): CollationUse | undefined {
   if (!binding.hasCollations) return undefined;
   let merged: CollationUse | undefined;
+  let declaredDefault: CollationUse | undefined; // it overrides the collation of a domain
   for (const { dataType, location } of inputs) {
     const use = dataType.collationUse;
-    if (use === undefined || (use.strength === "implicit" && use.collation.id === "default")) continue;
-    if (merged === undefined || RANKS[use.strength] > RANKS[merged.strength]) merged = use;
+    if (use === undefined) continue;
+    if (use.strength === "implicit" && use.collation.id === "default") declaredDefault = use;
+    else if (merged === undefined || RANKS[use.strength] > RANKS[merged.strength]) merged = use;
     else if (use.strength !== merged.strength || use.strength === "conflict" || isSame(use.collation, merged.collation))
       continue;
     else if (use.strength === "implicit") merged = { ...merged, strength: "conflict", other: use.collation };
@@ -81,7 +84,7 @@ export function mergedCollation(binding: Binding, inputs: readonly Expression[])
       throw binding.error(error.sqlState, error.message, location);
     }
   }
-  return merged;
+  return merged ?? declaredDefault;
 }
 
 /** Gives the result of an operation the collation of its inputs, if its type can have one. */
@@ -89,7 +92,8 @@ export function withCollation(e: Expression, use: CollationUse | undefined): Exp
   if (use === undefined || use === e.dataType.collationUse || !isCollatable(e.dataType)) return e;
   const dataType = collatedType(e.dataType, use);
   const isReplaceable = e.type === "variable" || e.type === "constant" || e.type === "parameter";
-  return isReplaceable && (hasIcuOrder(dataType) || hasIcuOrder(e.dataType))
+  // GREATEST and LEAST compare with their own type.
+  return (isReplaceable || e.type === "min-max") && (hasIcuOrder(dataType) || hasIcuOrder(e.dataType))
     ? relabeled(e, dataType)
     : { ...e, dataType };
 }
@@ -200,6 +204,28 @@ export function collatedExtreme(binding: Binding, e: Expression & { readonly typ
     dataType,
     typmod,
   };
+}
+
+/**
+ * The collation of a user-defined function's result, whatever its body returns. Even the default collation of an
+ * argument overrides that of a domain.
+ */
+export function resultCollation(
+  binding: Binding,
+  type: SqlType,
+  args: readonly Expression[],
+): CollationUse | undefined {
+  if (!isCollatable(type) || !(binding.hasCollations || type.collationUse !== undefined)) return undefined;
+  const use = args.some(({ dataType }) => isCollatable(dataType)) ? mergedCollation(binding, args) : type.collationUse;
+  return use ?? DEFAULT_USE;
+}
+
+/** The arguments as the body of an inlined function sees them: with their common collation, or else the default one. */
+export function asParameters(binding: Binding, args: readonly Expression[]): readonly Expression[] {
+  const merged = mergedCollation(binding, args);
+  if (merged === undefined) return args;
+  const use: CollationUse = merged.other === undefined ? { ...merged, strength: "implicit" } : DEFAULT_USE;
+  return args.map((arg) => withCollation(arg, use));
 }
 
 /** The parameters of a user-defined function have the collation of its arguments. */

@@ -294,8 +294,11 @@ function bindCast(binding: Binding, scope: NameScope, { arg, typeName, location 
   // PostgreSQL reports the position of `::` or of the keyword CAST
   const at = location === undefined || location < 0 ? startOf(e) : location;
   const coerced = binding.at(at, () => coerce(binding, e, type, { typmod, context: "explicit" }));
-  if (coerced !== undefined) return coerced === e ? { ...e } : coerced;
-  throw binding.error("42846", `cannot cast type ${e.dataType.sqlName} to ${type.sqlName}`, at);
+  if (coerced === undefined)
+    throw binding.error("42846", `cannot cast type ${e.dataType.sqlName} to ${type.sqlName}`, at);
+  // COLLATE directly below a cast overrides the collation of a domain.
+  const use = as(arg, "CollateClause") && e.dataType.collationUse;
+  return coerced === e ? { ...e } : withCollation(coerced, use);
 }
 
 /** `targetType`: ARRAY[…]::int[] determines the element type. */

@@ -110,7 +110,8 @@ export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr):
 /** The result has the type that `=` gives to the first argument: `nullif(7, 0.0)` is numeric. */
 function nullIf(binding: Binding, left: Expression, right: Expression, location: number | undefined): Expression {
   const equal = binding.at(location, () => findOperator(binding, "=", left, right));
-  const [value, other] = convertArguments(binding, equal, [left, right], location) as [Expression, Expression];
+  const [first, other] = convertArguments(binding, equal, [left, right], location) as [Expression, Expression];
+  const value = withCollation(first, mergedCollation(binding, [left, right]));
   const { dataType, typmod } = value;
   const variable = isVolatile(value) ? binding.variable("nullif", dataType, typmod) : undefined;
   const otherwise = variable === undefined ? value : variableOf(variable);

@@ -11,12 +11,14 @@ import type { Volatility } from "../../functions/resolved-call.ts";
 import { andThen } from "../../maybe-promise.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
+import { collatedType } from "../../values/collation.ts";
 import type { Expression, SetFunction } from "../bound/bound-tree.ts";
 import { constantOf, isNullFor, isVolatile, nullTest, some } from "../bound/expression.ts";
 import type { Execution, SessionFunction } from "../query-plan.ts";
 import type { RoutineCalls } from "../routine-call.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, resolveUnknown } from "./coercion.ts";
+import { asParameters, resultCollation, withCollation } from "./collations.ts";
 import { callText, type ResolvedRoutine } from "./routine-resolution.ts";
 import { sqlVariables, statementsOf } from "./routine-variables.ts";
 import { NameScope } from "./scope.ts";
@@ -43,7 +45,8 @@ function noteCall(binding: Binding, { call: { routine }, args }: ResolvedRoutine
 export function routineExpression(binding: Binding, resolved: ResolvedRoutine, location?: number): Expression {
   const { call, args } = resolved;
   const body = inlined(binding, resolved);
-  if (body !== undefined) return { ...body, location };
+  const use = resultCollation(binding, call.resultType, args);
+  if (body !== undefined) return withCollation({ ...body, location }, use);
   noteCall(binding, resolved, location);
   const { oid, name, isStrict, volatility } = call.routine;
   const session: SessionFunction = {
@@ -55,7 +58,8 @@ export function routineExpression(binding: Binding, resolved: ResolvedRoutine, l
     hasSideEffects: volatility === "volatile",
     evaluate: (execution, ...values) => routinesOf(execution).call(call, execution, values),
   };
-  return { type: "session-call", call: session, args, dataType: call.resultType, typmod: -1, location };
+  const e: Expression = { type: "session-call", call: session, args, dataType: call.resultType, typmod: -1, location };
+  return withCollation(e, use);
 }
 
 /** A set-returning function, or any function in FROM. Its result is one variable, also if it is a row. */
@@ -66,6 +70,7 @@ export function routineSet(binding: Binding, resolved: ResolvedRoutine, location
   const [output, other] = routine.parameters.filter(isOutput);
   const name = output !== undefined && other === undefined && output.name !== "" ? output.name : routine.name;
   const columns = [{ name, type: resultType }];
+  const use = resultCollation(binding, resultType, args);
   return {
     call: {
       oid: routine.oid,
@@ -84,7 +89,7 @@ export function routineSet(binding: Binding, resolved: ResolvedRoutine, location
       return andThen(routinesOf(execution).call(call, execution, values), (value) => [value]);
     },
     args,
-    variables: [binding.variable(name, resultType)],
+    variables: [binding.variable(name, use === undefined ? resultType : collatedType(resultType, use))],
     columns,
   };
 }
@@ -115,10 +120,10 @@ const isTrivial = (e: Expression): boolean =>
   (e.type === "relabel" && isTrivial(e.argument));
 
 /** routines/inlining-invisible */
-function inlined(binding: Binding, resolved: ResolvedRoutine): Expression | undefined {
-  const { call, args } = resolved;
+function inlined(binding: Binding, { call, args: given }: ResolvedRoutine): Expression | undefined {
   const { routine, resultType } = call;
-  if (!mayInline(binding, routine) || args.some(isVolatile)) return undefined;
+  if (!mayInline(binding, routine) || given.some(isVolatile)) return undefined;
+  const args = asParameters(binding, given);
   const uses = args.map(() => 0);
   const body = boundBody(binding, routine, (index) => {
     uses[index] = (uses[index] ?? 0) + 1;

@@ -187,7 +187,8 @@ export function withOutputs(binding: Binding, call: RoutineCall): RoutineCall {
   if (resultType.oid !== RECORD_TYPE || outputs.length < (routine.routineKind === "procedure" ? 1 : 2)) return call;
   const fields = outputs.map(({ name, at }, i) => ({
     name: name === "" ? `column${i + 1}` : name,
-    type: parameterTypes[at] as SqlType, // one for each parameter
+    // There is a type for each parameter. A field does not have the collation of the arguments.
+    type: requireType(binding.catalog.types, (parameterTypes[at] as SqlType).oid),
     typmod: -1,
   }));
   return { ...call, resultType: recordOf(binding, fields) };
