@@ -23,14 +23,16 @@ export class ServerPair {
     this.#postgres = postgres;
   }
 
-  /** Both start with an empty schema. `settings` apply to PostgreSQL only. */
-  static async open(settings: Readonly<Record<string, string>> = {}): Promise<ServerPair> {
+  /** Both start with an empty schema. `settings` apply to PostgreSQL only. The pair closes `own`. */
+  static async open(
+    settings: Readonly<Record<string, string>> = {},
+    own: TestPort = new TestPort(),
+  ): Promise<ServerPair> {
     const { hostname: host, port } = new URL((await sharedPostgres()).url);
     const postgres = new RawClient(connect({ host, port: Number(port) }));
     postgres.send(startup({ user: "althing", database: "postgres", search_path: "pair", ...settings }));
     await postgres.ready();
     await postgres.run("DROP SCHEMA IF EXISTS pair CASCADE; CREATE SCHEMA pair");
-    const own = new TestPort();
     return new ServerPair(own, await own.login(), postgres);
   }
 
@@ -47,6 +49,11 @@ export class ServerPair {
     if (althing.startsWith("ERROR") || postgres.startsWith("ERROR")) {
       throw new Error(`Cannot run ${sql}: ${althing} on Althing, ${postgres} on PostgreSQL`);
     }
+  }
+
+  /** Makes PostgreSQL forget what it has cached about its tables. */
+  async invalidatePostgresCaches(): Promise<void> {
+    await this.#postgres.run("GRANT SELECT ON ALL TABLES IN SCHEMA pair TO PUBLIC");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
