@@ -58,7 +58,8 @@ export async function defineColumn(
   const names = namesOf(typeName?.names);
   const serial = names.length === 1 && typeName?.arrayBounds === undefined ? serials.get(names[0] ?? "") : undefined;
   const { type, typmod } = serial === undefined ? ddl.type(typeName) : { type: ddl.binding().type(serial), typmod: -1 };
-  if (type.kind === "pseudo") throw ddl.error("42P16", `column "${name}" has pseudo-type ${type.sqlName}`, location);
+  if ((type.element ?? type).kind === "pseudo")
+    throw ddl.error("42P16", `column "${name}" has pseudo-type ${type.sqlName}`, location);
   const collation = collationOf(ddl, collClause?.collname, type, collClause?.location);
   if (definition.compression !== undefined && definition.compression !== "default") throw notSupported("COMPRESSION");
   if (definition.storage_name !== undefined) throw notSupported("STORAGE in the definition of a column");

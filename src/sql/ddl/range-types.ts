@@ -47,7 +47,8 @@ export function createRange(ddl: DdlContext, { typeName, params }: CreateRangeSt
   const namesFor = (option: string): readonly string[] => namesOf(nameNodes(options.get(option)));
   if (!options.has("subtype")) throw new SqlError("42601", 'type attribute "subtype" is required');
   const { type: subtype } = ddl.type(as(options.get("subtype"), "TypeName"));
-  if (subtype.kind === "pseudo") throw new SqlError("42804", `range subtype cannot be ${subtype.sqlName}`);
+  if ((subtype.element ?? subtype).kind === "pseudo")
+    throw new SqlError("42804", `range subtype cannot be ${subtype.sqlName}`);
   const operatorClass = defaultClassOf("btree", subtype);
   if (operatorClass === undefined)
     throw new SqlError("42704", `data type ${subtype.sqlName} has no default operator class for access method "btree"`);

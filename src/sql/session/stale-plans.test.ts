@@ -119,3 +119,27 @@ test.each([
   await ddl.run(`set ${setting}`);
   expect(String(await ddl.run(query)).replaceAll('"', "")).toBe(expected);
 });
+
+test.each([
+  ["create type later as enum ('a'); alter type c add attribute x later", "select 1, 'a'::later", "null"],
+  ["alter type c add attribute x text", "select 1, 'a'", "null"],
+  ["alter type c add attribute x text", "select 1, 'a'", "alter type c add attribute y int"],
+])("a composite value cannot be stored after a rollback of %s", async (change, query, later) => {
+  const { ddl } = await setUp();
+  await ddl.run("create type c as (a int); create table u (r c)");
+  const block = `do $$ declare v c; begin
+    begin ${change}; execute $q$${query}$q$ into v; raise exception 'undo';
+    exception when raise_exception then null; end;
+    ${later}; insert into u values (v); end $$`;
+  expect(await ddl.rows(block)).toMatch(/^(42804 cannot store|0A000 .* was altered)/);
+});
+
+test.each([0, 2_000_000])("the deepest stored jsonb value can be printed, with a string of %i bytes", async (bytes) => {
+  const { ddl } = await setUp();
+  const nested = (levels: number): string =>
+    `(repeat('{"a":[', ${levels / 2}) || '"' || repeat('x', ${bytes}) || '"' || repeat(']}', ${levels / 2}))::jsonb`;
+  await ddl.run("create table docs (j jsonb)");
+  expect(await ddl.rows(`insert into docs select ${nested(1_002)}`)).toMatch(/^54001 cannot store/);
+  await ddl.run(`insert into docs select ${nested(1_000)}`);
+  expect(await ddl.run("select length(j::text) from docs")).toEqual([String(4_502 + bytes)]);
+});

@@ -12,7 +12,16 @@ import { isList, isObject } from "./jsonb-text.ts";
 import { FORMAT_WORK } from "./metered-types.ts";
 import type { SqlType, SqlTypes } from "./sql-type.ts";
 import { Jsonb, type JsonNode, SqlArray, type SqlValue } from "./sql-value.ts";
-import { NODE, readNode, readText, storedReader, writeNode, writePart, writeStored } from "./stored-value.ts";
+import {
+  innerDepth,
+  NODE,
+  readNode,
+  readText,
+  storedReader,
+  writeNode,
+  writePart,
+  writeStored,
+} from "./stored-value.ts";
 import { characterBoundary } from "./text-types.ts";
 import { ELEMENT_BYTES, sizeOf } from "./value-size.ts";
 
@@ -91,16 +100,18 @@ class NodeWriter {
     this.#size = size;
   }
 
-  *write(node: JsonNode): Steps<void> {
+  *write(node: JsonNode, depth = 0): Steps<void> {
     const out = this.#out;
     if (isList(node)) {
       out.u8(NODE.list).varint(node.length);
-      for (const item of node) yield* this.write(item);
+      const inner = innerDepth(depth);
+      for (const item of node) yield* this.write(item, inner);
     } else if (isObject(node)) {
       out.u8(NODE.object).varint(node.size);
+      const inner = innerDepth(depth);
       for (const [key, member] of node) {
         out.text(key);
-        yield* this.write(member);
+        yield* this.write(member, inner);
       }
     } else if (typeof node === "string" && node.length > this.#size) {
       const bytes = yield* encodeText(chunksOf(node, this.#size));

@@ -154,13 +154,29 @@ function writeRecord(out: ByteWriter, record: SqlRecord, declared: SqlType, type
   for (const [i, field] of record.fields.entries()) {
     const oid = record.typeOids[i] ?? 0;
     const type = types.byOid(oid);
-    if (type !== undefined) writePart(out.varint(oid), field, type, types);
+    // A variable can outlive the definition of its type.
+    const wanted = isComposite(declared) ? declared.fields[i]?.type : type;
+    if (type === undefined || wanted === undefined || (field !== null && wanted.representation !== type.representation))
+      throw new SqlError(
+        "42804",
+        `cannot store a value of type ${declared.name} that was created before the type changed`,
+      );
+    writePart(out.varint(oid), field, type, types);
   }
+}
+
+/** Reading and printing are recursive. A deeper value could be stored, and then fail every query of its row. */
+const JSON_DEPTH_MAX = 1_000;
+
+/** The depth of the children of a list or an object. Fails with 54001. */
+export function innerDepth(depth: number): number {
+  if (depth < JSON_DEPTH_MAX) return depth + 1;
+  throw new SqlError("54001", `cannot store a jsonb value that is nested more than ${JSON_DEPTH_MAX} levels deep`);
 }
 
 export const NODE = { null: 0, false: 1, true: 2, string: 3, number: 4, list: 5, object: 6 } as const;
 
-export function writeNode(out: ByteWriter, node: JsonNode): void {
+export function writeNode(out: ByteWriter, node: JsonNode, depth = 0): void {
   if (node === null) out.u8(NODE.null);
   else if (typeof node === "boolean") out.u8(node ? NODE.true : NODE.false);
   else if (typeof node === "string") out.u8(NODE.string).text(node);
@@ -170,10 +186,12 @@ export function writeNode(out: ByteWriter, node: JsonNode): void {
     out.u8(NODE.number).bytes(inner.finish());
   } else if (isList(node)) {
     out.u8(NODE.list).varint(node.length);
-    for (const item of node) writeNode(out, item);
+    const inner = innerDepth(depth);
+    for (const item of node) writeNode(out, item, inner);
   } else if (isObject(node)) {
     out.u8(NODE.object).varint(node.size);
-    for (const [key, value] of node) writeNode(out.text(key), value);
+    const inner = innerDepth(depth);
+    for (const [key, value] of node) writeNode(out.text(key), value, inner);
   }
 }
 
