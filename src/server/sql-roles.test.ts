@@ -127,6 +127,17 @@ describe("a role from CREATE ROLE", () => {
     expect(await run(await node.connectSql("tuned", "other"), text)).toBe("database,both");
     expect(await run(await node.connectSql("tuned"), text)).toBe(",role");
   });
+
+  test("does not accumulate its settings in dropped databases", async () => {
+    await newRole("tester");
+    await admin.query("alter role tester in database other set app.a = 'kept'");
+    for (let i = 0; i < 8; i++) {
+      await admin.query("create database scratch");
+      await admin.query(`alter role tester in database scratch set app.a = '${"x".repeat(10_000)}'`);
+      await admin.query("drop database scratch");
+    }
+    expect(await run(await node.connectSql("tester", "other"), "show app.a")).toBe("kept");
+  });
 });
 
 describe("a user with permissions of the cluster", () => {

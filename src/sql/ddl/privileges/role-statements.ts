@@ -20,7 +20,7 @@ import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, nodesOf } from "../../syntax/node-tag.ts";
 import { requireType } from "../../values/sql-type.ts";
 import type { DdlContext } from "../ddl-context.ts";
-import { alterDatabaseSet, databaseNamed, withSetting } from "./databases.ts";
+import { alterDatabaseSet, databaseNamed, storedDatabases, withSetting } from "./databases.ts";
 import { addMembers, removeMembers } from "./memberships.ts";
 import { missingRole, reservedRole } from "./role-changes.ts";
 import { renameUses, usesOf } from "./role-uses.ts";
@@ -196,7 +196,10 @@ export async function alterRoleSet(ddl: DdlContext, statement: AlterRoleSetStmt)
   if (role.name !== ddl.user && !roles.canCreateRole) throw denied("permission denied");
   if (role.name !== roles.client.login || roles.client.isNarrowed || roles.client.isGuest) roles.checkEditable(role);
   const database = dbname === undefined ? 0 : (await databaseNamed(ddl, dbname)).oid;
-  const others = role.settings.filter((one) => one.database !== database);
+  // Settings in dropped databases would fill the row. OIDs ascend, and the snapshot may lack the newest.
+  const oids = (await storedDatabases(ddl)).map(({ oid }) => oid);
+  const isDropped = (oid: number): boolean => oid !== 0 && !oids.includes(oid) && oids.some((other) => other > oid);
+  const others = role.settings.filter((one) => one.database !== database && !isDropped(one.database));
   const values = withSetting(ddl, role.settings.find((one) => one.database === database)?.values, setstmt);
   roles.put({ ...role, settings: values.length === 0 ? others : [...others, { database, values }] });
   return "ALTER ROLE";
