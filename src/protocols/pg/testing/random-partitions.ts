@@ -210,7 +210,8 @@ export class PartitionGenerator extends RandomChoices {
 
   #alteration(): string {
     const { name, parent, bound } = this.random.pick(this.#partitions);
-    const detach = `alter table ${parent} detach partition ${name}`;
+    // PostgreSQL does not detach a table that `down` references directly, although the foreign key would still hold.
+    const detach = name === this.#referenced ? "analyze p" : `alter table ${parent} detach partition ${name}`;
     const attach = `alter table ${parent} attach partition ${name} ${bound()}`;
     return this.one(
       `${detach}; ${attach}`,
