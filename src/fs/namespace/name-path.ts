@@ -9,9 +9,24 @@
  *
  * Names are split by characters and not by bytes: only then do the pieces sort as the whole names do.
  */
+import { AlthingError } from "../../base/errors.ts";
 
 /** Each takes four bytes at most in UTF-8. */
 const NAME_CHARACTERS = 200;
+
+/** More than the longest path of a mount. */
+const FOLDER_PATH_CHARACTERS_MAX = 10_000;
+
+/**
+ * Renames of folders can make a path of any length, and each file below it repeats that path in memory. So whatever
+ * builds paths from the tree checks each folder. Fails with REQUEST_TOO_LARGE.
+ */
+export function checkFolderPath(operation: string, path: string, next: string): void {
+  if (path.length <= FOLDER_PATH_CHARACTERS_MAX) return;
+  const start = path.slice(0, 200).toWellFormed();
+  const why = `the path of a folder has more than ${FOLDER_PATH_CHARACTERS_MAX} characters, and begins with ${start}`;
+  throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${operation}: ${why}; nothing was changed; ${next}`);
+}
 
 export interface TreePath {
   /** The names of the folders, from the root on. */

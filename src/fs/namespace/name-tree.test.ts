@@ -239,6 +239,16 @@ describe("name-tree/rename: a folder", () => {
     expect((await list({ prefix: "photos/", limit: 99 })).files).toEqual([]);
   });
 
+  test("whose path has grown too long is not entered until it is shortened", async () => {
+    const name = `${"x".repeat(999)}/`;
+    await put("0/file");
+    for (let i = 1; i <= 10; i++) await rename(`${i - 1}/`, `${i}/${name}`);
+    await expect(list({ limit: 10 })).rejects.toMatchObject({ code: "REQUEST_TOO_LARGE" });
+    expect((await list({ limit: 10, delimiter: "/" })).groups).toEqual(["10/"]);
+    await rename(`10/${name}`, "short/");
+    expect((await list({ limit: 10 })).files).toEqual([[`short/${name.repeat(9)}file`, "0/file"]]);
+  });
+
   test("never gets into itself, also if two renames meet", async () => {
     for (let round = 0; round < 10; round++) {
       begin();

@@ -5,7 +5,7 @@
  */
 import type { Tuple, TupleElement } from "../../keyspace/tuple.ts";
 import { comparePaths, pathAfter } from "./name-order.ts";
-import { splitPath } from "./name-path.ts";
+import { checkFolderPath, splitPath } from "./name-path.ts";
 import { LAST, type NameTree } from "./name-tree.ts";
 import { allRows, type ScannedRow as Row, type RowReader } from "./transaction-rows.ts";
 import { decodeFile, type Folder, type TreeFile } from "./tree-rows.ts";
@@ -78,11 +78,13 @@ interface Walk {
 interface Start {
   /** The names of the folders on the way to the first path, and its own name. */
   readonly names: readonly string[];
+  /** How many of them the walk has passed. A copy of the rest for each folder would take quadratic memory. */
+  readonly depth: number;
   readonly behind: readonly TupleElement[];
 }
 
 const NOTHING: Tuple = [];
-const BEGINNING: Start = { names: [""], behind: [] };
+const BEGINNING: Start = { names: [""], depth: 0, behind: [] };
 
 export async function listTree(
   tree: NameTree,
@@ -175,7 +177,7 @@ function walkFrom(
 ): AsyncIterable<Run> {
   if (lower.startsWith(folder.path)) {
     const { folders, name } = splitPath(lower.slice(folder.path.length));
-    return runsOf([inside(walk, folder, { names: [...folders, name], behind }, shallow)]);
+    return runsOf([inside(walk, folder, { names: [...folders, name], depth: 0, behind }, shallow)]);
   }
   return runsOf(comparePaths(lower, folder.path) < 0 ? [inside(walk, folder, BEGINNING, shallow)] : []);
 }
@@ -192,13 +194,14 @@ async function* runsOf(open: Steps[]): AsyncGenerator<Run, void, undefined> {
 
 /** The entries of a folder and its subfolders. `shallow`: a folder is one item, if it has visible entries. */
 async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shallow: boolean): Steps {
+  checkFolderPath("list the files", path, "shorten it by renaming folders");
   const { tree, isEverything } = walk;
   const key = (...rest: readonly TupleElement[]): Tuple => [...tree.space, id, ...rest];
-  const [first = "", ...deeper] = from.names;
+  const first = from.names[from.depth] ?? "";
   let start = key(first, ...from.behind);
-  if (deeper.length > 0) {
+  if (from.depth + 1 < from.names.length) {
     const folder = await tree.folderIn(walk.reader, id, first);
-    const rest = { names: deeper, behind: from.behind };
+    const rest = { ...from, depth: from.depth + 1 };
     if (folder !== undefined) yield entered(walk, { id: folder.id, path: path + first }, rest, shallow);
     start = key(first, LAST);
   }

@@ -48,3 +48,15 @@ test("a bucket with too many folders is rejected", async () => {
     code: "REQUEST_TOO_LARGE",
   });
 });
+
+test("a bucket with a folder whose path is too long is rejected", async () => {
+  const rows = Array.from({ length: 60 }, (_, i) => [
+    encodeTuple([...NAMES, `id${i}`, `${"x".repeat(199)}/`]),
+    encodeFolder({ id: `id${i + 1}`, mayHide: false, since: 0 }),
+  ]);
+  const pages = async function* () {
+    yield rows;
+  };
+  const source = { pages } as unknown as RestoreSource; // nothing else is used
+  await expect(folderPaths(source, "id0")).rejects.toThrow("more than 10000 characters");
+});

@@ -21,6 +21,7 @@ import type { Content, Extent } from "../contents/content-store.ts";
 import { alongStream } from "../encryption/encrypted-contents.ts";
 import { isEncrypted, streamOf } from "../encryption/extent-cipher.ts";
 import { type DigestSeal, MANAGED_MARK } from "../encryption/object-encryption.ts";
+import { checkFolderPath } from "../namespace/name-path.ts";
 import { decodeFolder, isFolderRow, isHiddenFile } from "../namespace/tree-rows.ts";
 import { checkBucketName, stagingName } from "./bucket-names.ts";
 import { type BucketRow, decodeBucket } from "./bucket-table.ts";
@@ -177,6 +178,7 @@ export async function folderPaths(
 ): Promise<ReadonlyMap<string, string>> {
   const paths = new Map([[root, ""]]);
   const add = (id: string, path: string): void => {
+    checkFolderPath("restore", path, "restore the whole cluster instead");
     if (paths.set(id, path).size <= ownMax + 1) return;
     const message = `Cannot restore: the bucket has more than ${ownMax} folders; nothing was changed`;
     throw new AlthingError("REQUEST_TOO_LARGE", message, { details: { next: "restore the whole cluster instead" } });
