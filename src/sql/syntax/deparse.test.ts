@@ -73,3 +73,9 @@ test("deparse/round-trip: each query of the corpus round-trips", () => {
     );
   expect(rejected).toEqual([]);
 });
+
+test("a tree that is too deep for the package fails like any other that is too deep", () => {
+  let node: Node = { A_Const: { ival: { ival: 1 } } };
+  for (let i = 0; i < 20_000; i++) node = { NullTest: { arg: node, nulltesttype: "IS_NULL" } };
+  expect(() => tryDeparse(node)).toThrow("stack depth limit exceeded");
+});

@@ -10,7 +10,8 @@
  */
 import type { Node } from "@pgsql/types";
 import { Deparser, QuoteUtils } from "pgsql-deparser";
-import { hasState, notSupported } from "../sql-error.ts";
+import { messageOf } from "../../base/errors.ts";
+import { hasState, notSupported, SqlError } from "../sql-error.ts";
 import { as, firstTarget, isSameTree, namesOf, tagOf } from "./node-tag.ts";
 import { parseStatements } from "./parse-statement.ts";
 
@@ -26,8 +27,7 @@ export function textOfNode(node: Node): string {
 
 /** Returns undefined if the package cannot deparse the node correctly (deparse/round-trip). */
 export function tryDeparse(node: Node): string | undefined {
-  // The copy has the same shape
-  const text = new FixedDeparser(withQuotes(node, "") as Node, { pretty: false }).deparseQuery();
+  const text = deparse(node);
   const isStatement = tagOf(node).endsWith("Stmt");
   try {
     const [first, ...more] = parseStatements(isStatement ? text : `SELECT (${text})`);
@@ -36,6 +36,17 @@ export function tryDeparse(node: Node): string | undefined {
   } catch (error) {
     if (hasState(error, "42601")) return undefined;
     throw error;
+  }
+}
+
+function deparse(node: Node): string {
+  try {
+    // The copy has the same shape
+    return new FixedDeparser(withQuotes(node, "") as Node, { pretty: false }).deparseQuery();
+  } catch (error) {
+    // The package replaces each error with a plain one that repeats its message.
+    if (!messageOf(error).endsWith("Maximum call stack size exceeded")) throw error;
+    throw new SqlError("54001", "stack depth limit exceeded", { cause: error });
   }
 }
 
