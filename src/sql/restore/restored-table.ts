@@ -7,7 +7,7 @@
  * restored-table/same-keys. Index entries and partitions are restored as they are, so the functions, types,
  *     collations and text search objects that have computed them must be unchanged.
  * restored-table/same-references. Each name in an expression or a policy resolves to the counterpart of its object in
- *     the backup. Otherwise a later `upper(varchar)` of any role would decide which rows `USING (upper(v) = 'Y')` admits.
+ *     the backup. Otherwise any role could create `upper(varchar)`, and decide what `USING (upper(v) = 'Y')` admits.
  * restored-table/no-outside-keys. Foreign keys to other tables are left out, because those tables have changed.
  */
 import { utf8 } from "../../base/bytes.ts";

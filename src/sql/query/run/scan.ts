@@ -328,7 +328,7 @@ export function lookup({ parts, variables, keys, frame, condition, isDirect, inf
         next: () => {
           if (isRead) return rest?.next();
           isRead = true;
-          const requested = keys(runtime); // not earlier: nobody would await a subquery of a cursor that is never read
+          const requested = keys(runtime); // not in `open`: if the cursor is never read, a rejection would be unhandled
           if (requested instanceof Promise) return (rest = fromGenerator(inBatches(requested, runtime))).next();
           if (requested.length === 0) return undefined;
           return andThen(readerOf(runtime).get(requested), (values) => {
