@@ -17,7 +17,14 @@ import { as, nodesOf, optionNamed } from "../syntax/node-tag.ts";
 import { encodeConstant } from "../values/row-codec.ts";
 import { alterComposite } from "./alter-composite.ts";
 import { alterIndex, alterRelation, checkForMaterialized } from "./alter-others.ts";
-import { checkDefault, checkGenerated, defineColumn, storedDefault, withOldDefault } from "./column-definitions.ts";
+import {
+  checkColumnNumber,
+  checkDefault,
+  checkGenerated,
+  defineColumn,
+  storedDefault,
+  withOldDefault,
+} from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { dropPart } from "./drop-objects.ts";
@@ -270,6 +277,7 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
     return table;
   }
   const number = table.columnNumberNext;
+  checkColumnNumber(ddl, number);
   const isTaken = (candidate: string): boolean => isNameTaken(ddl, table, candidate);
   const { column, constraints, sequence } = await defineColumn(ddl, table, number, definition, isTaken);
   if (containsRow(ddl, column.type, table)) {

@@ -265,3 +265,10 @@ export function checkGenerated(ddl: DdlContext, table: Table, column: Column): v
 
 export const isSystemColumn = (name: string): boolean =>
   ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"].includes(name);
+
+/** As in PostgreSQL, dropped columns count. Stored rows have 16 bits for a column's number. */
+const COLUMNS_MAX = 1_600;
+
+export function checkColumnNumber(ddl: DdlContext, number: number): void {
+  if (number > COLUMNS_MAX) throw ddl.error("54011", `tables can have at most ${COLUMNS_MAX} columns`);
+}

@@ -6,6 +6,7 @@ import { notSupported } from "../sql-error.ts";
 import { as, nodesOf, tagOf } from "../syntax/node-tag.ts";
 import {
   type ColumnResult,
+  checkColumnNumber,
   checkDefault,
   checkGenerated,
   defineColumn,
@@ -20,9 +21,6 @@ import { inheritedColumn, inheritParts } from "./partitions/inherited-parts.ts";
 import { asPartition, checkDefaultPartition } from "./partitions/partition-bound.ts";
 import { checkPartitioned, partitioningOf } from "./partitions/partition-key.ts";
 import { checkAccessMethod, checkTablespace, withParameters } from "./storage-options.ts";
-
-/** As in PostgreSQL. */
-const COLUMNS_MAX = 1_600;
 
 export async function createTable(ddl: DdlContext, statement: CreateStmt): Promise<string> {
   await defineTable(ddl, statement);
@@ -140,7 +138,7 @@ async function readElements(ddl: DdlContext, empty: Table, elements: readonly No
   const isTaken = (candidate: string): boolean =>
     isNameTaken(ddl, table, candidate) || sequences.some((sequence) => sequence.name === candidate);
   const add = ({ column, sequence }: Pick<ColumnResult, "column" | "sequence">): void => {
-    if (column.number > COLUMNS_MAX) throw ddl.error("54011", `tables can have at most ${COLUMNS_MAX} columns`);
+    checkColumnNumber(ddl, column.number);
     if (table.columns.some((other) => other.name === column.name))
       throw ddl.error("42701", `column "${column.name}" specified more than once`);
     if (sequence !== undefined && isTaken(sequence.name))

@@ -3,11 +3,13 @@
  * columns, indexes and constraints are copied, and dropped constraints follow their dependencies.
  * Source  PostgreSQL 15, section 5.11.2.3 of its documentation, and ATPrepCmd(), for the rules and the messages.
  */
+
 import type { AlterTableCmd } from "@pgsql/types";
 import { descendantsOf, parentOf, partitionsOf } from "../../catalog/partitions.ts";
 import { type Column, namesOfColumns, type Table } from "../../catalog/relation.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
+import { checkColumnNumber } from "../column-definitions.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { changeRows, noWork, type TableWork } from "../table-changes.ts";
 import { enableTriggers, isTriggerCommand } from "../trigger-kind.ts";
@@ -144,6 +146,7 @@ async function alterChild({ ddl, commands, apply }: Alteration, parent: Altered,
   let table = await apply(before, own, work);
   for (const model of added) {
     const number = table.columnNumberNext;
+    checkColumnNumber(ddl, number);
     const { missing } = model;
     const column = { ...inheritedColumn(parent.after, model, number), ...(missing === undefined ? {} : { missing }) };
     const value = parent.work.values.get(model.number);
