@@ -74,10 +74,17 @@ export function alterEnum(ddl: DdlContext, statement: AlterEnumStmt): string {
       ? (after?.order ?? 2) - 1
       : after === undefined
         ? before.order + 1
-        : (before.order + after.order) / 2;
+        : orderBetween(before.order, after.order, labels.indexOf(after) > labels.indexOf(before));
   if (order === before?.order || order === after?.order) throw notSupported("another label between these two");
   ddl.change.put({ ...type, labels: [...labels, { label: newVal, order }] });
   return "ALTER TYPE";
+}
+
+/** Halving would allow only about 50 labels before 'other'. In a narrow gap, stay close to the newer neighbor. */
+function orderBetween(low: number, high: number, isHighNewer: boolean): number {
+  const gap = high - low;
+  const order = gap > 2 ** -8 ? low + gap / 2 : isHighNewer ? high - gap / 256 : low + gap / 256;
+  return order > low && order < high ? order : low + gap / 2;
 }
 
 export function createComposite(ddl: DdlContext, { typevar, coldeflist }: CompositeTypeStmt): string {
