@@ -21,7 +21,7 @@ const SAMPLE_BYTES = 16 * 1024 * 1024;
 const STATISTICS_TARGET = 100;
 /** Longer values count as distinct and are omitted, as in PostgreSQL (WIDTH_THRESHOLD). */
 const VALUE_LENGTH_MAX = 1_024;
-/** Stands for a value that is stored out of line, which is not read. */
+/** Stands for a long value. One that is stored out of line is not even read. */
 const TOO_LONG = new Uint8Array(VALUE_LENGTH_MAX + 1);
 /** Every node that uses a database keeps the statistics of all its tables in memory. */
 const STATISTICS_LENGTH_MAX = 100_000;
@@ -100,8 +100,10 @@ async function valuesOf(
   for (const [i, [, stored]] of rows.entries()) {
     const isOutOfLine = isLargeRow(stored) && pointersOf(stored).some((pointer) => pointer.column === column.id);
     const value = isOutOfLine ? TOO_LONG : reader.open(inlineRow(stored)).value(0);
-    if (value !== null) values.push(value);
-    bytes += sizeOf(value);
+    const size = sizeOf(value);
+    // Decoded, a long value can take many times its stored size.
+    if (value !== null) values.push(size > VALUE_LENGTH_MAX ? TOO_LONG : value);
+    bytes += size;
     if (bytes < DECODED_BYTES && (i + 1) % DECODED_ROWS !== 0) continue;
     bytes = 0;
     await pause();
