@@ -166,6 +166,9 @@ async function valuesBelow(source: RestoreSource, prefix: Tuple): Promise<readon
   return values;
 }
 
+/** bucket-restore/bounded-memory */
+const PATHS_CHARACTERS_MAX = 200_000_000;
+
 /**
  * The paths of the bucket's folders, by id. Folder ids are random, so all names are read, usually in one pass.
  * bucket-restore/bounded-memory: if too many folders come before their parents, or belong to other buckets, it takes a
@@ -177,10 +180,13 @@ export async function folderPaths(
   { ownMax, otherMax }: typeof FOLDER_LIMITS = FOLDER_LIMITS,
 ): Promise<ReadonlyMap<string, string>> {
   const paths = new Map([[root, ""]]);
+  let characters = 0;
   const add = (id: string, path: string): void => {
     checkFolderPath("restore", path, "restore the whole cluster instead");
-    if (paths.set(id, path).size <= ownMax + 1) return;
-    const message = `Cannot restore: the bucket has more than ${ownMax} folders; nothing was changed`;
+    if (!paths.has(id)) characters += path.length;
+    if (paths.set(id, path).size <= ownMax + 1 && characters <= PATHS_CHARACTERS_MAX) return;
+    const limit = `${ownMax} folders, or ${PATHS_CHARACTERS_MAX} characters in their paths`;
+    const message = `Cannot restore: the bucket has more than ${limit}; nothing was changed`;
     throw new AlthingError("REQUEST_TOO_LARGE", message, { details: { next: "restore the whole cluster instead" } });
   };
   for (;;) {
