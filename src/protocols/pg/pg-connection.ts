@@ -546,6 +546,8 @@ export class PgConnection {
     const description = kind === "statement" ? session.describeStatement(name) : undefined;
     const columns = description === undefined ? session.describePortal(name) : description.columns;
     if (columns !== undefined && session.transaction === "failed") throw transactionFailed();
+    if ((description?.parameterTypes.length ?? 0) > 0xffff)
+      throw new SqlError("54000", "a statement with more than 65535 parameters cannot be described");
     if (description !== undefined) this.#stream.writer.parameterDescription(description.parameterTypes);
     if (columns === undefined) this.#stream.writer.plain("n");
     else this.#stream.writer.rowDescription(columns, kind === "portal" ? session.formatsOf(name) : []);

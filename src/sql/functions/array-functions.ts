@@ -22,11 +22,16 @@ import type { Evaluate } from "./resolved-call.ts";
 const isSame = (a: SqlValue, b: SqlValue, element: SqlType): boolean =>
   a === null || b === null ? a === b : element.equals(a, b);
 
+function checkUpperBound(lowerBound: number | undefined, length: number): void {
+  if (lowerBound !== undefined && lowerBound + length > 2_147_483_647) throw boundTooLarge(lowerBound);
+}
+
 /** NULL counts as an empty array. */
 function add(array: SqlArray | null, item: SqlValue, isAtEnd: boolean): SqlArray {
   const { items, lengths, lowerBounds } = array ?? new SqlArray([]);
   if (lengths.length > 1) throw new SqlError("22000", "argument must be empty or one-dimensional array");
   const all = isAtEnd ? [...items, item] : [item, ...items];
+  checkUpperBound(lowerBounds[0], all.length);
   return new SqlArray(all, [all.length], lengths.length === 0 ? undefined : lowerBounds);
 }
 
@@ -57,6 +62,7 @@ function concatenate(a: SqlArray, b: SqlArray): SqlArray {
   checkItemCount(a.items.length + b.items.length);
   const items = a.items.concat(b.items);
   const { lowerBounds } = difference === 0 ? a : outer;
+  checkUpperBound(lowerBounds[0], first);
   return new SqlArray(items, [first, ...outer.lengths.slice(1)], lowerBounds);
 }
 

@@ -271,8 +271,11 @@ const zones: readonly FunctionDefinition[] = [
 const addToZoned = ({ micros, zoneWest }: TimeWithZone, by: bigint): TimeWithZone =>
   new TimeWithZone(addToTime(micros, new Interval(0, 0, by)), zoneWest);
 
-const inZone = ({ micros, zoneWest }: TimeWithZone, eastMicros: bigint): TimeWithZone =>
-  addToZoned(new TimeWithZone(micros, Number(-eastMicros / 1_000_000n)), BigInt(zoneWest * 1e6) + eastMicros);
+function inZone({ micros, zoneWest }: TimeWithZone, eastMicros: bigint): TimeWithZone {
+  const west = Number(-eastMicros / 1_000_000n);
+  if (Math.abs(west) >= 2 ** 31) throw new SqlError("22009", "time zone displacement out of range"); // as it is stored
+  return addToZoned(new TimeWithZone(micros, west), BigInt(zoneWest * 1e6) + eastMicros);
+}
 
 const dateAndZoned = (date: number, { micros, zoneWest }: TimeWithZone): bigint =>
   dateAndTime(date, micros + zoneWest * 1e6);

@@ -70,8 +70,13 @@ export interface OperatorPlan extends QueryPlan {
   readonly operator: Operator;
 }
 
+/** Fails with 54011. */
+export function checkTargetCount(count: number): void {
+  if (count > columnsMax) throw new SqlError("54011", `target lists can have at most ${columnsMax} entries`);
+}
+
 function planBound(binding: Binding, { node, columns }: Pick<BoundQuery, "node" | "columns">): OperatorPlan {
-  if (columns.length > columnsMax) throw new SqlError("54011", `target lists can have at most ${columnsMax} entries`);
+  checkTargetCount(columns.length);
   const operator = planNode(binding, node, columns);
   const usesCatalog = binding.reads.size > 0 || binding.resolvesNames || binding.usesCatalogType;
   return {

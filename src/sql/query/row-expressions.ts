@@ -7,7 +7,7 @@ import type { NameScope } from "./bind/scope.ts";
 import { bindTargets, outputVariable } from "./bind/select.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import { variablesInAll } from "./bound/expression.ts";
-import { expressionPlanner, resultColumn } from "./plan-query.ts";
+import { checkTargetCount, expressionPlanner, resultColumn } from "./plan-query.ts";
 import type { ReturningRows, RowExpression } from "./query-plan.ts";
 import { compileAsync } from "./run/compile-expression.ts";
 import { mapInOrder } from "./run/operator.ts";
@@ -40,6 +40,7 @@ export function returningRows(
     name,
     expression: resolveUnknown(binding, expression),
   }));
+  checkTargetCount(targets.length);
   const computes = targets.map(({ expression }) => rowExpression(binding, expression, variables));
   return {
     variables: variablesInAll(targets.map(({ expression }) => expression)),

@@ -133,30 +133,3 @@ test.each([
     ${later}; insert into u values (v); end $$`;
   expect(await ddl.rows(block)).toMatch(/^(42804 cannot store|0A000 .* was altered)/);
 });
-
-test.each([0, 2_000_000])("the deepest stored jsonb value can be printed, with a string of %i bytes", async (bytes) => {
-  const { ddl } = await setUp();
-  const nested = (levels: number): string =>
-    `(repeat('{"a":[', ${levels / 2}) || '"' || repeat('x', ${bytes}) || '"' || repeat(']}', ${levels / 2}))::jsonb`;
-  await ddl.run("create table docs (j jsonb)");
-  expect(await ddl.rows(`insert into docs select ${nested(1_002)}`)).toMatch(/^54001 cannot store/);
-  await ddl.run(`insert into docs select ${nested(1_000)}`);
-  expect(await ddl.run("select length(j::text) from docs")).toEqual([String(4_502 + bytes)]);
-});
-
-test("dropped columns count towards the limit, so that a column's number cannot wrap", async () => {
-  const { ddl } = await setUp();
-  const columns = Array.from({ length: 1_599 }, (_, i) => `c${i} int`).join();
-  await ddl.run(`create table wide (k int, ${columns}); alter table wide drop c0`);
-  expect(await ddl.rows("alter table wide add z int")).toMatch(/^54011 /);
-});
-
-test.each(["before 'z'", "after 'a'", "after 'LAST'"])("many enum labels can be added %s", async (place) => {
-  const { ddl } = await setUp();
-  await ddl.run("alter type e add value 'z'");
-  const labels = Array.from({ length: 100 }, (_, i) => `v${i}`);
-  for (const [i, label] of labels.entries())
-    await ddl.run(`alter type e add value '${label}' ${place.replace("LAST", labels[i - 1] ?? "a")}`);
-  const expected = place === "after 'a'" ? labels.toReversed() : labels;
-  expect(await ddl.run("select enum_range(null::e)")).toEqual([`{a,${expected.join()},z}`]);
-});

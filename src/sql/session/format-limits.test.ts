@@ -1,0 +1,41 @@
+/** Values and definitions at the limits of the formats in which they are stored or sent. */
+import { expect, test } from "vitest";
+import { MemoryServer } from "./testing/memory-server.ts";
+
+test.each([0, 2_000_000])("the deepest stored jsonb value can be printed, with a string of %i bytes", async (bytes) => {
+  const session = await new MemoryServer().connect();
+  const nested = (levels: number): string =>
+    `(repeat('{"a":[', ${levels / 2}) || '"' || repeat('x', ${bytes}) || '"' || repeat(']}', ${levels / 2}))::jsonb`;
+  await session.run("create table docs (j jsonb)");
+  expect(await session.rows(`insert into docs select ${nested(1_002)}`)).toMatch(/^54001 cannot store/);
+  await session.run(`insert into docs select ${nested(1_000)}`);
+  expect(await session.run("select length(j::text) from docs")).toEqual([String(4_502 + bytes)]);
+});
+
+test("dropped columns count towards the limit, so that a column's number cannot wrap", async () => {
+  const session = await new MemoryServer().connect();
+  const columns = Array.from({ length: 1_599 }, (_, i) => `c${i} int`).join();
+  await session.run(`create table wide (k int, ${columns}); alter table wide drop c0`);
+  expect(await session.rows("alter table wide add z int")).toMatch(/^54011 /);
+});
+
+test.each(["before 'z'", "after 'a'", "after 'LAST'"])("many enum labels can be added %s", async (place) => {
+  const session = await new MemoryServer().connect();
+  await session.run("create type e as enum ('a', 'z')");
+  const labels = Array.from({ length: 100 }, (_, i) => `v${i}`);
+  for (const [i, label] of labels.entries())
+    await session.run(`alter type e add value '${label}' ${place.replace("LAST", labels[i - 1] ?? "a")}`);
+  const expected = place === "after 'a'" ? labels.toReversed() : labels;
+  expect(await session.run("select enum_range(null::e)")).toEqual([`{a,${expected.join()},z}`]);
+});
+
+test.each([
+  ["RETURNING", `insert into t values (2) returning ${"1,".repeat(1_664)}1`, /^54011 /],
+  ["a zone", "select timetz '12:00+00' at time zone interval '1193047 hours'", /^22009 /],
+  ["an appended array", "select '[2147483646:2147483646]={1}'::int[] || 2", /^54000 /],
+  ["a concatenated array", "select '[2147483646:2147483646]={1}'::int[] || array[2]", /^54000 /],
+])("%s cannot exceed its binary format", async (_, query, expected) => {
+  const session = await new MemoryServer().connect();
+  await session.run("create table t (k int)");
+  expect(await session.rows(query)).toMatch(expected);
+});
