@@ -21,6 +21,7 @@ import {
   checkColumnNumber,
   checkDefault,
   checkGenerated,
+  checkStorableType,
   defineColumn,
   storedDefault,
   withOldDefault,
@@ -36,7 +37,13 @@ import { attachOrDetach } from "./partitions/attach.ts";
 import { alterRowSecurity } from "./privileges/policies.ts";
 import { alterTag } from "./rename.ts";
 import { checkNoBodyUses } from "./routines/standard-bodies.ts";
-import { checkOwnRowUnindexed, checkOwnRowUnused, checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
+import {
+  checkNotOwnMember,
+  checkOwnRowUnindexed,
+  checkOwnRowUnused,
+  checkRowTypeExtensible,
+  checkRowTypeUnused,
+} from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
@@ -280,15 +287,11 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
   checkColumnNumber(ddl, number);
   const isTaken = (candidate: string): boolean => isNameTaken(ddl, table, candidate);
   const { column, constraints, sequence } = await defineColumn(ddl, table, number, definition, isTaken);
-  if (containsRow(ddl, column.type, table)) {
-    throw ddl.error("42P16", `composite type ${table.name} cannot be made a member of itself`);
-  }
+  checkNotOwnMember(ddl, table, column.type);
   checkGenerated(ddl, { ...table, columns: [...table.columns, column] }, column);
   if (sequence !== undefined) ddl.change.put(sequence); // the column's default refers to it
   const filled = await withInitialValue(ddl, table, column, work);
-  checkRowTypeUnused(ddl, table, { isNullAdded: filled.missing === undefined && !work.values.has(number) });
-  if (work.values.has(number)) checkOwnRowUnused(ddl, table);
-  else checkOwnRowUnindexed(ddl, ddl.change.catalog.tableOf(table.oid) ?? table, table);
+  checkRowTypeExtensible(ddl, table, filled, work.values.has(number));
   let changed: Table = { ...table, columns: [...table.columns, filled], columnNumberNext: number + 1 };
   if (column.isNotNull && filled.missing === undefined) work.newNotNull.push(number);
   for (const constraint of constraints) changed = await addConstraintTo(ddl, changed, constraint, work);
@@ -357,6 +360,8 @@ async function changeType(
   checkNoTriggerUses(ddl, table, column.number);
   checkNoBodyUses(ddl, table, column.number);
   const { type, typmod } = ddl.type(definition?.typeName);
+  checkStorableType(ddl, name, type);
+  checkNotOwnMember(ddl, table, type.oid);
   if (
     type.oid === column.type &&
     typmod === column.typmod &&

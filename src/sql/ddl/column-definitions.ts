@@ -2,12 +2,14 @@
  * Column definitions and their constraints in CREATE TABLE and ALTER TABLE ADD COLUMN.
  * Source  PostgreSQL 15, transformColumnDefinition() in src/backend/parser/parse_utilcmd.c.
  */
+
 import type { ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
 import type { Column, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression, planTableExpression } from "../query/table-expressions.ts";
 import { hasState, notSupported, type SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { intervalType } from "../values/date-types.ts";
+import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { uniqueName } from "./object-names.ts";
 import { columnSequence } from "./sequences.ts";
@@ -58,8 +60,7 @@ export async function defineColumn(
   const names = namesOf(typeName?.names);
   const serial = names.length === 1 && typeName?.arrayBounds === undefined ? serials.get(names[0] ?? "") : undefined;
   const { type, typmod } = serial === undefined ? ddl.type(typeName) : { type: ddl.binding().type(serial), typmod: -1 };
-  if ((type.element ?? type).kind === "pseudo")
-    throw ddl.error("42P16", `column "${name}" has pseudo-type ${type.sqlName}`, location);
+  checkStorableType(ddl, name, type, location);
   const collation = collationOf(ddl, collClause?.collname, type, collClause?.location);
   if (definition.compression !== undefined && definition.compression !== "default") throw notSupported("COMPRESSION");
   if (definition.storage_name !== undefined) throw notSupported("STORAGE in the definition of a column");
@@ -271,4 +272,10 @@ const COLUMNS_MAX = 1_600;
 
 export function checkColumnNumber(ddl: DdlContext, number: number): void {
   if (number > COLUMNS_MAX) throw ddl.error("54011", `tables can have at most ${COLUMNS_MAX} columns`);
+}
+
+/** A value of a pseudo-type may contain types that nothing keeps from being dropped. */
+export function checkStorableType(ddl: DdlContext, column: string, type: SqlType, location?: number): void {
+  if ((type.element ?? type).kind === "pseudo")
+    throw ddl.error("42P16", `column "${column}" has pseudo-type ${type.sqlName}`, location);
 }

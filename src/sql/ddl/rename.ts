@@ -103,6 +103,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       return "ALTER TYPE";
     case "OBJECT_SCHEMA": {
       const schema = schemaNamed(ddl, subname);
+      if (isTemporary(schema)) throw notSupported("renaming the temporary schema");
       if (change.catalog.schema(name) !== undefined) throw ddl.error("42P06", `schema "${name}" already exists`);
       checkSchemaName(ddl, name);
       change.put({ ...schema, name });

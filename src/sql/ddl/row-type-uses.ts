@@ -16,6 +16,19 @@ export const containsAny = (type: SqlType | undefined, rows: ReadonlySet<Oid>): 
 export const containsRow = (ddl: DdlContext, type: Oid, holder: CatalogObject): boolean =>
   containsAny(ddl.change.catalog.types.byOid(type), new Set([rowTypeOf(holder)]));
 
+/** Fails with 42P16 if a column of this type would make the table contain its own row. */
+export function checkNotOwnMember(ddl: DdlContext, table: Table, type: Oid): void {
+  if (containsRow(ddl, type, table))
+    throw ddl.error("42P16", `composite type ${table.name} cannot be made a member of itself`);
+}
+
+/** Whether the row type can get this column. `isComputed`: the rows are rewritten with a value for it. */
+export function checkRowTypeExtensible(ddl: DdlContext, table: Table, added: Column, isComputed: boolean): void {
+  checkRowTypeUnused(ddl, table, { isNullAdded: added.missing === undefined && !isComputed });
+  if (isComputed) checkOwnRowUnused(ddl, table);
+  else checkOwnRowUnindexed(ddl, ddl.change.catalog.tableOf(table.oid) ?? table, table);
+}
+
 /**
  * Stored values of a row type are not rewritten when its columns change. A new null column is the exception
  * (`isNullAdded`): it is added when a value is read, which index entries cannot do. `ignored`: dropped tables.

@@ -39,3 +39,19 @@ test.each([
   await session.run("create table t (k int)");
   expect(await session.rows(query)).toMatch(expected);
 });
+
+const PARTITIONED = "create table p (a int) partition by list (a); create table c partition of p for values in (1)";
+
+test.each([
+  [`${PARTITIONED}; create table u (r c primary key)`, "alter table p add b int", /^0A000 .* uses its row type/],
+  [`${PARTITIONED}; create index on c ((c is null))`, "alter table p add b int", /^0A000 .* uses its row type/],
+  [PARTITIONED, "alter table p add x c", /^42P16 .* member of itself/],
+  ["create table t (a int)", "alter table t alter a type t[] using null", /^42P16 .* member of itself/],
+  ["create table t (a int)", "alter table t alter a type record using row(1)", /^42P16 .* pseudo-type/],
+  ["select", "create table p (a int) partition by list ((array[row(a)]))", /^42P16 .* pseudo-type/],
+  ["create temp table t ()", "alter schema pg_temp rename to lasting", /^0A000 /],
+])("after %s, %s is rejected", async (schema, change, expected) => {
+  const session = await new MemoryServer().connect();
+  await session.run(schema);
+  expect(await session.rows(change)).toMatch(expected);
+});

@@ -11,6 +11,7 @@ import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import { checkColumnNumber } from "../column-definitions.ts";
 import type { DdlContext } from "../ddl-context.ts";
+import { checkNotOwnMember, checkRowTypeExtensible } from "../row-type-uses.ts";
 import { changeRows, noWork, type TableWork } from "../table-changes.ts";
 import { enableTriggers, isTriggerCommand } from "../trigger-kind.ts";
 import { putWithViews } from "../view-columns.ts";
@@ -151,6 +152,8 @@ async function alterChild({ ddl, commands, apply }: Alteration, parent: Altered,
     const column = { ...inheritedColumn(parent.after, model, number), ...(missing === undefined ? {} : { missing }) };
     const value = parent.work.values.get(model.number);
     if (value !== undefined) work.values.set(number, column.generated ?? value);
+    checkNotOwnMember(ddl, table, column.type);
+    checkRowTypeExtensible(ddl, table, column, value !== undefined);
     if (column.isNotNull && missing === undefined) work.newNotNull.push(number);
     table = { ...table, columns: [...table.columns, column], columnNumberNext: number + 1 };
   }

@@ -73,7 +73,7 @@ function valueOfPart(ddl: DdlContext, table: Table, { name, expr, location }: Pa
   }
   const stored = ddl.stored(expr);
   const bound = planStoredExpression(ddl.plan, table, stored, { clause: "partition key expressions" });
-  if (bound.type.kind === "pseudo")
+  if ((bound.type.element ?? bound.type).kind === "pseudo")
     throw new SqlError("42P16", `partition key column 1 has pseudo-type ${bound.type.sqlName}`);
   if (!bound.isImmutable) throw new SqlError("42P17", "functions in partition key expression must be marked IMMUTABLE");
   if (bound.columns.length === 0) throw new SqlError("42P17", "cannot use constant expression as partition key");
