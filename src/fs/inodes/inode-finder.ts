@@ -87,9 +87,10 @@ export function ancestorsOf(inode: Inode): readonly string[] {
 export const keyOf = (inode: Inode): string =>
   inode.isDirectory ? keyOfDirectory(inode.path) : (inode.found.newest.posix?.keptAs ?? inode.path);
 
-/** The tree of kept inodes, as an unversioned bucket that shares the quota. */
+/** The tree of kept inodes, as an unversioned bucket that shares the quota and the default encryption. */
 export function keptBucket({ id, createdMs, owner, settings, quotaNumber }: BucketRow): BucketRow {
-  const own = { ...firstSettings, ...(settings.quota !== undefined && { quota: settings.quota }) };
+  const { quota, isEncrypted } = settings;
+  const own = { ...firstSettings, ...(quota !== undefined && { quota }), ...(isEncrypted === true && { isEncrypted }) };
   return { id: keptOf(id), partOf: id, createdMs, owner, settings: own, quotaNumber };
 }
 
