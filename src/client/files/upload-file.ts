@@ -144,7 +144,8 @@ async function unfinishedUpload(
   const { uploads } = await service.call("uploads", { path }, { signal });
   for (const { path: of, upload } of uploads) {
     if (of !== path) continue;
-    const { parts } = await service.call("parts", { path, upload }, { signal });
+    const { parts, isResumable } = await service.call("parts", { path, upload }, { signal });
+    if (!isResumable) continue; // whoever started it through S3 could read this file
     const isSame = async ({ part, size: bytes, etag }: UploadedPart): Promise<boolean> => {
       const from = (part - 1) * partBytes;
       const to = Math.min(from + partBytes, size);

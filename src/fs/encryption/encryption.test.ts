@@ -132,6 +132,27 @@ describe("the file API", () => {
     expect([await world.read("log"), await world.state("log")]).toEqual(["ab", [true, [true]]]);
   });
 
+  test("does not offer to resume an upload with another owner, an ACL, or without the bucket's encryption", async () => {
+    const world = await World.with([A]);
+    const path = "photos/parts";
+    const start = async () => (await world.until(world.files.call("start-upload", { path }))).upload;
+    const isResumable = async (upload: string) =>
+      (await world.until(world.files.call("parts", { path, upload }))).isResumable;
+    for (const options of [{ owner: "ann" }, { owner: "", acl: "public" }]) {
+      const started = world.store.startUpload(world.nameOf("parts"), {
+        headers: {},
+        metadata: {},
+        tags: {},
+        ...options,
+      });
+      expect(await isResumable(await world.until(started))).toBe(false);
+    }
+    const plain = await start();
+    expect(await isResumable(plain)).toBe(true);
+    await world.until(world.store.changeBucket("photos", (settings) => ({ ...settings, isEncrypted: true })));
+    expect([await isResumable(plain), await isResumable(await start())]).toEqual([false, true]);
+  });
+
   test("encrypts writes, appends, copies and uploads in a bucket with default encryption", async () => {
     const world = await World.with([A]);
     await world.write("file", "old", "ab");
@@ -175,6 +196,16 @@ describe("inodes", () => {
   }
   const setDefault = ({ store }: InodeWorld, isEncrypted: boolean): Promise<void> =>
     store.changeBucket("photos", (settings) => ({ ...settings, isEncrypted }));
+
+  test("writes to an unlinked file follow the default encryption", () =>
+    inEncryptedWorld(async (world, written) => {
+      const file = await world.paths.create("f");
+      await setDefault(world, true);
+      await world.paths.unlink("f", [file.inode]);
+      await world.paths.write(file, [0, "secret"], [6, "secret".repeat(20)]);
+      expect(await world.paths.read(file)).toBe("secret".repeat(21));
+      expect(written.filter((bytes) => bytes.includes("secret"))).toEqual([]);
+    }));
 
   test("extent-steps/bounded-step: a file with many extents is loaded and decrypted in steps", async () => {
     const world = new InodeWorld({ blobBytes: 4_096 }, () => Promise.resolve([A]));

@@ -349,13 +349,17 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Ha
     parts: async ({ path, upload }) => {
       const name = { ...fileName("look up the upload of", path), uploadId: upload };
       const parts: UploadedPart[] = [];
+      const needsKey = (await keyForPath(store, name, "replace")) !== undefined;
+      let isResumable = false;
       for (let hasMore = true; hasMore; ) {
         const after = parts.at(-1)?.part;
         const page = await store.listParts(name, { ...(after === undefined ? {} : { after }), limit: pageFiles });
         for (const { partNumber: part, byteCount: size, etag } of page.parts) parts.push({ part, size, etag });
         hasMore = page.isTruncated && page.parts.length > 0;
+        const { owner, encryption } = page.upload;
+        isResumable = owner === "" && page.acl === undefined && (encryption !== undefined || !needsKey);
       }
-      return { parts };
+      return { parts, isResumable };
     },
     "complete-upload": async ({ path, upload, parts, ...checks }) => {
       const { etag } = await store.completeUpload(
