@@ -38,18 +38,36 @@ export function checkRowTypeUnused(
   holder: CatalogObject,
   { isNullAdded = false, ignored }: { readonly isNullAdded?: boolean; readonly ignored?: ReadonlySet<Oid> } = {},
 ): void {
+  // This runs for each partition of a table, so it must be cheap for the thousands of others.
+  const known = new Map<Oid, boolean>();
+  const contains = (type: Oid): boolean => {
+    if (!known.has(type)) known.set(type, containsRow(ddl, type, holder));
+    return known.get(type) === true;
+  };
   for (const other of ddl.change.catalog.tables()) {
-    if (ignored?.has(other.oid) === true) continue;
+    if (ignored?.has(other.oid) === true || !storedTypesOf(other).some(contains)) continue;
     const keys = [other.rows, ...other.indexes].flatMap(({ key }) => key);
-    const holders = other.columns.filter(({ type }) => containsRow(ddl, type, holder));
+    const holders = other.columns.filter(({ type }) => contains(type));
     const found =
       holders.find((column) => !isNullAdded || isIndexedWhole(ddl, other, column)) ??
-      keys.find(({ type }) => containsRow(ddl, type, holder));
+      keys.find(({ type }) => contains(type));
     if (found === undefined) continue;
     const user = "name" in found ? `column "${other.name}.${found.name}"` : `table "${other.name}"`;
     const [noun, what] = holder.kind === "table" ? ["table", "its row type"] : ["type", "it"];
     throw ddl.error("0A000", `cannot alter ${noun} "${holder.name}" because ${user} uses ${what}`);
   }
+}
+
+const storedTypes = new WeakMap<Table, readonly Oid[]>();
+
+/** The distinct types of the columns and keys. */
+function storedTypesOf(table: Table): readonly Oid[] {
+  let types = storedTypes.get(table);
+  if (types === undefined) {
+    const parts = [...table.columns, ...[table.rows, ...table.indexes].flatMap(({ key }) => key)];
+    storedTypes.set(table, (types = [...new Set(parts.map(({ type }) => type))]));
+  }
+  return types;
 }
 
 /** `p IS NULL` and `p::text` change when the type of `p` gets a field, but `(p).a` with a scalar `a` does not. */
