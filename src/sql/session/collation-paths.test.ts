@@ -82,3 +82,14 @@ it.each([
     create table c (k text primary key); insert into c values ('a')`);
   expect(await session.run(query)).toEqual(["a"]);
 });
+
+it("a function of an ICU column may involve citext, and still matches an index when it is inlined", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create extension citext; create table t (i text collate "en-x-icu", c citext);
+    insert into t values ('A', 'b'); create index on t (lower(i)); set enable_seqscan = off;
+    create function folded(x text) returns setof citext language sql as $$ select 'A'::citext $$;
+    create function total(a citext, b text) returns int language sql as 'select length(a) + length(b)';
+    create function lowered(x text) returns text language sql immutable as 'select lower(x)'`);
+  expect(await session.run("select f, total(c, i) from t, folded(i) f")).toEqual(["A|2"]);
+  expect(String(await session.run("explain select * from t where lowered(i) = 'a'"))).toContain("t_lower_idx");
+});

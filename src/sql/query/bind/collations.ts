@@ -217,15 +217,21 @@ export function resultCollation(
 ): CollationUse | undefined {
   if (!isCollatable(type) || !(binding.hasCollations || type.collationUse !== undefined)) return undefined;
   const use = args.some(({ dataType }) => isCollatable(dataType)) ? mergedCollation(binding, args) : type.collationUse;
-  return use ?? DEFAULT_USE;
+  return use === undefined || !canHave(type, use) ? DEFAULT_USE : use;
 }
+
+/** The types of extensions, such as citext, have no ICU order. */
+const canHave = (type: SqlType, { collation }: CollationUse): boolean =>
+  collation.icu === undefined || (type.element ?? type).codec === undefined;
 
 /** The arguments as the body of an inlined function sees them: with their common collation, or else the default one. */
 export function asParameters(binding: Binding, args: readonly Expression[]): readonly Expression[] {
   const merged = mergedCollation(binding, args);
   if (merged === undefined) return args;
-  const use: CollationUse = merged.other === undefined ? { ...merged, strength: "implicit" } : DEFAULT_USE;
-  return args.map((arg) => withCollation(arg, use));
+  // A column must keep its own object, or it would no longer match the expressions of indexes.
+  const implicit: CollationUse = merged.strength === "implicit" ? merged : { ...merged, strength: "implicit" };
+  const use = merged.other === undefined ? implicit : DEFAULT_USE;
+  return args.map((arg) => (canHave(arg.dataType, use) ? withCollation(arg, use) : arg));
 }
 
 /** The parameters of a user-defined function have the collation of its arguments. */
