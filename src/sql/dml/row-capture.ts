@@ -15,8 +15,10 @@ export function captureRow(
   before: SqlRow | undefined,
   after: SqlRow | undefined,
   execution: ChangeExecution,
+  isMoved = false,
 ): void {
   const action = after === undefined ? "delete" : "update";
+  if (isMoved && capture.unidentified.includes("update")) throw unidentifiedRow(capture, "update");
   if (before !== undefined && capture.unidentified.includes(action)) throw unidentifiedRow(capture, action);
   if (capture.slotLogs.length + capture.tableLogs.length > 0)
     execution.session.capturedChanges(execution).add(capture, before, after);

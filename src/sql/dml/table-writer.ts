@@ -496,7 +496,7 @@ export class TableWriter {
     if (stored !== undefined && isLargeRow(stored)) removeChunks(stored, execution);
     execution.work.changedRows?.add(key);
     this.#log(key, execution);
-    if (this.capture !== undefined) captureRow(this.capture, values, undefined, execution);
+    if (this.capture !== undefined) captureRow(this.capture, values, undefined, execution, movedTo !== undefined);
     if (this.#indexes.length === 0 && this.triggers === undefined)
       return execution.work.recordDelete(this.table, values, this, movedTo);
     return runCoroutine(this.#remove(key, values, execution, movedTo));

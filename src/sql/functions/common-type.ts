@@ -75,7 +75,9 @@ export function matchGenerics(
     else if ((element ??= inner).oid !== inner.oid) return undefined;
   }
   if (!declared.some((name) => compatible.has(name))) return { element, compatible: undefined, ...ranges };
-  const common = commonType(compatibleTypes, types);
+  let common = commonType(compatibleTypes, types);
+  // All anonymous records have one OID, but the others may have different fields than the first.
+  if (compatibleTypes.length > 1 && common?.oid === types.byName("record")?.oid) common = types.byName("record");
   const required = ranges.compatibleRange?.algebra.subtype ?? common;
   return common !== undefined && common.oid === required?.oid ? { element, compatible: common, ...ranges } : undefined;
 }

@@ -49,6 +49,17 @@ test.each([
   ["create table t (a int)", "alter table t alter a type t[] using null", /^42P16 .* member of itself/],
   ["create table t (a int)", "alter table t alter a type record using row(1)", /^42P16 .* pseudo-type/],
   ["select", "create table p (a int) partition by list ((array[row(a)]))", /^42P16 .* pseudo-type/],
+  [
+    "create table u (i int primary key)",
+    "insert into u select (lag(x, 1, y) over ()).a from (select 1 as a) x, (select 'abc'::text as a) y",
+    /^42703 /,
+  ],
+  [
+    `${PARTITIONED}; create table d partition of p default; insert into p values (1);
+      create publication updates for table p with (publish = 'update')`,
+    "update p set a = 2",
+    /^55000 cannot update/,
+  ],
   ["create temp table t ()", "alter schema pg_temp rename to lasting", /^0A000 /],
 ])("after %s, %s is rejected", async (schema, change, expected) => {
   const session = await new MemoryServer().connect();
