@@ -2,7 +2,7 @@
  * Restores into a staging directory: what a killed restore leaves, and what is never deleted. A real `kill -9`:
  * `test/e2e/cli/cli-backup.test.ts`.
  */
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -59,6 +59,13 @@ describe("StagingFolder", () => {
     expect((await readdir(at("new.restoring"))).toSorted()).toEqual(["dev.lock", "dev.lock.owner"]);
     await site.abandon();
     expect(await readdir(directory)).toEqual([]);
+  });
+
+  test("staging/deletes-only-own-files: a symbolic link is not followed", async () => {
+    for (const name of ["dev.lock", "node-1"]) await write("stopped", name);
+    await symlink(at("stopped"), at("new.restoring"));
+    await expect(StagingDirectory.open(at("new"))).rejects.toMatchObject({ exit: "conflict" });
+    expect(await readdir(at("stopped"))).toEqual(["dev.lock", "node-1"]);
   });
 
   test.each([

@@ -43,6 +43,10 @@ export class StagingDirectory {
   /** Fails with `conflict` if another restore is using the directory, or if it contains foreign files. */
   static async open(destination: string): Promise<StagingDirectory> {
     const staging = stagingPathOf(destination);
+    // In a shared parent, another user could have prepared it with symbolic links.
+    const found = await lstat(staging).catch(ifMissing);
+    if (found !== undefined && (!found.isDirectory() || found.uid !== (process.geteuid?.() ?? found.uid)))
+      throw foreign(staging);
     const before = await namesIn(staging);
     if (before.length > 0 && !before.includes(DEV_LOCK_FILE)) throw foreign(staging); // staging/deletes-only-own-files
     const problem = (holder: string): string => `Cannot restore into ${destination}: ${holder} is restoring into it`;
@@ -127,7 +131,7 @@ function stagingPathOf(destination: string): string {
 }
 
 function foreign(staging: string): CliFailure {
-  const reason = `the staging directory ${staging} contains files that no restore created`;
+  const reason = `the staging directory ${staging} belongs to another user, or contains files that no restore created`;
   const next = "move that directory away, or choose another --dir; nothing was deleted";
   return new CliFailure("conflict", `Cannot restore: ${reason}`, { next });
 }
