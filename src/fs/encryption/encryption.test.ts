@@ -138,7 +138,7 @@ describe("the file API", () => {
     const start = async () => (await world.until(world.files.call("start-upload", { path }))).upload;
     const isResumable = async (upload: string) =>
       (await world.until(world.files.call("parts", { path, upload }))).isResumable;
-    for (const options of [{ owner: "ann" }, { owner: "", acl: "public" }]) {
+    for (const options of [{ owner: "ann" }, { owner: "", acl: "public" }, { owner: "", tags: { a: "b" } }]) {
       const started = world.store.startUpload(world.nameOf("parts"), {
         headers: {},
         metadata: {},

@@ -181,7 +181,7 @@ export interface FileCalls {
   readonly health: Call<object, FilesReport>;
   readonly uploads: Call<{ readonly path: string }, { readonly uploads: readonly UploadEntry[] }>;
   readonly "start-upload": Call<{ readonly path: string } & FileAttributes, { readonly upload: string }>;
-  /** `isResumable`: its file would get no ACL, and the same encryption as that of a new upload. */
+  /** `isResumable`: its file would get no ACL, tags or lock, and the same encryption as that of a new upload. */
   readonly parts: Call<UploadRef, { readonly parts: readonly UploadedPart[]; readonly isResumable: boolean }>;
   readonly "complete-upload": Call<
     UploadRef & { readonly parts: readonly Pick<UploadedPart, "part" | "etag">[] } & WriteChecks & Traced,

@@ -357,7 +357,8 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Ha
         for (const { partNumber: part, byteCount: size, etag } of page.parts) parts.push({ part, size, etag });
         hasMore = page.isTruncated && page.parts.length > 0;
         const { owner, encryption } = page.upload;
-        isResumable = owner === "" && page.acl === undefined && (encryption !== undefined || !needsKey);
+        isResumable =
+          owner === "" && page.acl === undefined && !page.hasTagsOrLock && (encryption !== undefined || !needsKey);
       }
       return { parts, isResumable };
     },

@@ -477,6 +477,7 @@ export interface ObjectStore {
   ): Promise<{
     readonly upload: UploadInfo;
     readonly acl?: string | undefined;
+    readonly hasTagsOrLock: boolean;
     readonly parts: readonly PartInfo[];
     readonly isTruncated: boolean;
   }>;

@@ -483,7 +483,9 @@ export class Uploads {
           parts.push(seal.open(info));
         }
       }
-      return { upload: infoOf(upload.uploadId, header), acl: header.attributes.acl, parts, isTruncated };
+      const { acl, tags } = header.attributes;
+      const hasTagsOrLock = Object.keys(tags).length > 0 || header.lock !== undefined;
+      return { upload: infoOf(upload.uploadId, header), acl, hasTagsOrLock, parts, isTruncated };
     });
   }
 
