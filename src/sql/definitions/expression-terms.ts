@@ -139,7 +139,7 @@ function explicitCast(p: Printer, { arg, typeName: name }: TypeCast): Term {
   const from = p.trace.expressions.get(node);
   if (elements !== undefined) return typmod < 0 ? inner : cast(p, inner, type, type, typmod);
   if (from?.dataType.oid !== type.oid) return cast(p, inner, from?.dataType, type, typmod);
-  if (typmod < 0 || typmod === from.typmod) return inner;
+  if (typmod === from.typmod) return inner;
   return "A_Const" in node ? literal(p, node, type, typmod) : cast(p, inner, type, type, typmod);
 }
 

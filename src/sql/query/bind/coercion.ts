@@ -165,6 +165,14 @@ function withOwnPath({ context: { environment }, searchPath }: Binding): ValueEn
   return { ...environment, names: environment.names.withPath?.(searchPath) ?? environment.names };
 }
 
+/** The same value without a modifier, as a cast to plain `numeric` or a function's result has it. */
+export const withoutTypmod = (e: Expression): Expression =>
+  e.typmod < 0 ? e : { type: "relabel", argument: e, dataType: e.dataType, typmod: -1, location: e.location };
+
+/** An anonymous record loses its fields. A routine is compiled once for each OID, which all such records share. */
+export const argumentType = (binding: Binding, { dataType }: Expression): SqlType =>
+  builtinNameOf(dataType) === "record" ? binding.type("record") : dataType;
+
 function applyTypmod(e: Expression, typmod: number, isExplicit: boolean): Expression {
   if (typmod < 0 || e.typmod === typmod) return e;
   return { type: "apply-typmod", argument: e, isExplicit, dataType: e.dataType, typmod, location: e.location };

@@ -21,7 +21,16 @@ import { constantOf, isVolatile, nullTest, some, startOf, variableOf } from "../
 import { hasLocks } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { bindCall, bindGrouping, namedCall } from "./calls.ts";
-import { coerce, coerceTo, commonTypmod, recordOf, resolveUnknown, toBoolean, unify } from "./coercion.ts";
+import {
+  coerce,
+  coerceTo,
+  commonTypmod,
+  recordOf,
+  resolveUnknown,
+  toBoolean,
+  unify,
+  withoutTypmod,
+} from "./coercion.ts";
 import { bindCollate, collatedExtreme, mergedCollation, withCollation } from "./collations.ts";
 import { bindCurrentOf } from "./current-of.ts";
 import { checkedInput, isPopulating } from "./domain-checks.ts";
@@ -298,7 +307,8 @@ function bindCast(binding: Binding, scope: NameScope, { arg, typeName, location 
     throw binding.error("42846", `cannot cast type ${e.dataType.sqlName} to ${type.sqlName}`, at);
   // COLLATE directly below a cast overrides the collation of a domain.
   const use = as(arg, "CollateClause") && e.dataType.collationUse;
-  return coerced === e ? { ...e } : withCollation(coerced, use);
+  if (coerced !== e) return withCollation(coerced, use);
+  return typmod < 0 && e.typmod >= 0 ? withoutTypmod(e) : { ...e };
 }
 
 /** `targetType`: ARRAY[…]::int[] determines the element type. */
@@ -361,7 +371,7 @@ function bindCase(binding: Binding, scope: NameScope, { arg, args = [], defresul
       branches,
       otherwise: last,
       dataType: last.dataType,
-      typmod: commonTypmod(defresult === undefined ? thens : [last, ...thens]),
+      typmod: commonTypmod([last, ...thens]),
       location,
     };
     return subject === undefined || variable === undefined

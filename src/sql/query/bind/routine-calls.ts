@@ -17,7 +17,7 @@ import { constantOf, isNullFor, isVolatile, nullTest, some } from "../bound/expr
 import type { Execution, SessionFunction } from "../query-plan.ts";
 import type { RoutineCalls } from "../routine-call.ts";
 import type { Binding } from "./binding.ts";
-import { coerce, resolveUnknown } from "./coercion.ts";
+import { coerce, resolveUnknown, withoutTypmod } from "./coercion.ts";
 import { asParameters, resultCollation, withCollation } from "./collations.ts";
 import { callText, type ResolvedRoutine } from "./routine-resolution.ts";
 import { sqlVariables, statementsOf } from "./routine-variables.ts";
@@ -133,7 +133,7 @@ function inlined(binding: Binding, { call, args: given }: ResolvedRoutine): Expr
   if (resultType.representation === "record" && body.dataType.oid !== resultType.oid) return undefined;
   const result = coerce(binding, body, resultType, { context: "assignment" });
   if (result === undefined || exceeds(result, routine.volatility, new Set(args))) return undefined;
-  const typed = { ...result, typmod: result.type === "cast" || result.type === "apply-typmod" ? result.typmod : -1 };
+  const typed = { ...withoutTypmod(result) };
   return routine.isStrict ? strictly(binding, typed, args) : typed;
 }
 

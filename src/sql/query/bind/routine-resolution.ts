@@ -18,7 +18,7 @@ import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { RoutineCall } from "../routine-call.ts";
 import type { Binding } from "./binding.ts";
-import { coerce, recordOf } from "./coercion.ts";
+import { argumentType, coerce, recordOf } from "./coercion.ts";
 import { mergedCollation, parameterType } from "./collations.ts";
 import { builtinCandidates } from "./resolution.ts";
 import { NameScope } from "./scope.ts";
@@ -161,7 +161,7 @@ function arranged(binding: Binding, match: Match, args: readonly Expression[]): 
   const omitted = inputPositions(routine).filter((at) => !positions.includes(at));
   const all = [...args, ...omitted.map((at) => boundDefault(binding, routine.parameters[at]))];
   const names = [...declaredNames(binding, match, args), ...omitted.map((at) => declared[at]?.name ?? "")];
-  const actual = all.map(({ dataType }) => dataType);
+  const actual = all.map((arg) => argumentType(binding, arg));
   const generics = matchGenerics(names, actual, types);
   if (generics === undefined) throw new SqlError("42804", "arguments declared polymorphic are not all alike");
   const resolve = (type: SqlType): SqlType =>

@@ -20,7 +20,7 @@ import { positionsOf } from "../run/operator.ts";
 import { RowLayout, Slots } from "../run/row-layout.ts";
 import { bytesOf, Runtime } from "../run/runtime.ts";
 import type { Binding } from "./binding.ts";
-import { coerce } from "./coercion.ts";
+import { argumentType, coerce } from "./coercion.ts";
 import { callOf, convertArguments } from "./operations.ts";
 import { findFunction } from "./resolution.ts";
 import { routineExpression } from "./routine-calls.ts";
@@ -37,7 +37,7 @@ export function aggregateOf(
 ): { readonly collect: ResolvedAggregate; readonly finish: (collected: Expression) => Expression } {
   const { routine, resultType } = call;
   const parts = routine.aggregate as AggregateParts; // it is an aggregate
-  const argumentTypes = args.map(({ dataType }) => dataType);
+  const argumentTypes = args.map((arg) => argumentType(binding, arg));
   const { types } = binding.catalog;
   const declared = routine.parameters.map(({ type }) => requireType(types, type).name);
   const state = requireType(types, parts.stateType);
