@@ -287,6 +287,8 @@ const letIds: number[] = [];
 
 function textOfKey(e: Expression): string {
   const children = (): string => childrenOf(e).map(keyOf).join(",");
+  // Only the modifier differs, as in `name::varchar`. It must still match an index on `name`.
+  if (e.type === "relabel" && e.dataType === e.argument.dataType) return keyOf(e.argument);
   switch (e.type) {
     case "constant": {
       // The length keeps the string 'null' apart from NULL, and a string with a comma from two arguments.
