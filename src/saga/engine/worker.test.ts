@@ -145,3 +145,46 @@ describe.each(journalKinds)("saga-worker/fair-claims: a full worker, on the %s j
     await rig.until(engine.close());
   });
 });
+
+it("does not give the slot of a run that is being claimed to a local start", async () => {
+  const rig = new SagaRig();
+  let active = 0;
+  let peak = 0;
+  const counted = saga("counted", (ctx) =>
+    ctx.step("work", async () => {
+      peak = Math.max(peak, ++active);
+      await sleep(rig.clock, 330);
+      active--;
+    }),
+  );
+  let isClaiming = false;
+  const called = (name: string): void => {
+    isClaiming ||= name === "claim";
+  };
+  const engine = await rig.engine([counted], { maxRuns: 1 }, late(rig, { claim: 50 }, called));
+  const starter = await rig.engine([]);
+  const claimed = await rig.until(starter.start(counted, undefined));
+  while (!isClaiming) await rig.clock.advance(5);
+  const local = await rig.until(engine.start(counted, undefined));
+  await rig.until(Promise.all([claimed.result(), local.result()]));
+  expect(peak).toBe(1);
+});
+
+it("does not claim more runs than it has slots for after the response to a claim was lost", async () => {
+  const rig = new SagaRig();
+  const slow = saga("slow", (ctx) => ctx.step("work", () => sleep(rig.clock, 330)));
+  const starter = await rig.engine([]);
+  const runs = await rig.until(Promise.all([1, 2].map(() => starter.start(slow, undefined))));
+  const counts: number[] = [];
+  await rig.engine([slow], { maxRuns: 1 }, (journal) => {
+    const claim = journal.claim.bind(journal);
+    journal.claim = async (worker, ids) => {
+      const claimed = await claim(worker, ids);
+      if (counts.push(ids.length) === 1) throw new AlthingError("OUTCOME_UNKNOWN", "Cannot tell");
+      return claimed;
+    };
+    return journal;
+  });
+  await rig.until(Promise.all(runs.map((run) => run.result())));
+  expect(counts).toEqual([1, 1, 1]);
+});

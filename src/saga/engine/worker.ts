@@ -182,7 +182,12 @@ export class Worker implements RunHost {
 
   /** saga-worker/fair-claims */
   get acceptsStarts(): boolean {
-    return this.#hasCapacity && !this.#mayHaveBacklog;
+    return this.#hasCapacity && this.#freeSlots > 0 && !this.#mayHaveBacklog;
+  }
+
+  /** Pending claims have reserved their slots. */
+  get #freeSlots(): number {
+    return this.#settings.maxRuns - this.#runs.size - this.#claiming.size;
   }
 
   get #hasCapacity(): boolean {
@@ -402,8 +407,8 @@ export class Worker implements RunHost {
     await Promise.all([...this.#signaled].slice(0, this.#sizes.page).map((run) => this.#readInbox(run)));
     // An unowned run in memory was started twice, which will be rejected, or was just parked (saga-worker/no-reclaim).
     const others = free.filter((run) => !this.#runs.has(run) && !this.#suspensions.isDue(run));
-    const ordered = inKnownOrder(others, this.#free);
-    for (const run of ordered.splice(0, this.#settings.maxRuns - this.#runs.size)) this.#claiming.add(run);
+    const ordered = inKnownOrder(others, this.#free).filter((run) => !this.#claiming.has(run));
+    for (const run of ordered.splice(0, this.#freeSlots)) this.#claiming.add(run);
     if (this.#claiming.size > 0) await this.#claim([...this.#claiming]);
     if (served.length > 0) {
       this.#free = ordered;
