@@ -97,9 +97,10 @@ export class Results {
 
   /** Resolves when a run in this process ends or is parked, or with undefined when it leaves. It is never polled. */
   ofLocal(run: string): Promise<RunEnd | undefined> {
-    if (this.#closedError !== undefined) return Promise.reject(this.#closedError);
     const end = this.#local.get(run) ?? new Deferred();
-    this.#local.set(run, end);
+    // A handle may never await it. Unlike a plain promise, a `Deferred` then causes no unhandled rejection.
+    if (this.#closedError !== undefined) end.reject(this.#closedError);
+    else this.#local.set(run, end);
     return end.promise;
   }
 
