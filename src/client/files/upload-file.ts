@@ -145,7 +145,7 @@ async function unfinishedUpload(
   for (const { path: of, upload } of uploads) {
     if (of !== path) continue;
     const { parts, isResumable } = await service.call("parts", { path, upload }, { signal });
-    if (!isResumable) continue; // whoever started it through S3 could read this file
+    if (!isResumable) continue; // the user who started it through S3 could read this file
     const isSame = async ({ part, size: bytes, etag }: UploadedPart): Promise<boolean> => {
       const from = (part - 1) * partBytes;
       const to = Math.min(from + partBytes, size);
