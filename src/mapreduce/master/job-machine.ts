@@ -256,7 +256,7 @@ export class JobMachine {
       this.#end({ type: "failed", reason: `${bad} records are bad, and the job allows ${badRecordsMax}` });
       return;
     }
-    // After every task, or the winners of a large job would exhaust the master's memory first.
+    // Checked after every task, because the counters could exhaust the master's memory before the job ends.
     if (utf8(JSON.stringify(counters)).length > counterBytesMax) {
       const reason = `Cannot finish the job: its counters have more than ${counterBytesMax} bytes; use fewer of them`;
       this.#end({ type: "failed", reason });

@@ -4,6 +4,7 @@ import type { AlterTableCmd, AlterTableStmt, RangeVar } from "@pgsql/types";
 import type { UserType } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nodesOf } from "../syntax/node-tag.ts";
+import { checkStorableType } from "./column-definitions.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { objectsWithin } from "./dependency-graph.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
@@ -46,8 +47,7 @@ function alter(ddl: DdlContext, type: UserType, command: AlterTableCmd): Fields 
   checkRowTypeUnused(ddl, type, { isNullAdded: isAdded });
   if (definition === undefined) return fields.filter((field) => field.name !== name);
   const { type: own, typmod } = ddl.type(definition.typeName);
-  if ((own.element ?? own).kind === "pseudo")
-    throw ddl.error("42P16", `column "${name}" has pseudo-type ${own.sqlName}`);
+  checkStorableType(ddl, name, own);
   if (containsRow(ddl, own.oid, type)) {
     throw ddl.error("42P16", `composite type ${type.name} cannot be made a member of itself`);
   }

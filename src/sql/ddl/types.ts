@@ -4,6 +4,7 @@ import type { AlterEnumStmt, CompositeTypeStmt, CreateEnumStmt, CreateSchemaStmt
 import type { UserType } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { namesOf, nodesOf } from "../syntax/node-tag.ts";
+import { checkStorableType } from "./column-definitions.ts";
 import { checkSchemaName, type DdlContext } from "./ddl-context.ts";
 import { collationOf } from "./storage-options.ts";
 import { propagateLabelRename } from "./stored-literals.ts";
@@ -80,7 +81,10 @@ export function alterEnum(ddl: DdlContext, statement: AlterEnumStmt): string {
   return "ALTER TYPE";
 }
 
-/** Halving would allow only about 50 labels before 'other'. In a narrow gap, stay close to the newer neighbor. */
+/**
+ * The sort order of a label between two others. Repeated halving exhausts a double after about 50 labels. So in a
+ * narrow gap the label goes next to its newer neighbor, which leaves room for the next label of the same series.
+ */
 function orderBetween(low: number, high: number, isHighNewer: boolean): number {
   const gap = high - low;
   const order = gap > 2 ** -8 ? low + gap / 2 : isHighNewer ? high - gap / 256 : low + gap / 256;
@@ -96,8 +100,7 @@ export function createComposite(ddl: DdlContext, { typevar, coldeflist }: Compos
     if (seen.has(name)) throw ddl.error("42701", `column "${name}" specified more than once`);
     seen.add(name);
     const { type, typmod } = ddl.type(definition.typeName);
-    if ((type.element ?? type).kind === "pseudo")
-      throw ddl.error("42P16", `column "${name}" has pseudo-type ${type.sqlName}`);
+    checkStorableType(ddl, name, type);
     const collation = collationOf(ddl, definition.collClause?.collname, type);
     return { name, type: type.oid, typmod, collation };
   });

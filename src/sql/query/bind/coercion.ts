@@ -125,7 +125,7 @@ function asComposite(
 const fixedDate = /^\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d(\.\d+)?)?)?$/;
 const fixedInstant = /^\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d(:\d\d)?)$/;
 
-/** Without all its arrays and domains. */
+/** The type that remains when all arrays and domains are unwrapped. */
 function innermost(type: SqlType): SqlType {
   const base = baseTypeOf(type);
   return base.element === undefined ? base : innermost(base.element);

@@ -228,7 +228,7 @@ const canHave = (type: SqlType, { collation }: CollationUse): boolean =>
 export function asParameters(binding: Binding, args: readonly Expression[]): readonly Expression[] {
   const merged = mergedCollation(binding, args);
   if (merged === undefined) return args;
-  // A column must keep its own object, or it would no longer match the expressions of indexes.
+  // `withCollation` compares by identity. A copy would relabel a column, which then matches no expression index.
   const implicit: CollationUse = merged.strength === "implicit" ? merged : { ...merged, strength: "implicit" };
   const use = merged.other === undefined ? implicit : DEFAULT_USE;
   return args.map((arg) => (canHave(arg.dataType, use) ? withCollation(arg, use) : arg));
