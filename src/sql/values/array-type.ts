@@ -6,7 +6,7 @@ import { checkItemCount } from "../budget/size-limits.ts";
 import type { Steps } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { arrayText, boundTooLarge, checkDimensions, parseArray } from "./array-text.ts";
-import { defineType, invalidBinary } from "./define-type.ts";
+import { defineType, invalidBinary, isOtherType } from "./define-type.ts";
 import type { SqlType } from "./sql-type.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";
 import { ELEMENT_BYTES } from "./value-size.ts";
@@ -165,7 +165,7 @@ export function* binaryArraySteps(
   if (dimensions < 0) throw invalidBinary(`invalid number of dimensions: ${dimensions}`);
   checkDimensions(dimensions);
   if (flags !== 0 && flags !== 1) throw invalidBinary("invalid array flags");
-  if (oid !== elementOid) throw new SqlError("42804", "wrong element type");
+  if (isOtherType(oid, elementOid)) throw new SqlError("42804", "wrong element type");
   const lengths: number[] = [];
   const lowerBounds: number[] = [];
   for (let i = 0; i < dimensions; i++) {

@@ -2,6 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
+import { SqlError } from "../sql-error.ts";
 import { encodeKey, type KeyColumn } from "./key-codec.ts";
 import { encodeRow, RowReader, type StoredColumn } from "./row-codec.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -73,12 +74,50 @@ describe("binaryOf(), readBinary(), textOf(), parse()", () => {
         if (!isReadable) return;
         const back = type.readBinary(type.binaryOf(value, environment).slice(), -1, environment);
         expect(type.textOf(back, environment)).toBe(type.textOf(value, environment));
-        if (name === "interval") return; // its text cannot have hours beyond the format's seconds
         expect(type.compare(type.parse(type.textOf(value, environment), -1, environment), value)).toBe(0);
       }),
       { numRuns: 100 },
     );
   });
+
+  const byte = fc.oneof(fc.constantFrom(0, 1, 0x40, 0x7f, 0x80, 0xff), fc.nat(255));
+  const changes = fc.array(fc.tuple(fc.nat(200), byte), { minLength: 1, maxLength: 3 });
+  it.each(types)("accept changed bytes of %s only if the value can be dumped and restored", (name, type) => {
+    fc.assert(
+      fc.property(valuesOf(name), changes, (value, changed) => {
+        const bytes = type.binaryOf(value, environment).slice();
+        for (const [at, to] of changed) bytes[at % bytes.length] = to;
+        let read: SqlValue;
+        try {
+          read = type.readBinary(bytes, -1, environment);
+        } catch (error) {
+          expect(error).toBeInstanceOf(SqlError);
+          return;
+        }
+        expect(type.compare(type.parse(type.textOf(read, environment), -1, environment), read)).toBe(0);
+      }),
+      { numRuns: 500 },
+    );
+  });
+
+  const read = (name: string, hex: string): string => {
+    const type = builtinTypes.byName(name) as SqlType;
+    return type.textOf(type.readBinary(Buffer.from(hex.replaceAll(" ", ""), "hex"), -1, environment), environment);
+  };
+  it.each([
+    ["name", "61".repeat(64), "identifier too long"],
+    ["int2vector", "00000001 00000001 00000015 00000001 00000000 ffffffff", "invalid int2vector data"],
+    ["int2vector", "00000001 00000000 00000015 00000001 00000001 00000002 0007", "invalid int2vector data"],
+    ["tsvector", "00000001 6100 0001 0000", "invalid tsvector"],
+    ["tsquery", "00000003 02044001 0100006200 0100006100", "distance in phrase operator"],
+    ["_int2", "00000001 00000000 00000017 00000001 00000001 00000002 0007", "wrong element type"],
+  ])("reject %s %s", (name, hex, message) => expect(() => read(name, hex)).toThrow(message));
+
+  it.each([
+    ["int2vector", "00000001 00000000 00000015 00000001 00000000 00000002 0007", "7"],
+    ["tsvector", "00000002 6100 0001 0002 6100 0001 0001", "'a':1,2"],
+    ["_int2", "00000001 00000000 00010000 00000001 00000001 00000002 0007", "{7}"], // a domain of another database
+  ])("accept %s %s", (name, hex, text) => expect(read(name, hex)).toBe(text));
 });
 
 describe("RowReader", () => {

@@ -84,3 +84,9 @@ export function fixedBytes(size: number, write: (view: DataView) => void): Uint8
   write(new DataView(bytes.buffer));
   return bytes;
 }
+
+const FIRST_VARIABLE_OID = 10_000;
+
+/** For an OID in binary data. Those of user-defined types differ between databases, so they are not compared. */
+export const isOtherType = (oid: number, expected: number): boolean =>
+  oid !== expected && Math.max(oid, expected) < FIRST_VARIABLE_OID;

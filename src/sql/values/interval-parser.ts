@@ -136,7 +136,7 @@ function parseFields(text: string, { defaultUnit, isMinuteToSecond, isSqlStandar
     const sign = isNegative ? -1n : 1n;
     const unsigned = type === "signed" ? field.slice(1) : field;
     if (type === "time" || (type === "signed" && field.includes(":"))) {
-      parts.micros = sign * timeMicros(unsigned, isMinuteToSecond, type === "signed");
+      parts.micros = timeMicros(sign, unsigned, isMinuteToSecond, type === "signed");
       mark(["hour", "minute", ...secondUnits]);
       unit = "day";
       continue;
@@ -157,10 +157,10 @@ function parseFields(text: string, { defaultUnit, isMinuteToSecond, isSqlStandar
   return seen.size === 0 ? fail("syntax") : parts.finish(isAgo ? -1 : 1);
 }
 
-function timeMicros(text: string, isMinuteToSecond: boolean, isSigned: boolean): bigint {
+function timeMicros(sign: bigint, text: string, isMinuteToSecond: boolean, isSigned: boolean): bigint {
   try {
     const { hours, minutes, seconds, micros } = parseTimeFields(text, isMinuteToSecond);
-    return int8(BigInt(hours) * 3_600_000_000n + BigInt((minutes * 60 + seconds) * 1_000_000 + micros));
+    return int8(sign * (BigInt(hours) * 3_600_000_000n + BigInt((minutes * 60 + seconds) * 1_000_000 + micros)));
   } catch (error) {
     // PostgreSQL retries a signed field as a number, so it reports a syntax error.
     if (isSigned && error instanceof TimeFailure) fail("syntax");

@@ -91,7 +91,7 @@ export function* readSteps(
   size: number,
 ): Steps<SqlValue> {
   const { element, representation, baseTypmod = -1 } = type;
-  if (isBinary && representation === "array" && element !== undefined)
+  if (isBinary && representation === "array" && element !== undefined && type.kind !== "base")
     return yield* binaryArraySteps(
       bytes,
       element.oid,

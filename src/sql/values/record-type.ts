@@ -3,7 +3,7 @@ import { concatBytes } from "../../base/bytes.ts";
 import { mapChunks } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
 import { skipSpaces } from "./ascii.ts";
-import { binaryView, defineType, fixedBytes, invalidBinary } from "./define-type.ts";
+import { binaryView, defineType, fixedBytes, invalidBinary, isOtherType } from "./define-type.ts";
 import { delimiterAt, unquoted } from "./quoted-part.ts";
 import { requireType, type SqlType, type SqlTypes } from "./sql-type.ts";
 import { SqlRecord, type SqlValue } from "./sql-value.ts";
@@ -164,9 +164,8 @@ function readFields(
   if (count !== fields.length)
     throw new SqlError("42804", `wrong number of columns: ${count}, expected ${fields.length}`);
   const values = fields.map(({ type, typmod }, i) => {
-    // The OIDs of user-defined types differ between databases.
     const oid = integer();
-    if (oid !== type.oid && Math.max(oid, type.oid) < FIRST_VARIABLE_OID)
+    if (isOtherType(oid, type.oid))
       throw new SqlError(
         "42804",
         `binary data has type ${oid} instead of expected ${type.oid} in record column ${i + 1}`,
@@ -177,8 +176,6 @@ function readFields(
   if (at < bytes.length) throw invalidBinary();
   return values;
 }
-
-const FIRST_VARIABLE_OID = 10_000;
 
 const malformed = (text: string, detail: string): SqlError =>
   new SqlError("22P02", `malformed record literal: "${text}"`, { detail });

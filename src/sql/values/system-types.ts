@@ -2,7 +2,7 @@
 import { utf8 } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
 import { arrayTypeOf } from "./array-type.ts";
-import { defineType } from "./define-type.ts";
+import { defineType, invalidBinary } from "./define-type.ts";
 import { oidType } from "./name-types.ts";
 import { int2Type } from "./number-types.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -12,8 +12,9 @@ import { textType } from "./text-types.ts";
 /** An array whose first subscript is 0, and whose text format has spaces between the items: `1 3`. */
 function vectorType(element: SqlType, oid: number, arrayOid: number): SqlType {
   const name = `${element.name}vector`;
+  const array = arrayTypeOf(element);
   return {
-    ...arrayTypeOf(element),
+    ...array,
     oid,
     name,
     sqlName: name,
@@ -26,6 +27,12 @@ function vectorType(element: SqlType, oid: number, arrayOid: number): SqlType {
       const words = text.split(/[ \t\n\r\v\f]+/, VECTOR_ITEMS_MAX + 2).filter((word) => word !== "");
       if (words.length > VECTOR_ITEMS_MAX) throw new SqlError("22023", `${name} has too many elements`);
       return vectorOf(words.map((word) => element.parse(word, -1, environment)));
+    },
+    readBinary: (bytes, typmod, environment) => {
+      const { items, lowerBounds } = array.readBinary(bytes, typmod, environment) as SqlArray;
+      const isVector = lowerBounds.join() === "0" && items.length <= VECTOR_ITEMS_MAX && !items.includes(null);
+      if (!isVector && items.length > 0) throw invalidBinary(`invalid ${name} data`);
+      return vectorOf(items);
     },
   };
 }

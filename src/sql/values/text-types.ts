@@ -167,6 +167,10 @@ export const nameType: SqlType = defineType({
   length: 64,
   arrayOid: 1003,
   parse: (text) => nameOfText(text.slice(0, 4 * NAME_BYTES_MAX)),
+  readBinary: (bytes) => {
+    if (bytes.length > NAME_BYTES_MAX) throw new SqlError("42622", "identifier too long");
+    return textOfBytes(bytes);
+  },
 });
 
 const charOfByte = (byte = 0): string => (byte === 0 ? "" : String.fromCharCode(byte));

@@ -21,7 +21,8 @@ function parseTid(text: string): Uint8Array {
   const [hex, number] = [BigInt(first).toString(16), Number(second)];
   if (hex.length <= 8 && number < 2 ** 16)
     return bytesOf(`00${hex.padStart(8, "0")}${number.toString(16).padStart(4, "0")}`);
-  if (hex.length === 2 * number && number >= BLOCK_AND_OFFSET_BYTES) return bytesOf(hex);
+  if (Math.ceil(hex.length / 2) === number && number >= BLOCK_AND_OFFSET_BYTES)
+    return bytesOf(hex.padStart(2 * number, "0"));
   throw new SqlError("22P02", `invalid input syntax for type tid: "${text}"`);
 }
 

@@ -7,7 +7,7 @@ import { SqlError } from "../../sql-error.ts";
 import { defineType } from "../define-type.ts";
 import type { SqlType } from "../sql-type.ts";
 import { BinaryInput, byteLength, LEXEME_BYTES_END, legacyCrc, putUnsigned } from "./lexeme-text.ts";
-import { parseQuery } from "./query-parser.ts";
+import { checkedDistance, parseQuery } from "./query-parser.ts";
 import {
   connection,
   negation,
@@ -101,5 +101,9 @@ export const tsqueryType = (): SqlType =>
       write(out, query);
       return out.finish();
     },
-    readBinary: read,
+    readBinary(bytes) {
+      const query = read(bytes);
+      for (const node of nodesOf(query.root)) if (node.type === "phrase") checkedDistance(node.distance);
+      return query;
+    },
   });

@@ -153,10 +153,9 @@ function readBinary(bytes: Uint8Array): TsVector {
     const lexeme = checkedLexeme(input.string());
     const length = input.unsigned(2);
     if (lexeme === "" || length > OCCURRENCES_MAX) throw new SqlError("22P03", "invalid tsvector");
-    entries.set(
-      lexeme,
-      Array.from({ length }, () => input.unsigned(2)),
-    );
+    const occurrences = Array.from({ length }, () => input.unsigned(2));
+    if (occurrences.some((it) => positionOf(it) === 0)) throw new SqlError("22P03", "invalid tsvector");
+    entries.set(lexeme, normalized([...(entries.get(lexeme) ?? []), ...occurrences]));
   }
   input.end();
   return vectorOf(entries);
