@@ -69,15 +69,34 @@ describe("CREATE INDEX CONCURRENTLY", () => {
     },
   );
 
-  test("leaves an invalid index after an error, which REINDEX completes", async () => {
+  test("backfill/failed-index: a row on which the expression fails can be repaired", async () => {
     const { a } = await setUp({ backfillBatchRows: 2 });
     await a.run("create table t (n int); insert into t values (1), (2), (0), (3)");
     expect((await a.run("create index concurrently i on t ((6 / n))")).join()).toMatch(/^22012 /);
+    expect(await a.run("update t set n = 6 where n = 0")).toEqual(["UPDATE 1"]);
+    expect(await a.run("create index concurrently i on t ((6 / n))")).toEqual(["CREATE INDEX"]);
+  });
+
+  test.each(["create index", "create index concurrently"])("%s needs the same privileges at any size", async (sql) => {
+    const { a } = await setUp({ backfillBatchRows: 2 });
+    await a.run(`create function f(n int) returns int immutable language plpgsql as 'begin return n; end';
+      revoke execute on function f from public; create role r; grant create on schema public to r; set role r;
+      create table small (n int); insert into small values (1);
+      create table large (n int); insert into large select generate_series(1, 5)`);
+    for (const table of ["small", "large"]) expect(await a.run(`${sql} on ${table} (f(n))`)).toEqual(["CREATE INDEX"]);
+  });
+
+  test("leaves an invalid index after a timeout, which REINDEX completes", async () => {
+    const { a } = await setUp({ backfillBatchRows: 2 });
+    await a.run(`create table t (n int); insert into t values (1), (2), (0), (3); set statement_timeout = '5s';
+      create function f(n int) returns int immutable language plpgsql
+      as 'begin perform pg_sleep(60) where n = 0; return 6 / n; end'`);
+    expect((await a.run("create index concurrently i on t (f(n))")).join()).toMatch(/^57014 /);
     await a.run("truncate t; insert into t values (1), (2), (3); set default_transaction_isolation = serializable");
     expect((await a.run("reindex index concurrently i")).join()).toMatch(/^0A000 /);
     expect(await a.run("select indisvalid from pg_index")).toEqual(["f"]);
     expect(await a.run("reindex index i")).toEqual(["REINDEX"]);
-    expect(await a.run("select indisvalid from pg_index; select n from t where 6 / n = 2")).toEqual(["t", "3"]);
+    expect(await a.run("select indisvalid from pg_index; select n from t where f(n) = 2")).toEqual(["t", "3"]);
   });
 
   test("is rejected in a transaction block, and names the duplicate key", async () => {

@@ -10,9 +10,9 @@
  * backfill/complete. When the index is published, every row has its entry. Example: the backfill reads row 7, and
  *     another transaction updates it before the entry is written. The batch has locked the row, so the update waits and
  *     then replaces the entry.
- * backfill/failed-index. If the backfill fails on a duplicate key, the index is dropped. After a cancel or a node crash
- *     it remains: writers maintain it, queries do not use it, and DROP INDEX removes it. PostgreSQL leaves an invalid
- *     index in that case too.
+ * backfill/failed-index. If the backfill fails because of a row, the index is dropped. Otherwise that row could not be
+ *     updated or deleted, because writers compute its old entry. After a cancel or a node crash the index remains:
+ *     writers maintain it, queries do not use it, and DROP INDEX removes it. PostgreSQL leaves an invalid index too.
  * backfill/no-hold-and-wait. A batch never waits while it holds a row or entry lock, so it cannot deadlock with a
  *     writer. It ends before the first busy key, and the next batch begins by waiting for that key.
  */
@@ -27,7 +27,7 @@ import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes
 import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import type { PlanContext } from "../query/query-plan.ts";
-import { hasState, SqlError } from "../sql-error.ts";
+import { SqlError } from "../sql-error.ts";
 import { newestChunks } from "../storage/large-values.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -36,6 +36,8 @@ import { duplicateInIndex } from "./stored-rows.ts";
 export const BACKFILL_BATCH_ROWS = 500;
 /** A batch of a GIN index ends early if its rows have more entries than this on average. */
 const ENTRIES_PER_ROW = 4;
+/** The SQLSTATE classes of errors that do not depend on the rows: connections, conflicts, resources and cancels. */
+const INTERRUPTIONS = /^(08|40|53|55|57|58|XX)/;
 
 /** Where the next batch begins. A rewritten table has a new storage, so its backfill restarts. */
 interface BackfillPosition {
@@ -68,12 +70,12 @@ async function fillOnline(session: SessionContext, statement: ParsedStatement, i
     while (position !== undefined) {
       const from: BackfillPosition = position;
       position = await runner.runDmlSeparately((execution, context) =>
-        fill(index, from, backfillBatchRows, execution, context),
+        fill(index, from, backfillBatchRows, execution, { ...context, authority: undefined }),
       );
       session.check();
     }
   } catch (error) {
-    if (hasState(error, "23505")) {
+    if (error instanceof SqlError && !INTERRUPTIONS.test(error.sqlState)) {
       await runner.runDdlSeparately(statement, (ddl) => withdrawIndex(ddl.change, index)); // backfill/failed-index
     }
     throw error;

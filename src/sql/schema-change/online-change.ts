@@ -134,7 +134,7 @@ async function onlineRows(
   const block = session.begin();
   const { transaction } = block;
   const execution = changing(ddl.execution);
-  const context = (): PlanContext => setup.context(block, ddl.change.catalog, []);
+  const context = (): PlanContext => ({ ...setup.context(block, ddl.change.catalog, []), authority: undefined });
   const pause = async (): Promise<void> => {
     await execution.pause?.();
     execution.check?.();
