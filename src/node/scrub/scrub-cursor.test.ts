@@ -1,4 +1,5 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
 import { MemoryDisk } from "../../host/memory-disk.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { ScrubCursor } from "./scrub-cursor.ts";
@@ -16,4 +17,11 @@ test("ScrubCursor resumes an interrupted pass, and begins the next one at 0", as
   expect(await second.begin()).toBe(7);
   await second.advance(0);
   expect([await second.begin(), await restart().begin()]).toEqual([0, 0]);
+});
+
+test("ScrubCursor begins at 0 if its file cannot be read", async () => {
+  const ports = { clock: new ManualClock(), disk: new MemoryDisk() };
+  const error = new AlthingError("DISK_FAILED", "Cannot open cursor", { details: { errno: "EIO" } });
+  vi.spyOn(ports.disk, "open").mockRejectedValueOnce(error);
+  expect(await new ScrubCursor(ports, "cursor").begin()).toBe(0);
 });

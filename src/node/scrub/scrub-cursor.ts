@@ -2,6 +2,7 @@
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Ports } from "../../ports/ports.ts";
+import { undefinedIfUnreadable } from "../../storage/blobs/blob-files.ts";
 import { readSmallFile, replaceFile } from "../small-files.ts";
 
 /** A restart repeats at most this much work, and a shorter pass writes nothing. */
@@ -24,7 +25,7 @@ export class ScrubCursor {
     const { clock, disk } = this.#ports;
     this.#savedAtMs = clock.monotonicMs();
     if (this.#saved !== undefined) return 0;
-    const bytes = await readSmallFile(disk, this.#path, FILE_BYTES_MAX);
+    const bytes = await readSmallFile(disk, this.#path, FILE_BYTES_MAX).catch(undefinedIfUnreadable);
     const position = bytes === undefined ? 0 : Number(fromUtf8(bytes));
     this.#saved = Number.isSafeInteger(position) && position > 0 ? position : 0;
     return this.#saved;

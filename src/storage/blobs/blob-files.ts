@@ -120,7 +120,7 @@ export class BlobFiles {
     await this.#disk.syncDirectory(this.#directory);
   }
 
-  /** Returns undefined if the list is missing or unreadable. */
+  /** Returns undefined if the list is missing, and no bytes if it is unreadable. */
   async readList(segment: number): Promise<Uint8Array | undefined> {
     const file = await this.#disk.open(this.#path(segment, LIST), { create: false });
     if (file === undefined) return undefined;
@@ -128,7 +128,7 @@ export class BlobFiles {
       const bytes = new Uint8Array(await file.length());
       return bytes.subarray(0, await file.read(bytes, 0));
     } catch (error) {
-      if (isUnreadable(error)) return undefined;
+      if (isUnreadable(error)) return new Uint8Array();
       throw error;
     } finally {
       await file.close();
@@ -172,6 +172,10 @@ const close = ({ file }: OpenFile): Promise<void> =>
  */
 export const isUnreadable = (error: unknown): boolean =>
   hasCode(error, "DISK_FAILED") && error.details["errno"] === "EIO";
+
+export function undefinedIfUnreadable(error: unknown): undefined {
+  if (!isUnreadable(error)) throw error;
+}
 
 function name(segment: number, suffix: string): string {
   return `${String(segment).padStart(NUMBER_DIGITS, "0")}${suffix}`;

@@ -68,10 +68,11 @@ export async function recoverBlobs(
       content = scanned;
       tornBytes += scanned.tornBytes;
       damagedBytes += scanned.damagedBytes;
-      const isClean = scanned.tornBytes === 0;
+      // A list that cannot be read now may be read at the next startup, and would hide what is appended.
+      const isOpen = isLast && bytes === undefined && scanned.tornBytes === 0;
       if (withGaps.has(segment)) {
         // The next startup scans it again, and may find more. Until then nothing is written to it.
-      } else if (isLast && isClean && scanned.endBytes > SECTOR_BYTES && scanned.endBytes < segmentBytes) {
+      } else if (isOpen && scanned.endBytes > SECTOR_BYTES && scanned.endBytes < segmentBytes) {
         active = { list: listOf(segment, content), endBytes: scanned.endBytes };
       } else {
         const list = listOf(segment, content).finish(ports.kernels, salt, content.endBytes);

@@ -205,6 +205,20 @@ describe("damage", () => {
     for (const i of [1, 2, 3, 4]) expect(await world.store.read(blob(i))).toEqual(contentOf(blob(i), 3_000));
   });
 
+  test("a list that cannot be read at one start does not hide later changes at the next", async () => {
+    for (let i = 1; i <= 6; i++) await world.put(blob(i), 3_000);
+    await world.store.close();
+    const [sealed = "", next = ""] = segments();
+    await world.disk.boot().remove(next); // as after a crash before it was created
+    world.disk.badByte = { path: sealed.replace(".blobs", ".list"), offset: 0 };
+    await world.open();
+    await world.put(blob(7), 100);
+    await world.store.delete([blob(1)]);
+    world.disk.badByte = undefined;
+    await restart();
+    expect([1, 2, 7].map((i) => world.store.find(blob(i)) !== undefined)).toEqual([false, true, true]);
+  });
+
   test("a damaged header hides its blob only, and the start reports it", async () => {
     for (let i = 1; i <= 3; i++) await world.put(blob(i), 700);
     const { path, offset } = locate(contentOf(blob(2), 700));

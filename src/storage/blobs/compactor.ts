@@ -22,7 +22,7 @@ import { hasCode } from "../../base/errors.ts";
 import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
-import { type BlobFiles, isUnreadable } from "./blob-files.ts";
+import { type BlobFiles, undefinedIfUnreadable } from "./blob-files.ts";
 import { recordBytes, seedOf } from "./blob-format.ts";
 import { BlobIndex, type BlobLocation, INDEX_PARTS, type IndexEntry } from "./blob-index.ts";
 import { type BlobLog, blobRecord, marksRecord } from "./blob-log.ts";
@@ -335,10 +335,6 @@ export class Compactor {
     assert(scanned !== undefined, "a segment with blobs exists", { segment });
     return scanned;
   }
-}
-
-function undefinedIfUnreadable(error: unknown): undefined {
-  if (!isUnreadable(error)) throw error;
 }
 
 const locationOf = ({ segment, offset }: BlobLocation): BlobLocation => ({ segment, offset });
