@@ -20,7 +20,7 @@ import { type Memtable, rowsOf } from "./memtable.ts";
 import { hasVersion } from "./runs/layered-view.ts";
 import type { SegmentList } from "./runs/segment-list.ts";
 import type { TabletKeys } from "./stored-keys.ts";
-import { isDeletion, timestampOf, withoutTimestamp } from "./stored-version.ts";
+import { isDeletion, timestampOf, versionBytes, withoutTimestamp } from "./stored-version.ts";
 import type { VersionEntry } from "./version-chain.ts";
 
 /** Rows between two yields: a few milliseconds, because each row may read its predecessor from the engine. */
@@ -71,6 +71,8 @@ export async function checkpointWrites(
     const before = isEmpty ? undefined : stored.newest(key);
     const isRemoved = isDeletion(versions.current.stored) && noteDeletion(batch, versions.current, before, port);
     if (!isRemoved) writeVersions(writes, versions.current, before, keys);
+    for (let entry = isRemoved ? versions.current : undefined; entry !== undefined; entry = entry.older)
+      batch.removedBytes += versionBytes(key, withoutTimestamp(entry.stored));
     if (++count % BATCH === 0) await pause();
   }
   for (const space of ["intent", "record", "rejection"] as const) {
@@ -103,10 +105,12 @@ function noteDeletion(
   const span = { from: keys.older(key, TIMESTAMP_MAX), to: keys.older(key, TIMESTAMP_ZERO) };
   const older = [...engine.range({ ...span, limit: REMOVED_VERSIONS_MAX + 1 })];
   if (older.length > REMOVED_VERSIONS_MAX) return false;
-  for (const [stored, value] of [...older, [keys.newest(key), before] as const]) {
+  for (const [stored, value] of older) {
     batch.writes.push({ type: "delete", key: stored });
-    batch.removedBytes += stored.length + value.length;
+    batch.removedBytes += versionBytes(key, value);
   }
+  batch.writes.push({ type: "delete", key: keys.newest(key) });
+  if (!isDeletion(before)) batch.removedBytes += versionBytes(key, withoutTimestamp(before)); // else it is in `older`
   return true;
 }
 

@@ -32,7 +32,7 @@ import type { Timestamp } from "../base/timestamp.ts";
 import type { EngineReader, EngineWrite } from "../storage/engine/engine.ts";
 import { type KeyRange, successor } from "./key-range.ts";
 import { olderKeyOf, type TabletKeys } from "./stored-keys.ts";
-import { isDeletion, isOlderDeletion, timestampOf } from "./stored-version.ts";
+import { isDeletion, isOlderDeletion, storeOlderVersion, timestampOf, versionBytes } from "./stored-version.ts";
 
 const STEP_VERSIONS = 512;
 const STEP_BYTES = 4 * 1024 * 1024;
@@ -60,23 +60,30 @@ interface KeyRun {
   marker: { readonly at: Timestamp; readonly isHead: boolean } | undefined;
 }
 
+interface Removal {
+  readonly writes: EngineWrite[];
+  /** See `versionBytes`. */
+  bytes: number;
+}
+
 export class GcPass {
   readonly horizon: Timestamp;
+  readonly #stepVersions: number;
   /** Where the next step begins; undefined: at the start of the range. */
   #next: Uint8Array | undefined;
   #run: KeyRun | undefined;
 
   /** `horizon` is the horizon of the last durable checkpoint (gc-pass/checkpoint-horizon). */
-  constructor(horizon: Timestamp) {
+  constructor(horizon: Timestamp, stepVersions: number = STEP_VERSIONS) {
+    this.#stepVersions = stepVersions;
     this.horizon = horizon;
   }
 
   /** Returns the deletions of one step, which the caller writes before the next. Undefined: the pass is complete. */
-  step(port: GcPassPort): { readonly writes: readonly EngineWrite[]; readonly bytes: number } | undefined {
+  step(port: GcPassPort): Readonly<Removal> | undefined {
     const { keys, range } = port;
     const span = keys.olderSpan(range);
-    const writes: EngineWrite[] = [];
-    let bytes = 0;
+    const removal: Removal = { writes: [], bytes: 0 };
     let seen = 0;
     let size = 0;
     let isComplete = true;
@@ -87,7 +94,7 @@ export class GcPass {
       next = rows.next()
     ) {
       const [stored, value] = next.value;
-      if (seen >= STEP_VERSIONS || size >= STEP_BYTES) {
+      if (seen >= this.#stepVersions || size >= STEP_BYTES) {
         rows.return?.();
         isComplete = false;
         break;
@@ -96,7 +103,7 @@ export class GcPass {
       size += value.length;
       this.#next = successor(stored);
       const { key, timestamp } = olderKeyOf(stored);
-      const run = this.#runOf(key, port, writes);
+      const run = this.#runOf(key, port, removal);
       if (timestamp > this.horizon) {
         if (++newer < NEWER_MAX) continue;
         rows.return?.();
@@ -111,26 +118,26 @@ export class GcPass {
         continue;
       }
       if (run.isShadowed) {
-        writes.push({ type: "delete", key: stored });
-        bytes += stored.length + value.length;
+        removal.writes.push({ type: "delete", key: stored });
+        removal.bytes += versionBytes(key, value);
       } else {
         run.isShadowed = true;
         if (isOlderDeletion(value)) run.marker = { at: timestamp, isHead: false };
       }
     }
-    if (!isComplete) return { writes, bytes };
-    this.#endRun(port, writes);
-    return seen === 0 && writes.length === 0 ? undefined : { writes, bytes };
+    if (!isComplete) return removal;
+    this.#endRun(port, removal);
+    return seen === 0 && removal.writes.length === 0 ? undefined : removal;
   }
 
   #rowsFrom({ engine }: GcPassPort, from: Uint8Array, to: Uint8Array): Iterator<readonly [Uint8Array, Uint8Array]> {
     return engine.range({ from: this.#next ?? from, to })[Symbol.iterator]();
   }
 
-  #runOf(key: Uint8Array, port: GcPassPort, writes: EngineWrite[]): KeyRun {
+  #runOf(key: Uint8Array, port: GcPassPort, removal: Removal): KeyRun {
     const before = this.#run;
     if (before !== undefined && equalBytes(before.key, key)) return before;
-    this.#endRun(port, writes);
+    this.#endRun(port, removal);
     const head = headOf(key, port);
     const isShadowed = head !== undefined && head.timestamp <= this.horizon;
     const run: KeyRun = { key, head, isShadowed, marker: undefined };
@@ -139,7 +146,7 @@ export class GcPass {
   }
 
   /** gc-pass/marker-last */
-  #endRun(port: GcPassPort, writes: EngineWrite[]): void {
+  #endRun(port: GcPassPort, removal: Removal): void {
     const run = this.#run;
     this.#run = undefined;
     if (run?.marker === undefined || port.isInSegments(run.key)) return;
@@ -147,9 +154,10 @@ export class GcPass {
     // A checkpoint may have written a later newest version meanwhile.
     if (isHead && headOf(run.key, port)?.timestamp === at) {
       if (port.isBeingWritten(run.key)) return;
-      writes.push({ type: "delete", key: port.keys.newest(run.key) });
+      removal.writes.push({ type: "delete", key: port.keys.newest(run.key) });
     }
-    writes.push({ type: "delete", key: port.keys.older(run.key, at) });
+    removal.writes.push({ type: "delete", key: port.keys.older(run.key, at) });
+    removal.bytes += versionBytes(run.key, storeOlderVersion(undefined));
   }
 }
 

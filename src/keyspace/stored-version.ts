@@ -38,6 +38,10 @@ export function storeOlderVersion(value: Uint8Array | undefined): Uint8Array {
 /** The short form, as a view of the long one. */
 export const withoutTimestamp = (stored: Uint8Array): Uint8Array => stored.subarray(TIMESTAMP_BYTES);
 
+/** What a version adds to the size of its tablet, wherever it is stored. Takes the short form. */
+export const versionBytes = (key: Uint8Array, stored: Uint8Array): number =>
+  key.length + TIMESTAMP_BYTES + stored.length;
+
 export const timestampOf = (stored: Uint8Array): Timestamp => getTimestamp(stored, 0);
 
 /** Takes the long form. */

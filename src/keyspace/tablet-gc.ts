@@ -16,13 +16,15 @@ export interface GcStep {
 export class TabletGc {
   readonly #engine: SharedEngine;
   readonly #latin1: (bytes: Uint8Array) => string;
+  readonly #stepVersions: number | undefined;
   /** The pass in progress, and the index of its piece. */
   #progress: { readonly horizon: Timestamp; readonly piece: number; readonly pass: GcPass } | undefined;
   /** Garbage was removed up to this horizon. */
   #reached: Timestamp = TIMESTAMP_ZERO;
   #isWriting = false;
 
-  constructor(engine: SharedEngine, latin1: (bytes: Uint8Array) => string) {
+  constructor(engine: SharedEngine, latin1: (bytes: Uint8Array) => string, stepVersions: number | undefined) {
+    this.#stepVersions = stepVersions;
     this.#engine = engine;
     this.#latin1 = latin1;
   }
@@ -43,7 +45,7 @@ export class TabletGc {
     assert(!this.#isWriting, "one GC step at a time");
     if (this.#progress === undefined) {
       if (saved <= this.#reached) return { removedBytes: 0, hasMore: false };
-      this.#progress = { horizon: saved, piece: 0, pass: new GcPass(saved) };
+      this.#progress = { horizon: saved, piece: 0, pass: new GcPass(saved, this.#stepVersions) };
     }
     const { horizon, piece: index, pass } = this.#progress;
     const piece = pieces[index];
@@ -57,13 +59,18 @@ export class TabletGc {
     });
     if (done === undefined) {
       const isLast = index + 1 >= pieces.length;
-      this.#progress = isLast ? undefined : { horizon, piece: index + 1, pass: new GcPass(horizon) };
+      this.#progress = isLast
+        ? undefined
+        : { horizon, piece: index + 1, pass: new GcPass(horizon, this.#stepVersions) };
       if (isLast) this.#reached = horizon;
       return { removedBytes: 0, hasMore: !isLast || saved > horizon };
     }
     this.#isWriting = true;
     try {
       if (done.writes.length > 0) await this.#engine.write(done.writes);
+    } catch (error) {
+      this.restart(); // gc-pass/marker-last: the pass has moved past versions that are still there
+      throw error;
     } finally {
       this.#isWriting = false;
     }

@@ -1,9 +1,9 @@
 /** Computes the digest, the size and the middle key of a tablet, from a frozen view and in short steps. */
 import { ByteWriter, compareBytes } from "../base/bytes.ts";
-import { TIMESTAMP_BYTES } from "../base/timestamp.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { KeyRange } from "./key-range.ts";
 import { allParts, type Manifest } from "./runs/manifest.ts";
+import { versionBytes } from "./stored-version.ts";
 import { encodeRow, type StateView, stateRows } from "./tablet-stream.ts";
 import type { ContentView } from "./tablet-view.ts";
 
@@ -72,7 +72,7 @@ export async function measureOf(
   pause: Pause,
 ): Promise<Measure & { readonly entryBytes: number }> {
   let samples: Sample[] = [];
-  let [bytes, spacing, inBatch] = [0, 0, 0];
+  let [bytes, spacing, inBatch, pausedAt] = [0, 0, 0, 0];
   let key: Uint8Array | undefined;
   for (const row of view.versions(view.range)) {
     if (row === undefined) continue;
@@ -86,9 +86,9 @@ export async function measureOf(
         spacing = Math.max(1, Math.floor((2 * bytes) / SAMPLES_MAX));
       }
     }
-    bytes += row.key.length + TIMESTAMP_BYTES + row.stored.length;
-    if (++inBatch < BATCH_ROWS) continue;
-    inBatch = 0;
+    bytes += versionBytes(row.key, row.stored);
+    if (++inBatch < BATCH_ROWS && bytes - pausedAt < BATCH_BYTES) continue;
+    [inBatch, pausedAt] = [0, bytes];
     await pause();
   }
   const entryBytes = bytes;

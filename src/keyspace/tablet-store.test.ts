@@ -45,6 +45,11 @@ describe("TabletStore equals its naive twin", () => {
     for (const [name, count] of seen) expect(count, name).toBeGreaterThan(20);
   });
 
+  test("on a disk that is often full", isLong ? { timeout: 7_200_000 } : {}, async () => {
+    const seeds = fc.asyncProperty(fc.nat(), async (seed) => void (await fuzzOnce(seed, 0.3)));
+    await fc.assert(seeds, { numRuns: isLong ? 1_000 : 10, seed: 5, endOnFailure: true });
+  });
+
   test("on LMDB, which is closed and opened again", async () => {
     const directory = mkdtempSync(join(tmpdir(), "althing-tablet-"));
     directories.push(directory);
@@ -655,6 +660,38 @@ describe("TabletStore.gcStep()", () => {
     await store.durable.checkpoint(meta);
     expect([...engine.range(all)].length).toBe(1 + steps); // the head, and the versions that were put meanwhile
     expect(text(store.get(k("a"), at(3_500)))).toBeUndefined();
+  });
+
+  test("repeats a step that the disk has rejected (gc-pass/marker-last)", async () => {
+    const { engine, open } = memory();
+    const store = open();
+    for (let i = 1; i <= 600; i++) put(store, "a", i, "v");
+    put(store, "a", 601);
+    await store.durable.checkpoint(meta);
+    store.raiseHorizon(at(601));
+    await store.durable.checkpoint(meta);
+    vi.spyOn(engine, "write").mockRejectedValueOnce(new AlthingError("DISK_FULL", "Cannot write: the disk is full"));
+    const collect = async (): Promise<void> => {
+      while (await store.gcStep());
+    };
+    await expect(collect()).rejects.toMatchObject({ code: "DISK_FULL" });
+    await collect();
+    expect([...engine.range(all)]).toHaveLength(1); // the head
+  });
+
+  test("subtracts from the size what the versions have added, whichever way they are removed", async () => {
+    const store = memory().open();
+    const prng = new Prng(1);
+    for (let time = 1; time <= 2_000; time++) {
+      put(store, `key${prng.below(40)}`, time, prng.chance(0.4) ? undefined : "value");
+      if (prng.chance(0.05)) store.raiseHorizon(at(time));
+      if (prng.chance(0.03)) await store.durable.checkpoint(meta);
+      if (prng.chance(0.02)) await store.gcStep();
+    }
+    store.raiseHorizon(at(2_001));
+    await store.durable.checkpoint(meta);
+    while (await store.gcStep());
+    expect(store.sizeBytes).toBe((await store.measure()).bytes);
   });
 });
 

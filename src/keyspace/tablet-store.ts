@@ -55,6 +55,7 @@ import { WriteTurns } from "./runs/write-turns.ts";
 import type { RangeTombstone, SharedEngine } from "./shared-engine.ts";
 import { SnapshotInstallation } from "./snapshot-installation.ts";
 import { type EngineSpan, headKey, STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX, TabletKeys } from "./stored-keys.ts";
+import { versionBytes } from "./stored-version.ts";
 import { TabletGc } from "./tablet-gc.ts";
 import { encodeHead, headSegments } from "./tablet-head.ts";
 import { TabletPiece } from "./tablet-piece.ts";
@@ -144,7 +145,7 @@ export class TabletStore implements MergeableTablet {
     this.#kernels = kernels;
     this.#latin1 = (bytes) => kernels.latin1(bytes);
     this.#pause = () => new Promise((resolve) => clock.afterIteration(resolve));
-    this.#gc = new TabletGc(sharedEngine, this.#latin1);
+    this.#gc = new TabletGc(sharedEngine, this.#latin1, compaction?.gcVersions);
     const head = sharedEngine.head(tablet);
     const empty = { tablet, range, more: [], horizon: TIMESTAMP_ZERO, newest: TIMESTAMP_ZERO, sizeBytes: 0 };
     const { horizon, sizeBytes, ...pieces } = head ?? { ...empty, storageId: sharedEngine.newStorageId() };
@@ -460,6 +461,7 @@ export class TabletStore implements MergeableTablet {
       const { writes } = batch;
       const port = { engine: this.#engine, pause: this.#pause, horizon, segments: manifest.committed };
       for (const { memtable, ...piece } of frozen) await checkpointWrites(batch, memtable, { ...piece, ...port });
+      head.sizeBytes = Math.max(0, head.sizeBytes - batch.removedBytes);
       for (const write of this.#engine.segments.writesOf(segments)) writes.push(write);
       writes.push({ type: "put", key: headKey(this.tablet), value: encodeHead(head) });
       if (installed !== undefined && oldCopy !== undefined) {
@@ -614,8 +616,7 @@ export class TabletStore implements MergeableTablet {
     const keys = new TabletKeys(this.#engine.newStorageId(), this.tablet);
     const piece = new TabletPiece(keys, content.range, TIMESTAMP_ZERO);
     const others = piece.fill(content.rows, this.#latin1);
-    for (const row of content.rows)
-      if (row.type === "version") this.#sizeBytes += row.key.length + TIMESTAMP_BYTES + row.stored.length;
+    for (const row of content.rows) if (row.type === "version") this.#sizeBytes += versionBytes(row.key, row.stored);
     this.#pieces.append(piece);
     this.#view = this.#newView();
     return others;
@@ -674,14 +675,16 @@ export class TabletStore implements MergeableTablet {
     }
   }
 
-  /** Measures the content and finds its middle key. Corrects `sizeBytes`, if nothing was written meanwhile. */
+  /** Measures the content and finds its middle key. Corrects `sizeBytes`. */
   async measure(): Promise<Measure> {
     const { view, close } = this.#freeze(EMPTY_MANIFEST);
     // The view omits the time-sliced write in progress.
     const before = this.#before === undefined ? this.#sizeBytes : undefined;
+    const { generation } = this.#manifests;
     try {
       const { entryBytes, ...measure } = await measureOf(view, this.#visibleManifest, this.#pause);
-      if (this.#sizeBytes === before && this.#phase === "ready") this.#sizeBytes = entryBytes;
+      if (before !== undefined && this.#phase === "ready" && this.#manifests.generation === generation)
+        this.#sizeBytes = Math.max(0, entryBytes + this.#sizeBytes - before);
       return measure;
     } finally {
       close();

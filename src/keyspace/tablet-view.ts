@@ -28,7 +28,7 @@ import { type MemtableView, type RowEntry, rowsOf } from "./memtable.ts";
 import { type LayerCursor, SortedLayer } from "./sorted-layer.ts";
 import { LOOKUP_COST, SCAN_COST, StoredGaps } from "./stored-gaps.ts";
 import { olderKeyOf, olderTimestampOf, type TabletKeys } from "./stored-keys.ts";
-import { olderVersionOf, timestampOf, versionOf, withoutTimestamp } from "./stored-version.ts";
+import { isOlderDeletion, olderVersionOf, timestampOf, versionOf, withoutTimestamp } from "./stored-version.ts";
 import {
   NO_VERSION,
   type RowSpace,
@@ -306,40 +306,34 @@ export class TabletView implements ContentView {
     if (bounds === undefined) return;
     const history = this.#engine.range(this.#keys.olderSpan(bounds.range))[Symbol.iterator]();
     try {
-      let next = history.next();
+      const nextOlder = (): (VersionRow & { readonly name: string }) | undefined => {
+        const next = history.next();
+        if (next.done === true) return undefined;
+        const { key, timestamp } = olderKeyOf(next.value[0]);
+        return { key, timestamp, stored: next.value[1], name: this.#latin1(key) };
+      };
+      let older = nextOlder();
       for (const { key, entries, stored } of this.#walk(bounds.range, false, "all")) {
         const name = this.#latin1(key);
-        const found = new Map<Timestamp, Uint8Array>();
-        // Newer layers come last, because they replace what was found before (tablet-view/newer-replaces).
-        while (next.done !== true) {
-          const older = olderKeyOf(next.value[0]);
-          const olderName = this.#latin1(older.key);
-          if (olderName > name) break;
-          if (olderName < name || stored === undefined) throw orphan();
-          found.set(older.timestamp, next.value[1]);
-          next = history.next();
+        if (older !== undefined && (older.name < name || (older.name === name && stored === undefined))) throw orphan();
+        const newer = newerVersions(entries, stored);
+        // The engine's older versions are merged one at a time, because those of one key may not fit in memory.
+        for (let isHidden = false; ; ) {
+          const own = older?.name === name ? older : undefined;
+          const last = newer.at(-1);
+          const isOlderNext = last === undefined || (own !== undefined && own.timestamp > last.timestamp);
+          const row = isOlderNext ? own : newer.pop();
+          if (row === undefined) break;
+          const { timestamp } = row;
+          const isLast = timestamp <= this.horizon; // no read can see what comes after it
+          if (!isHidden && !(isLast && isOlderDeletion(row.stored))) yield { key, timestamp, stored: row.stored };
+          isHidden ||= isLast;
+          if (own?.timestamp === timestamp) older = nextOlder();
         }
-        if (stored !== undefined) found.set(timestampOf(stored), withoutTimestamp(stored));
-        for (let i = entries.length - 1; i >= 0; i--) {
-          for (let entry = entries[i]; entry !== undefined; entry = entry.older)
-            found.set(entry.timestamp, withoutTimestamp(entry.stored));
-        }
-        yield* this.#retained(key, found);
       }
-      if (next.done !== true) throw orphan();
+      if (older !== undefined) throw orphan();
     } finally {
       history.return?.();
-    }
-  }
-
-  *#retained(key: Uint8Array, found: ReadonlyMap<Timestamp, Uint8Array>): Generator<VersionRow, void, undefined> {
-    const times = found.size === 1 ? [...found.keys()] : [...found.keys()].sort((a, b) => b - a);
-    for (const timestamp of times) {
-      const stored = found.get(timestamp);
-      assert(stored !== undefined, "a version that was found");
-      const isLast = timestamp <= this.horizon; // no read can see what comes after it
-      if (!isLast || olderVersionOf(stored, timestamp).value !== undefined) yield { key, timestamp, stored };
-      if (isLast) return;
     }
   }
 
@@ -507,4 +501,15 @@ function orphan(): AlthingError {
     "DATA_CORRUPT",
     "Cannot read a tablet: the engine has an older version of a key without its newest one (tablet-view/newest-in-engine)",
   );
+}
+
+/** The versions of a key in the memtables and the engine's newest one, the oldest first. */
+function newerVersions(entries: readonly (VersionEntry | undefined)[], stored?: Uint8Array): Omit<VersionRow, "key">[] {
+  const found = new Map<Timestamp, Uint8Array>();
+  // Newer layers come last, because they replace what was found before (tablet-view/newer-replaces).
+  if (stored !== undefined) found.set(timestampOf(stored), stored);
+  for (let i = entries.length - 1; i >= 0; i--)
+    for (let entry = entries[i]; entry !== undefined; entry = entry.older) found.set(entry.timestamp, entry.stored);
+  const versions = Array.from(found, ([timestamp, long]) => ({ timestamp, stored: withoutTimestamp(long) }));
+  return versions.sort((a, b) => a.timestamp - b.timestamp);
 }

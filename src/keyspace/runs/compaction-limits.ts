@@ -9,6 +9,8 @@ export interface CompactionLimits {
   readonly foldBytesMin: number;
   /** This many overlapping layers are merged. At least 2. */
   readonly mergeWidth: number;
+  /** The versions that a step of GC reads. Tests lower it. */
+  readonly gcVersions?: number;
 }
 
 /** The limits for a tablet that writes a checkpoint after `dirtyBytesMax` bytes of changes. */

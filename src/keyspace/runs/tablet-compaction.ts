@@ -111,10 +111,12 @@ export class TabletCompaction {
   }
 
   async #continue(job: CompactionJob, saved: SavedState): Promise<boolean> {
-    this.#job = undefined; // after an error it is planned again
+    const { coldUpTo } = this.#passed;
+    [this.#job, this.#passed.coldUpTo] = [undefined, 0]; // after a failure, a later pass inspects the entries again
     const range = intersectRanges(job.range, saved.head.range);
     const done = range === undefined ? undefined : await this.#execute({ ...job, range });
     if (done === "no-space") return false;
+    this.#passed.coldUpTo = coldUpTo;
     if (done?.to !== undefined && compareEnds(done.to, job.range.to) < 0)
       this.#job = { ...job, range: { from: done.to, to: job.range.to } };
     return true;

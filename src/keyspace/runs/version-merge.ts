@@ -2,7 +2,7 @@
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange, rangesOverlap } from "../key-range.ts";
-import { isOlderDeletion } from "../stored-version.ts";
+import { isOlderDeletion, versionBytes } from "../stored-version.ts";
 import type { ContentView, VersionRow } from "../tablet-view.ts";
 import { RowKind } from "./block.ts";
 import type { Manifest } from "./manifest.ts";
@@ -88,7 +88,7 @@ export class VersionMerge {
     for (let entry = this.#entry; entry !== undefined && equalBytes(entry.key, key); entry = this.#nextEntry()) {
       const { timestamp, stored } = entry;
       this.entryCount++;
-      this.entryBytes += key.length + stored.length;
+      this.entryBytes += versionBytes(key, stored);
       const row = rows.insert(timestamp, ENTRY_RANK);
       if (row === undefined) continue;
       row.kind = isOlderDeletion(stored) ? RowKind.delete : RowKind.put;

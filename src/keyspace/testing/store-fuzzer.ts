@@ -5,6 +5,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, compareBytes, concatBytes, hexOf } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { groupId } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
@@ -23,7 +24,7 @@ import type { RowSpace, TabletState, Version } from "../tablet-state.ts";
 import { checkHistory } from "./exported-history.ts";
 import type { NaiveTablet } from "./naive-tablet.ts";
 import { RunCommands, readRuns } from "./run-commands.ts";
-import { type Replica, TabletNode } from "./tablet-node.ts";
+import { type Replica, TabletNode, unlessFull } from "./tablet-node.ts";
 
 const STEPS = 150;
 /**
@@ -47,12 +48,15 @@ export const fuzzClock: Clock = Object.assign(new ManualClock(), { afterIteratio
 const valueOf = (prng: Prng): Uint8Array => new Uint8Array(prng.pick([0, 1, 20, 20, 300])).fill(prng.below(256));
 
 /** Limits with which a few rows are compacted, down to one row per block and per segment. */
-export const tinyLimits = (prng: Prng): CompactionLimits => ({
-  segmentBytes: prng.pick([1, 200, 20_000]),
-  blockBytes: prng.pick([1, 100, 8_192]),
-  foldBytesMin: prng.pick([1, 100]),
-  mergeWidth: prng.between(2, 4),
-});
+export function tinyLimits(prng: Prng): CompactionLimits {
+  const limits = {
+    segmentBytes: prng.pick([1, 200, 20_000]),
+    blockBytes: prng.pick([1, 100, 8_192]),
+    foldBytesMin: prng.pick([1, 100]),
+    mergeWidth: prng.between(2, 4),
+  };
+  return { ...limits, gcVersions: (limits.mergeWidth - 1) ** 2 };
+}
 
 const textOf = (rows: Iterable<readonly [Uint8Array, Version]>, excluded: ReadonlySet<string>): string =>
   [...rows]
@@ -71,6 +75,8 @@ interface Exported {
 /** A random sequence of operations on one node. */
 export class StoreFuzzer {
   readonly node: TabletNode;
+  /** The current step continues after a write has failed with DISK_FULL. */
+  mayFail = false;
   readonly #prng: Prng;
   readonly #reopen: () => Promise<Engine>;
   /** True if the run mostly collects garbage and crashes during collection. */
@@ -101,6 +107,7 @@ export class StoreFuzzer {
     const prng = this.#prng;
     const replica = prng.pick(this.node.replicas);
     const roll = this.#isGcHeavy && prng.chance(0.4) ? prng.pick(gcHeavyRolls) : prng.below(100);
+    this.mayFail = roll !== 74 && roll !== 96 && roll !== 97;
     if (roll < 49) this.#write(replica);
     else if (roll < 64) this.#setRow(replica);
     else if (roll < 67) this.node.execute(replica, { type: "collect", horizon: this.#horizon(replica) });
@@ -111,7 +118,7 @@ export class StoreFuzzer {
     else if (roll < 85) await this.node.checkpoint(replica);
     else if (roll < 90) await this.#waitMicrotasks(prng.below(6));
     else if (roll < 94) await this.#gcStep(replica);
-    else if (roll < 96) await this.node.sharedEngine.gcStep();
+    else if (roll < 96) await unlessFull(this.node.sharedEngine.gcStep());
     else if (roll < 98) {
       const { sharedEngine } = this.node;
       await this.node.reinstall(replica, { cut: prng.between(1, 4_000), isSaved: prng.chance(0.7) });
@@ -120,6 +127,7 @@ export class StoreFuzzer {
       this.#exported = [];
       await this.node.crash(this.#reopen);
     }
+    this.mayFail = false;
     if (prng.chance(0.4)) compare(replica, prng);
     this.#exportRange(replica);
   }
@@ -152,12 +160,25 @@ export class StoreFuzzer {
     this.#exported.push({ exported, at, excluded, rows, checkHistory: check });
   }
 
+  /** Makes all old versions garbage, and collects it while writes may fail. */
+  async collectAll(): Promise<void> {
+    for (const replica of this.node.replicas) {
+      this.node.execute(replica, { type: "collect", horizon: timestamp(this.#now) });
+      await replica.checkpoint;
+      await this.node.checkpoint(replica);
+      this.mayFail = true;
+      for (let i = 0; i < 200 && replica.store !== undefined; i++)
+        if ((await unlessFull(replica.store.gcStep())) === false) break;
+      this.mayFail = false;
+    }
+  }
+
   /** Some steps, with commands, checkpoints and reads at random points within each. */
   async #gcStep(replica: Replica): Promise<void> {
     const prng = this.#prng;
     for (let steps = prng.between(1, 6); steps > 0 && replica.store !== undefined; steps--) {
       let isRunning = true;
-      const step = replica.store.gcStep().finally(() => {
+      const step = unlessFull(replica.store.gcStep()).finally(() => {
         isRunning = false;
       });
       for (let left = prng.below(6); left > 0 && isRunning; left--) {
@@ -168,7 +189,7 @@ export class StoreFuzzer {
         compare(replica, prng);
         await this.#waitMicrotasks(prng.below(25));
       }
-      if (!(await step)) return;
+      if ((await step) === false) return;
     }
   }
 
@@ -366,21 +387,32 @@ async function assertEmptiable(node: TabletNode, prng: Prng): Promise<void> {
 const inRange = ({ range }: NaiveTablet, key: Uint8Array): boolean =>
   compareBytes(key, range.from) >= 0 && (range.to === undefined || compareBytes(key, range.to) < 0);
 
-/** One random run on the memory engine, with power failures. Returns what happened in it. */
-export async function fuzzOnce(seed: number): Promise<TabletNode["seen"]> {
+/**
+ * One random run on the memory engine, with power failures. Returns what happened in it. `fullRate` is the share of the
+ * writes that fail with DISK_FULL.
+ */
+export async function fuzzOnce(seed: number, fullRate = 0): Promise<TabletNode["seen"]> {
   const prng = new Prng(seed);
   const disk = new CrashDisk();
-  const open = (): Promise<Engine> => MemoryEngine.open({ disk: disk.boot(), kernels: nodeKernels }, "data");
-  const node = new TabletNode(await open(), {
-    kernels: nodeKernels,
-    clock: fuzzClock,
-    compaction: prng.chance(0.8) ? tinyLimits(prng) : undefined,
-  });
+  const open = async (): Promise<Engine> => {
+    const engine = await MemoryEngine.open({ disk: disk.boot(), kernels: nodeKernels }, "data");
+    const write = engine.write.bind(engine);
+    engine.write = (writes) =>
+      fullRate > 0 && fuzzer.mayFail && prng.chance(fullRate)
+        ? Promise.reject(new AlthingError("DISK_FULL", "Cannot write: the disk is full"))
+        : write(writes);
+    return engine;
+  };
+  let compaction = prng.chance(0.8) ? tinyLimits(prng) : undefined;
+  // Folds would leave little to GC.
+  if (fullRate > 0 && prng.chance(0.5)) compaction = { ...tinyLimits(prng), foldBytesMin: 1e9, gcVersions: 1 };
+  const node = new TabletNode(await open(), { kernels: nodeKernels, clock: fuzzClock, compaction });
   const fuzzer = new StoreFuzzer(node, prng, () => {
     disk.crash(prng);
     return open();
   });
   for (let i = 0; i < STEPS; i++) await fuzzer.step();
+  if (fullRate > 0) await fuzzer.collectAll();
   await assertClean(node);
   for (const replica of node.replicas) compare(replica, prng);
   await assertEmptiable(node, prng);

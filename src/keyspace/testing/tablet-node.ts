@@ -5,6 +5,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import { hasCode } from "../../base/errors.ts";
 import { type GroupId, groupId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -42,6 +43,10 @@ export interface Replica {
 
 const metaOf = (position: number): Uint8Array => new ByteWriter(8).varint(position).finish();
 const positionOf = (meta: Uint8Array): number => new ByteReader(meta).varint();
+
+/** Resolves with undefined if `work` fails with DISK_FULL. */
+export const unlessFull = <T>(work: Promise<T>): Promise<T | undefined> =>
+  work.catch((error: unknown) => (hasCode(error, "DISK_FULL") ? undefined : Promise.reject(error)));
 
 export class TabletNode {
   readonly replicas: Replica[] = [];
@@ -185,10 +190,11 @@ export class TabletNode {
   checkpoint(replica: Replica): Promise<void> {
     const { store, applied } = replica;
     if (store === undefined) return Promise.resolve();
-    replica.checkpoint ??= store.durable.checkpoint(metaOf(applied)).then(() => {
+    replica.checkpoint ??= unlessFull(store.durable.checkpoint(metaOf(applied)).then(() => true)).then((isSaved) => {
       if (replica.store !== store) return; // the process that began it has crashed
-      replica.durable = applied;
       replica.checkpoint = undefined;
+      if (isSaved !== true) return;
+      replica.durable = applied;
       this.seen.checkpoints++;
     });
     return replica.checkpoint;

@@ -365,11 +365,12 @@ export class TabletController {
 
   /** A tablet that holds the versions of a single key has none. Measuring reads them all, so it is seldom repeated. */
   async #measureSplitKey(): Promise<Uint8Array | undefined> {
-    const { replica, ports } = this.#options;
+    const { replica, ports, limits } = this.#options;
     const [atMs, bytes] = [ports.clock.monotonicMs(), replica.store.sizeBytes];
     const last = this.#unsplittable;
     if (last !== undefined && atMs - last.atMs < UNSPLITTABLE_MS && bytes < 1.5 * last.bytes) return undefined;
-    const { splitKey } = await replica.store.measure();
+    const measured = await replica.store.measure();
+    const splitKey = 2 * measured.bytes > limits.splitBytes ? measured.splitKey : undefined; // `bytes` is an estimate
     this.#unsplittable = splitKey === undefined ? { atMs, bytes } : undefined;
     return splitKey;
   }
