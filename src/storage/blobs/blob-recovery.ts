@@ -7,7 +7,7 @@
  *     segment 7: blob A, blob B          A was copied and marked. B was copied, but the node stopped before it
  *                                        removed 7, so B's old record is marked now
  */
-import { hasCode } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Ports } from "../../ports/ports.ts";
@@ -29,7 +29,7 @@ export interface RecoveredBlobs {
   readonly segments: SegmentTable;
   /** Records that must be marked as garbage. */
   readonly unmarked: readonly BlobLocation[];
-  /** Segments with unreadable sectors. They may contain more blobs. */
+  /** Segments with unreadable sectors, which may contain more blobs, and others that must stay because of them. */
   readonly withGaps: ReadonlySet<number>;
   readonly tornBytes: number;
   readonly damagedBytes: number;
@@ -92,7 +92,9 @@ export async function recoverBlobs(
     for (const blob of content.blobs.toReversed()) {
       if (marked?.has(blob.offset) === true) continue;
       if (index.get(blob.id) !== undefined) {
-        unmarked.push({ segment, offset: blob.offset });
+        // A gap may hide a mark of the newer record, and then this one is the blob's last.
+        if (withGaps.size > 0) withGaps.add(segment);
+        else unmarked.push({ segment, offset: blob.offset });
         continue;
       }
       index.set(blob);
@@ -122,12 +124,22 @@ async function findSalt(
   files: BlobFiles,
   numbers: readonly number[],
 ): Promise<number | undefined> {
+  if (numbers.length === 0) return undefined;
+  const heads: SalvagedFile[] = [];
   for (const segment of numbers) {
-    const read = (file: DiskFile): Promise<number | undefined> => readSalt(kernels, segment, new SalvagedFile(file));
+    const read = (file: DiskFile): Promise<number | undefined> => {
+      const head = new SalvagedFile(file);
+      heads.push(head);
+      return readSalt(kernels, segment, head);
+    };
     const salt = (await files.use(segment, read)) ?? (await saltInList(kernels, files, segment));
     if (salt !== undefined) return salt;
   }
-  return numbers.length === 0 ? undefined : await saltInList(kernels, files, NO_SEGMENT);
+  const salt = await saltInList(kernels, files, NO_SEGMENT);
+  if (salt !== undefined || !heads.some(({ hasGaps }) => hasGaps)) return salt;
+  // With a new salt, the blobs written from now on would be lost if the old one became readable again.
+  const why = "the disk returns EIO for the beginning of their files; nothing was changed; repair or replace the disk";
+  throw new AlthingError("DISK_FAILED", `Cannot read the blobs: ${why}`, { details: { errno: "EIO" } });
 }
 
 async function saltInList(

@@ -219,6 +219,18 @@ describe("damage", () => {
     expect([1, 2, 7].map((i) => world.store.find(blob(i)) !== undefined)).toEqual([false, true, true]);
   });
 
+  test("does not start with a new salt while the old one cannot be read", async () => {
+    await world.put(blob(1), 700);
+    await world.store.close();
+    world.disk.before = (operation) => {
+      if (operation === "read") throw new AlthingError("DISK_FAILED", "Cannot read", { details: { errno: "EIO" } });
+    };
+    expect(await codeOf(world.open())).toBe("DISK_FAILED");
+    world.disk.before = () => {};
+    await world.open();
+    expect(await world.store.read(blob(1))).toEqual(contentOf(blob(1), 700));
+  });
+
   test("a damaged header hides its blob only, and the start reports it", async () => {
     for (let i = 1; i <= 3; i++) await world.put(blob(i), 700);
     const { path, offset } = locate(contentOf(blob(2), 700));
