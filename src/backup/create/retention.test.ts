@@ -21,6 +21,11 @@ test("expiredBackups() keeps a parent that is older than another full backup (re
   expect(expiredBackups(manifests, { retainMs: 0, nowMs: 2 })).toEqual(["1"]);
 });
 
+test("expiredBackups() keeps the chain before a damaged manifest (retention/whole-chains)", () => {
+  const manifests = [null, null, "damaged"].map((parent, i) => ({ id: String(i), parent, takenAtMs: i }));
+  expect(expiredBackups(manifests, { retainMs: 0, nowMs: 2 })).toEqual(["0"]);
+});
+
 test("expiredBackups() counts only the time that has certainly passed (cluster-time/majority)", () => {
   expect([0, 3, 4].map((nowMs) => expired("AbcDefGh", 1, nowMs))).toEqual(["", "", "cbA"]);
 });

@@ -18,9 +18,11 @@ export function expiredBackups(
   const cutoffMs = Math.min(nowMs, manifests.at(-1)?.takenAtMs ?? 0) - retainMs;
   const needed = new Set<string | null>();
   const expired: string[] = [];
-  for (const { id, parent, takenAtMs } of manifests.toReversed()) {
-    if (takenAtMs >= cutoffMs || needed.has(id)) needed.add(parent);
-    else expired.push(id);
+  const ids = new Set([null, ...manifests.map(({ id }) => id)]);
+  for (const [i, { id, parent, takenAtMs }] of [...manifests.entries()].reverse()) {
+    if (takenAtMs < cutoffMs && !needed.has(id)) expired.push(id);
+    // The parent's manifest is damaged. It may be repaired from a copy, and then needs the backups before it.
+    else needed.add(ids.has(parent) ? parent : (manifests[i - 1]?.id ?? null));
   }
   return expired.slice(0, EXPIRED_MAX);
 }

@@ -15,12 +15,17 @@ import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
+import { ifMissing } from "../local-files.ts";
 import { encryptionResponse } from "../status/master-keys.ts";
 
 const columns = ["NODE", "STATE", "KEYS IN ITS FILE"].map((title) => ({ title }));
 
 export async function addKey({ output }: CommandContext, file: string, _: GlobalOptions): Promise<ExitName> {
-  const lines = existsSync(file) ? await readMasterKeyLines(file) : [];
+  const isMissing = await stat(file).then(
+    () => false,
+    (error: unknown) => hasErrno(error) && error.code === "ENOENT", // after another error the file may have keys
+  );
+  const lines = isMissing ? [] : await readMasterKeyLines(file);
   const isFirst = idsOn(file, lines).every((id) => id === undefined);
   const key = randomBytes(KEY_BYTES);
   const id = masterKeyId(nodeKernels, key);
@@ -120,7 +125,7 @@ function idsOn(file: string, lines: readonly string[]): readonly (string | undef
 /** Atomic and durable, because a torn file would lose a key. Keeps the owner and mode, for the node. */
 async function replaceFile(name: string, lines: readonly string[]): Promise<void> {
   try {
-    const old = existsSync(name) ? await stat(name) : undefined;
+    const old = await stat(name).catch(ifMissing);
     const file = old === undefined ? name : await realpath(name);
     const temporary = `${file}.${randomBytes(4).toString("hex")}.tmp`;
     {
