@@ -16,7 +16,7 @@ import { parseStored, tableScope } from "./bind/stored-expressions.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import { childrenOf, isVolatile, readsAny, some, startOf, variableOf, variablesIn } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
-import type { PlanContext, RowExpression, TableExpression } from "./query-plan.ts";
+import type { Execution, PlanContext, RowExpression, TableExpression } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
 
 export interface TableExpressionUse {
@@ -94,7 +94,18 @@ export function planStoredExpression(
   use: TableExpressionUse,
 ): TableExpression {
   const { sql, searchPath } = stored;
-  return planTableExpression({ ...context, searchPath, isStored: true }, table, parseStored(sql), use);
+  const planned = planTableExpression({ ...context, searchPath, isStored: true }, table, parseStored(sql), use);
+  if (!KEY_CLAUSES.includes(use.clause)) return planned;
+  return { ...planned, evaluate: (row, execution) => planned.evaluate(row, withExactFloats(execution)) };
+}
+
+/** The keys of a row are computed again when it is changed, so they must not depend on `extra_float_digits`. */
+const KEY_CLAUSES: readonly Clause[] = ["index expressions", "index predicates", "partition key expressions"];
+
+function withExactFloats(execution: Execution): Execution {
+  const { environment } = execution;
+  if (environment.settings.extraFloatDigits > 0) return execution;
+  return { ...execution, environment: { ...environment, settings: { ...environment.settings, extraFloatDigits: 1 } } };
 }
 
 function bindOverTable(

@@ -99,6 +99,15 @@ describe("CREATE INDEX CONCURRENTLY", () => {
     expect(await a.run("select indisvalid from pg_index; select n from t where f(n) = 2")).toEqual(["t", "3"]);
   });
 
+  test("the entries of an index do not depend on extra_float_digits", async () => {
+    const { a } = await setUp({ backfillBatchRows: 2 });
+    await a.run("create table t (id int primary key, x float8); insert into t values (1, 0.1::float8 + 0.2), (2, 0.3)");
+    await a.run("set extra_float_digits = 0");
+    expect(await a.run("create unique index concurrently on t ((x::text))")).toEqual(["CREATE INDEX"]);
+    await a.run("delete from t where id = 1; reset extra_float_digits");
+    expect(await a.run("insert into t values (3, 0.3)")).toEqual([expect.stringMatching(/^23505 /)]);
+  });
+
   test("is rejected in a transaction block, and names the duplicate key", async () => {
     const { a } = await setUp({ backfillBatchRows: 2 });
     await a.run("create table t (id int primary key, n int); insert into t values (1, 5), (2, 6), (3, 5)");

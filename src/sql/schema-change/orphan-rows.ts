@@ -51,7 +51,7 @@ function orphanQuery(child: Table, reference: Reference, context: PlanContext, d
     return { value: `c.${quotedName(own.name)}`, key: quotedName(other.name), cast };
   });
   const needsParent = pairs
-    .map(({ value }) => `${value} IS NOT NULL`)
+    .map(({ value }) => `${value} IS DISTINCT FROM NULL`)
     .join(reference.match === "full" ? " OR " : " AND ");
   // Without statistics a table that was just loaded counts as small. OFFSET keeps the planner from choosing lookups.
   const fence = statistics?.tables.has(child.rows.storage) === true ? "" : " OFFSET 0";
