@@ -689,6 +689,7 @@ describe("TabletStore.gcStep()", () => {
       if (prng.chance(0.02)) await store.gcStep();
     }
     store.raiseHorizon(at(2_001));
+    expect(store.sizeBytes).toBe((await store.measure()).bytes);
     await store.durable.checkpoint(meta);
     while (await store.gcStep());
     expect(store.sizeBytes).toBe((await store.measure()).bytes);

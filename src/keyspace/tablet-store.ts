@@ -127,6 +127,8 @@ export class TabletStore implements MergeableTablet {
   #to: string | undefined;
   /** Without the segments. */
   #sizeBytes: number;
+  /** Of overlapping measurements, only the last corrects the size. */
+  #measurements = 0;
   /** The last checkpoint; `spans` undefined: there is none. */
   #saved: { readonly horizon: Timestamp; readonly spans: readonly EngineSpan[] | undefined };
   /** The metadata of the last checkpoint, until the group has loaded it. */
@@ -356,8 +358,13 @@ export class TabletStore implements MergeableTablet {
     return name;
   }
 
-  #viewOf(manifest: Manifest, layersOf: LayersOf, engine: EngineReader = this.#engine): ContentView {
-    const [horizon, latin1] = [this.#horizon, this.#latin1];
+  #viewOf(
+    manifest: Manifest,
+    layersOf: LayersOf,
+    engine: EngineReader = this.#engine,
+    horizon = this.#horizon,
+  ): ContentView {
+    const latin1 = this.#latin1;
     if (!affectsVersions(manifest)) return this.#pieces.view({ horizon, latin1, engine, layersOf });
     return new LayeredView(this.#pieces.view({ horizon: TIMESTAMP_ZERO, latin1, engine, layersOf }), manifest, horizon);
   }
@@ -376,7 +383,10 @@ export class TabletStore implements MergeableTablet {
   }
 
   /** A frozen view of the current state, for reads that span several event-loop iterations. */
-  #freeze(manifest = this.#visibleManifest): { readonly view: ContentView; readonly close: () => void } {
+  #freeze(
+    manifest = this.#visibleManifest,
+    horizon?: Timestamp,
+  ): { readonly view: ContentView; readonly close: () => void } {
     this.#requireReady();
     const engine = this.#engine.snapshot();
     const release = this.#engine.segments.hold();
@@ -384,7 +394,7 @@ export class TabletStore implements MergeableTablet {
       release();
       engine.close();
     };
-    return { view: this.#viewOf(manifest, this.#before?.layersOf ?? this.#frozenLayers(), engine), close };
+    return { view: this.#viewOf(manifest, this.#before?.layersOf ?? this.#frozenLayers(), engine, horizon), close };
   }
 
   /**
@@ -677,13 +687,14 @@ export class TabletStore implements MergeableTablet {
 
   /** Measures the content and finds its middle key. Corrects `sizeBytes`. */
   async measure(): Promise<Measure> {
-    const { view, close } = this.#freeze(EMPTY_MANIFEST);
+    const { view, close } = this.#freeze(EMPTY_MANIFEST, TIMESTAMP_ZERO); // garbage counts until it is removed
     // The view omits the time-sliced write in progress.
     const before = this.#before === undefined ? this.#sizeBytes : undefined;
-    const { generation } = this.#manifests;
+    const [generation, measurement] = [this.#manifests.generation, ++this.#measurements];
     try {
       const { entryBytes, ...measure } = await measureOf(view, this.#visibleManifest, this.#pause);
-      if (before !== undefined && this.#phase === "ready" && this.#manifests.generation === generation)
+      const isCurrent = this.#manifests.generation === generation && this.#measurements === measurement;
+      if (before !== undefined && this.#phase === "ready" && isCurrent)
         this.#sizeBytes = Math.max(0, entryBytes + this.#sizeBytes - before);
       return measure;
     } finally {

@@ -21,6 +21,7 @@ import type { IndexStmt } from "@pgsql/types";
 import { equalBytes } from "../../base/bytes.ts";
 import { successor } from "../../keyspace/key-range.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { limitErrorOf } from "../budget/budget.ts";
 import { withdrawIndex } from "../catalog/announced-checks.ts";
 import { hasEntries } from "../catalog/relation.ts";
 import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes.ts";
@@ -36,8 +37,8 @@ import { duplicateInIndex } from "./stored-rows.ts";
 export const BACKFILL_BATCH_ROWS = 500;
 /** A batch of a GIN index ends early if its rows have more entries than this on average. */
 const ENTRIES_PER_ROW = 4;
-/** The SQLSTATE classes of errors that do not depend on the rows: connections, conflicts, resources and cancels. */
-const INTERRUPTIONS = /^(08|40|53|55|57|58|XX)/;
+/** The SQLSTATEs of errors that do not depend on the rows: connections, conflicts, resources and cancels. */
+const INTERRUPTIONS = /^(08|40|53|55P03|57|58|XX001)/;
 
 /** Where the next batch begins. A rewritten table has a new storage, so its backfill restarts. */
 interface BackfillPosition {
@@ -75,7 +76,8 @@ async function fillOnline(session: SessionContext, statement: ParsedStatement, i
       session.check();
     }
   } catch (error) {
-    if (error instanceof SqlError && !INTERRUPTIONS.test(error.sqlState)) {
+    const failure = limitErrorOf(error) ?? error;
+    if (failure instanceof SqlError && !INTERRUPTIONS.test(failure.sqlState)) {
       await runner.runDdlSeparately(statement, (ddl) => withdrawIndex(ddl.change, index)); // backfill/failed-index
     }
     throw error;

@@ -13,6 +13,7 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { type BlobFiles, NO_SEGMENT } from "./blob-files.ts";
 import { SECTOR_BYTES } from "./blob-format.ts";
+import { blobIdText } from "./blob-id.ts";
 import { BlobIndex, type BlobLocation } from "./blob-index.ts";
 import type { ActiveSegment } from "./blob-log.ts";
 import { SalvagedFile } from "./salvaged-file.ts";
@@ -31,6 +32,8 @@ export interface RecoveredBlobs {
   readonly unmarked: readonly BlobLocation[];
   /** Segments with unreadable sectors, which may contain more blobs, and others that must stay because of them. */
   readonly withGaps: ReadonlySet<number>;
+  /** Older records that are marked only when their blob is deleted, by `blobIdText`. */
+  readonly spares: ReadonlyMap<string, readonly BlobLocation[]>;
   readonly tornBytes: number;
   readonly damagedBytes: number;
 }
@@ -48,6 +51,7 @@ export async function recoverBlobs(
   const garbage = new Map<number, Set<number>>();
   const unmarked: BlobLocation[] = [];
   const withGaps = new Set<number>();
+  const spares = new Map<string, readonly BlobLocation[]>();
   let active: ActiveSegment | undefined;
   let tornBytes = 0;
   let damagedBytes = 0;
@@ -93,8 +97,12 @@ export async function recoverBlobs(
       if (marked?.has(blob.offset) === true) continue;
       if (index.get(blob.id) !== undefined) {
         // A gap may hide a mark of the newer record, and then this one is the blob's last.
-        if (withGaps.size > 0) withGaps.add(segment);
-        else unmarked.push({ segment, offset: blob.offset });
+        const [location, id] = [{ segment, offset: blob.offset }, blobIdText(blob.id)];
+        if (withGaps.size === 0) unmarked.push(location);
+        else {
+          withGaps.add(segment);
+          spares.set(id, [...(spares.get(id) ?? []), location]);
+        }
         continue;
       }
       index.set(blob);
@@ -109,6 +117,7 @@ export async function recoverBlobs(
     segments,
     unmarked,
     withGaps,
+    spares,
     tornBytes,
     damagedBytes,
   };
@@ -136,7 +145,8 @@ async function findSalt(
     if (salt !== undefined) return salt;
   }
   const salt = await saltInList(kernels, files, NO_SEGMENT);
-  if (salt !== undefined || !heads.some(({ hasGaps }) => hasGaps)) return salt;
+  if (salt !== undefined) return salt;
+  if (!heads.some(({ hasGaps }) => hasGaps) && (await files.readList(NO_SEGMENT))?.length !== 0) return undefined;
   // With a new salt, the blobs written from now on would be lost if the old one became readable again.
   const why = "the disk returns EIO for the beginning of their files; nothing was changed; repair or replace the disk";
   throw new AlthingError("DISK_FAILED", `Cannot read the blobs: ${why}`, { details: { errno: "EIO" } });

@@ -35,7 +35,7 @@ import {
 import { type BlobId, blobIdText } from "./blob-id.ts";
 import type { BlobIndex, BlobLocation, IndexEntry } from "./blob-index.ts";
 import { BlobLog, blobRecord } from "./blob-log.ts";
-import { recoverBlobs } from "./blob-recovery.ts";
+import { type RecoveredBlobs, recoverBlobs } from "./blob-recovery.ts";
 import { Compactor } from "./compactor.ts";
 import { MarkQueue } from "./mark-queue.ts";
 import type { SegmentTable } from "./segment-table.ts";
@@ -120,6 +120,7 @@ export class BlobStore {
   /** Puts that are not durable yet, keyed by id string. */
   readonly #pending = new Map<string, Promise<void>>();
   readonly #damaged = new Map<string, BlobId>();
+  readonly #spares: RecoveredBlobs["spares"];
   readonly #readBuffers: BufferPool;
 
   /** Recovers the blobs in the directory. Fails with DISK_FAILED, DATA_NEWER. */
@@ -154,6 +155,7 @@ export class BlobStore {
       readonly segments: SegmentTable;
       readonly salt: number;
       readonly withGaps: ReadonlySet<number>;
+      readonly spares: RecoveredBlobs["spares"];
     },
   ) {
     this.#ports = ports;
@@ -163,6 +165,7 @@ export class BlobStore {
     this.#index = parts.index;
     this.#segments = parts.segments;
     this.#salt = parts.salt;
+    this.#spares = parts.spares;
     this.#readBuffers = options.readBuffers ?? newReadBuffers();
     parts.log.onWritten = (segment, endBytes) => parts.segments.grow(segment, endBytes);
     parts.log.onFailed = (failure) => options.failed?.(failure);
@@ -344,7 +347,7 @@ export class BlobStore {
   #drop(blob: IndexEntry): readonly BlobLocation[] {
     this.#segments.removeBlob(blob.segment, blob.bodyBytes);
     this.#damaged.delete(blobIdText(blob.id));
-    return this.#compactor.forget(blob);
+    return [...this.#compactor.forget(blob), ...(this.#spares.get(blobIdText(blob.id)) ?? [])];
   }
 
   /** Reads whole blocks and verifies their checksums. Returns undefined if the segment was removed. */
