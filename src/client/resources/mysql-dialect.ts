@@ -47,6 +47,9 @@ const RESTORE = `SET ${TIMEOUTS.map((name) => `@@session.${name} = @althing_${na
 const OWN_TIMEOUTS: Timeouts = { lockMs: 1_000, idleMs: 60_000 };
 /** KILL returns before the connection has let go of its branch. */
 const KILL_MS = 100;
+/** Overrides `completion_type`, which can make COMMIT and ROLLBACK begin a new transaction or disconnect. */
+const COMMIT = "COMMIT AND NO CHAIN NO RELEASE";
+const ROLLBACK = "ROLLBACK AND NO CHAIN NO RELEASE";
 
 const VARIABLES = ["version", "wsrep_on", "binlog_storage_engine", "legacy_xa_rollback_at_disconnect", "read_only"];
 
@@ -171,7 +174,7 @@ export class MysqlDialect implements Dialect {
     } catch (error) {
       const number = fieldOf(error, "errno");
       if (number !== errno.lockWaitTimeout && number !== errno.deadlock) throw error;
-      await connection.run("ROLLBACK");
+      await connection.run(ROLLBACK);
       return undefined;
     }
   }
@@ -184,7 +187,7 @@ export class MysqlDialect implements Dialect {
       `INSERT INTO ${this.#table} VALUES (${key}, ${state}, NULL) ON DUPLICATE KEY UPDATE xid = xid`,
       `SELECT state FROM ${this.#table} WHERE xid = ${key} FOR UPDATE`,
     );
-    await connection.run("COMMIT");
+    await connection.run(COMMIT);
     const found = rows[0]?.[0];
     if (typeof found === "string") return found;
     throw new AlthingError("CONFLICT", `Cannot read the witness ${key}: it is missing after its INSERT`);
@@ -196,11 +199,11 @@ export class MysqlDialect implements Dialect {
       "START TRANSACTION",
       `SELECT connection_id FROM ${this.#table} WHERE xid = ${literal(xid)}`,
     );
-    await connection.run("COMMIT");
+    await connection.run(COMMIT);
     const holder = rows[0]?.[0] ?? undefined;
     // If the branch has committed meanwhile, its connection may already serve another caller.
     const committed = await connection.run(`SELECT 1 FROM ${this.#table} WHERE xid = ${literal(xid)}`);
-    await connection.run("COMMIT");
+    await connection.run(COMMIT);
     if (holder === undefined || committed.rows.length > 0) return;
     await this.terminate(connection, Number(holder));
     await sleep(KILL_MS);
@@ -229,7 +232,7 @@ export class MysqlDialect implements Dialect {
     const conditions = last === undefined ? [] : [inRange({ from: range.from, to: last }), `xid = ${literal(last)}`];
     // Without the hint, MySQL 8 scans and locks the whole table once most of its rows are deleted.
     const deletes = conditions.map((it) => `DELETE w FROM ${this.#table} AS w FORCE INDEX (PRIMARY) WHERE ${it}`);
-    await connection.run(...deletes, "COMMIT"); // the pool may have autocommit off
+    await connection.run(...deletes, COMMIT); // the pool may have autocommit off
     return rows.length === PRUNE_ROWS;
   }
 }

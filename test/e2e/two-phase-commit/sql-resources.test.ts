@@ -391,6 +391,17 @@ function mariadbOnly(): void {
     await expectBalance("mariadb", account, 1);
   });
 
+  test.each(["CHAIN", "RELEASE"])("resource/clean-release: recovery ignores completion_type = %s", async (type) => {
+    await using owner = await direct(banks.mariadb.url);
+    await using other = await direct(banks.mariadb.url, { connections: 1 });
+    await other.query(`set completion_type = '${type}'`);
+    const { xid, account } = await depositIn(owner);
+    await owner.prepare(xid, call);
+    expect(await other.commit(xid, call)).toBe("committed");
+    expect(await other.query("select @@in_transaction, @@completion_type")).toEqual([[0, type]]);
+    await expectBalance("mariadb", account, 1);
+  });
+
   test("row 16: the victim of a deadlock votes no, even if the application ignores the error", async () => {
     await using resource = await direct(banks.mariadb.url);
     const [first, second] = [await depositIn(resource), await depositIn(resource)];
