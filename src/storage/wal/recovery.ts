@@ -93,7 +93,7 @@ async function recoverWith(
     reader.files.delete(number);
     await file.close();
   }
-  const tornBytes = await repair(disk, directory, log, codec);
+  const tornBytes = await repair(disk, directory, log, codec, kernels);
 
   const active = log.segments.at(-1);
   const isUsable = active !== undefined && !log.damagedSegments.has(active.number);
@@ -135,7 +135,8 @@ function scan(
     const to = from + header.bodyLength;
     const isIntact = to <= bytes.length && bodyCrc32(bytes, from, to, kernels) === header.bodyCrc;
     const end = at + recordBytes(header.bodyLength);
-    at = log.offer(header, segment, at, end, isIntact) ? end : at + RECORD_ALIGNMENT;
+    // If an earlier start could not read this header, it has written later batches over the body.
+    at = log.offer(header, segment, at, end, isIntact) && isIntact ? end : at + RECORD_ALIGNMENT;
   }
   return hasHeaders;
 }
@@ -152,7 +153,13 @@ async function lengthen(disk: Disk, directory: string, { number, fileBytes }: Se
 }
 
 /** Overwrites torn records, rewrites undecided ones, and syncs. Returns the number of bytes discarded. */
-async function repair(disk: Disk, directory: string, log: AssembledLog, codec: HeaderCodec): Promise<number> {
+async function repair(
+  disk: Disk,
+  directory: string,
+  log: AssembledLog,
+  codec: HeaderCodec,
+  kernels: Pick<Kernels, "crc32">,
+): Promise<number> {
   let tornBytes = 0;
   const numbers = new Set([...log.torn, ...log.undecided].map((location) => location.segment.number));
   for (const number of [...numbers].sort((a, b) => a - b)) {
@@ -163,6 +170,11 @@ async function repair(disk: Disk, directory: string, log: AssembledLog, codec: H
       for (const { offset, end } of log.undecided.filter(here)) {
         const bytes = new Uint8Array(end - offset);
         await file.read(bytes, offset);
+        const header = codec.read(bytes, new DataView(bytes.buffer), 0, number);
+        if (!header || bodyCrc32(bytes, HEADER_BYTES, HEADER_BYTES + header.bodyLength, kernels) !== header.bodyCrc) {
+          const why = "the disk has returned other bytes than a moment ago; check the disk, and start the node again";
+          throw new AlthingError("DISK_FAILED", `Cannot read ${directory}/${segmentName(number)}: ${why}`);
+        }
         await file.write([bytes], offset);
       }
       const torn = log.torn.filter(here);

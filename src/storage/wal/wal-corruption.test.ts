@@ -73,6 +73,47 @@ describe("a flipped byte in an idle log", () => {
   }, 600_000);
 });
 
+describe("a byte of the last batch that is misread at one start", () => {
+  it.each([0, 100, 1_500])("does not hide what is written afterwards, with a last body of %i bytes", async (bytes) => {
+    const first = new WalWorld(kernels);
+    first.segmentBytes = 4_096;
+    await first.open();
+    await first.write(GROUP_A, first.record(command, 1, 20));
+    await first.write(GROUP_A, first.record(command, 2, 20), first.record(command, 3, bytes));
+    first.disk.killProcess();
+    const [path = ""] = first.disk.names();
+    for (let offset = 512; offset < 1_100; offset += STRIDE) {
+      const world = new WalWorld(kernels);
+      [world.segmentBytes, world.disk] = [4_096, first.disk.copy()];
+      world.disk.rot(path, offset, 0x5a);
+      const misread = world.disk.content(path)[offset];
+      await world.open();
+      const record = world.record(command, 1, 30);
+      await world.write(GROUP_B, record);
+      world.disk.killProcess();
+      if (world.disk.content(path)[offset] === misread && misread !== 0) world.disk.rot(path, offset, 0x5a);
+      const { groups, damage } = await world.open();
+      expect([damage, hasAll(groups.get(GROUP_B) ?? [], [record])], `byte ${offset}`).toEqual([[], true]);
+    }
+  });
+});
+
+it("recovery does not write back a record that it has misread", async () => {
+  const world = new WalWorld(kernels);
+  await world.open();
+  const record = world.record(command, 1, 400);
+  await world.write(GROUP_A, record);
+  world.disk.killProcess();
+  const [path = ""] = world.disk.names();
+  let opened = 0;
+  world.disk.before = (operation, file) => {
+    if (operation === "open" && file === path && ++opened === 2) world.disk.rot(path, 300, 1);
+  };
+  await expect(world.open()).rejects.toMatchObject({ code: "DISK_FAILED" });
+  world.disk.rot(path, 300, 1);
+  expect(hasAll((await world.open()).groups.get(GROUP_A) ?? [], [record])).toBe(true);
+});
+
 /**
  * Checks that all entries are there in order, and the newest sticky record of each kind. Older sticky ones may be
  * missing.
