@@ -66,3 +66,13 @@ test.each([
   await session.run(schema);
   expect(await session.rows(change)).toMatch(expected);
 });
+
+test("a column definition list and an aggregate's initial state let no invalid value in", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create domain pos as int check (value > 0);
+    create function same(s pos, i int) returns pos language sql as 'select s';
+    create aggregate negative(int) (sfunc = same, stype = pos, initcond = '-1')`);
+  expect(await session.run("select negative(1)")).toEqual([expect.stringMatching(/^23514 /)]);
+  const unnested = "select v from unnest(array[row('abc'::varchar)]) as (v varchar(2))";
+  expect(await session.run(unnested)).toEqual([expect.stringMatching(/^22001 /)]);
+});

@@ -89,12 +89,18 @@ export const setCall = (
   rows,
 });
 
-/** Fails with 42804 unless the row has exactly the types of the fields. */
+/** Fails with 42804 unless the row has exactly the types of the fields. Applies their modifiers. */
 function matching(value: SqlValue, fields: readonly CompositeField[]): SqlValue {
   if (!(value instanceof SqlRecord)) return value;
   const { typeOids } = value;
   const at = fields.findIndex(({ type }, i) => type.oid !== typeOids[i]);
-  if (at < 0 && typeOids.length === fields.length) return value;
+  if (at < 0 && typeOids.length === fields.length) {
+    const fitted = fields.map(({ type, typmod }, i) => {
+      const field = value.fields[i] ?? null;
+      return field === null || typmod < 0 ? field : type.coerce(field, typmod, false);
+    });
+    return new SqlRecord(fitted, typeOids, value.names);
+  }
   throw new SqlError("42804", "function return row and query-specified return row do not match", {
     detail:
       typeOids.length === fields.length

@@ -21,6 +21,7 @@ import { RowLayout, Slots } from "../run/row-layout.ts";
 import { bytesOf, Runtime } from "../run/runtime.ts";
 import type { Binding } from "./binding.ts";
 import { argumentType, coerce } from "./coercion.ts";
+import { checkedInput } from "./domain-checks.ts";
 import { callOf, convertArguments } from "./operations.ts";
 import { findFunction } from "./resolution.ts";
 import { routineExpression } from "./routine-calls.ts";
@@ -129,9 +130,11 @@ function foldOf(
   const advance = compile(transition.expression, stateType);
   const extra = parts.hasFinalExtra ? args.map(({ dataType }) => constantOf(null, dataType)) : [];
   const finish = parts.final && compile(supportCall(binding, parts.final, [state, ...extra]).expression, resultType);
+  const checked = compile(checkedInput(binding, state), stateType);
   return function* (execution, rows) {
     const runtime = new Runtime(execution);
     let value = parts.initialState === undefined ? null : stateType.parse(parts.initialState, -1, runtime.environment);
+    if (value !== null) yield* awaited(checked([value], runtime)); // domain/checked-on-entry
     // With a strict transition function and no initial state, the first value becomes the state.
     let takesFirst = transition.isStrict && value === null;
     for (const row of rows) {
