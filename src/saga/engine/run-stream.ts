@@ -57,7 +57,7 @@ export async function* updatePages(
   let isEnded = false;
   let seed: string | undefined;
   const read = async (): Promise<RunView> => {
-    const [view] = await journal.views([run], true);
+    const [view] = await journal.views([run], !isEnded); // a brief view does not show that a purge has begun
     seed ??= view?.seed;
     if (view === undefined || view.seed !== seed) throw unknownRunError(run); // saga-stream/same-run
     return view;

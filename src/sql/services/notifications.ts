@@ -27,7 +27,7 @@ import type { SqlListener } from "../contract/sql-session.ts";
 import { SqlError } from "../sql-error.ts";
 import type { Notification } from "../state/pending-notifications.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
-import { fixedBytes } from "../values/define-type.ts";
+import { binaryView, fixedBytes } from "../values/define-type.ts";
 
 /** The queue's view of a session. */
 export interface ListeningSession {
@@ -191,7 +191,8 @@ export class Notifications {
   async #readNow(tail: Tail): Promise<Timestamp | undefined> {
     const { database } = tail;
     const { head, at } = await this.#head(database);
-    if (head.first > tail.position + 1) {
+    const skipTo = (number: number): void => {
+      if (number <= tail.position + 1) return;
       for (const { listener } of this.#listeners(database)) {
         listener.notice({
           severity: "WARNING",
@@ -200,14 +201,18 @@ export class Notifications {
           detail: "This node could not read them for many minutes, and they have expired.",
         });
       }
-      tail.position = head.first - 1;
-    }
+      tail.position = number - 1;
+    };
+    skipTo(head.first);
     if (head.last <= tail.position) return at;
     const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
     try {
       const range = { from: queueKey(database, tail.position + 1), to: queueKey(database, head.last + 1) };
       for await (const page of transaction.statement().scan(range)) {
-        for (const [, value] of page) this.#emit(database, ++tail.position, decodeCatalogValue<Queued>(value));
+        for (const [key, value] of page) {
+          skipTo(Number(binaryView(key.subarray(-8), 8).getBigUint64(0))); // rows may have expired since `at`
+          this.#emit(database, ++tail.position, decodeCatalogValue<Queued>(value));
+        }
       }
     } finally {
       transaction.rollBack();
