@@ -26,6 +26,7 @@ import { Fixture } from "../coordination/testing/fixture.ts";
 import { MapEngine } from "../coordination/testing/map-engine.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
+import { openEtcdFile } from "./etcd-file.ts";
 import { snapshotFileContent } from "./restore/snapshot-content.ts";
 
 const summaryOf = async (file: string) => (await snapshotFileContent(file)).summary;
@@ -122,6 +123,18 @@ const revisionKey = (main: number | bigint, sub: number | bigint = 0, end = ""):
   view.setBigUint64(9, BigInt(sub));
   return concatBytes([key, utf8(end)]);
 };
+
+test("a file that changes after it was verified is rejected, so that no member gets other keys", async () => {
+  await inDirectory(async (root) => {
+    const file = path.join(root, "snapshot");
+    const fixture = await sample();
+    await save(fixture.store, file);
+    const opened = await openEtcdFile(file);
+    await fixture.put("later", "x".repeat(20_000));
+    await save(fixture.store, file);
+    await expect(Array.fromAsync(opened.snapshot())).rejects.toThrow("the file has changed");
+  });
+});
 
 test("what etcd has done to our file since counts: a compaction, and revisions that were skipped", async () => {
   await inDirectory(async (root) => {

@@ -3,7 +3,7 @@
  * converted to Althing's snapshot format.
  * Leaves  the database format to `coordination/bolt/`.
  */
-import { closeSync, createReadStream, fstatSync, openSync, readSync } from "node:fs";
+import { closeSync, createReadStream, fstatSync, openSync, readSync, type Stats, statSync } from "node:fs";
 import { BytesError } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { BoltFile } from "../coordination/bolt/bolt-reader.ts";
@@ -24,13 +24,17 @@ export interface EtcdFile {
 
 /** Reads the whole file to check it. Fails with DATA_CORRUPT. */
 export async function openEtcdFile(file: string): Promise<EtcdFile> {
+  const version = versionOf(statSync(file, { throwIfNoEntry: false }));
   // Throws at the end if the digest does not match
   for await (const _ of snapshotContent(createReadStream(file), nodeKernels));
   const hasUsers = withFile(file, hasEtcdUsers);
-  return { hasUsers, snapshot: () => snapshotFile(contentOf(file), nodeKernels) };
+  return { hasUsers, snapshot: () => snapshotFile(contentOf(file, version), nodeKernels) };
 }
 
-async function* contentOf(file: string): AsyncGenerator<Uint8Array, void, undefined> {
+const versionOf = (stats: Stats | undefined): string => `${stats?.ino} ${stats?.size} ${stats?.mtimeMs}`;
+
+/** Each member reads the file again, and all must get the keys that were verified. */
+async function* contentOf(file: string, version: string): AsyncGenerator<Uint8Array, void, undefined> {
   const descriptor = openSync(file, "r");
   try {
     let chunks = 0;
@@ -38,6 +42,7 @@ async function* contentOf(file: string): AsyncGenerator<Uint8Array, void, undefi
       yield chunk;
       if (++chunks % CHUNKS_PER_YIELD === 0) await new Promise((resolve) => setImmediate(resolve));
     }
+    if (versionOf(fstatSync(descriptor)) !== version) throw new BytesError("the file has changed; restore from a copy");
   } catch (error) {
     throw unreadable(error);
   } finally {

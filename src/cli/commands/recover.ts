@@ -108,7 +108,8 @@ async function openSurvivor(
   ports: Parameters<typeof openSurvivingNode>[0],
 ): Promise<SurvivingNode | undefined> {
   try {
-    return await openSurvivingNode(ports, lmdbOpener(directory));
+    // A damaged page can end a scan early, and no other replica would reveal it.
+    return await openSurvivingNode(ports, lmdbOpener(directory, { verifyBytesMax: Number.MAX_SAFE_INTEGER }));
   } catch (error) {
     if (!hasCode(error, "DATA_LOCKED")) throw error;
     const { message, code, exit } = toFailure(error);
