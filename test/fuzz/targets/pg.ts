@@ -10,7 +10,7 @@ import {
   startup,
 } from "../../../src/protocols/pg/testing/raw-client.ts";
 import { Connection } from "../lib/connection.ts";
-import { openNode } from "../lib/fuzzed-node.ts";
+import { openDurableNode } from "../lib/fuzzed-node.ts";
 import { edgeString, mutateBytes, mutateText, mutateValue } from "../lib/mutate.ts";
 import { checkSql, outcomeOf, PgClient, takeAll, untilReady } from "../lib/pg-client.ts";
 import type { Target } from "../lib/target.ts";
@@ -23,7 +23,7 @@ const settings = Object.entries({
 });
 
 export const startups: Target = async (probe) => {
-  const node = await openNode(probe);
+  const node = await openDurableNode(probe);
   const ada = await node.addUser("ada", "admin");
   const sent: Buffer[] = [];
   const send = (connection: Connection, bytes: Buffer): void => {
@@ -117,7 +117,7 @@ function mutateMessages(random: Prng, valid: readonly Buffer[]): readonly Buffer
 }
 
 export const messages: Target = async (probe) => {
-  const node = await openNode(probe);
+  const node = await openDurableNode(probe);
   const [session, replica] = [new PgClient(node), new PgClient(node, { replication: "database" })];
   await session.require(`${SCHEMA}; create publication p for table items`);
   await replica.require("CREATE_REPLICATION_SLOT s LOGICAL pgoutput NOEXPORT_SNAPSHOT");

@@ -7,7 +7,7 @@ import { query } from "../../../src/protocols/pg/testing/raw-client.ts";
 import { matrixSchema } from "../../../src/server/testing/matrix-statements.ts";
 import { callSources } from "../../../src/sql/functions/testing/random-calls.ts";
 import { arrayOf, valueTexts } from "../../../src/sql/functions/testing/random-strings.ts";
-import { openNode } from "../lib/fuzzed-node.ts";
+import { openDurableNode } from "../lib/fuzzed-node.ts";
 import { edgeNumberText, edgeString, mutateText } from "../lib/mutate.ts";
 import { checkSql, outcomeOf, PgClient } from "../lib/pg-client.ts";
 import { literalOf } from "../lib/sql-mutator.ts";
@@ -59,7 +59,7 @@ function textOf(random: Prng, type: string, oids: readonly string[]): string {
 }
 
 export const catalog: Target = async (probe) => {
-  const node = await openNode(probe);
+  const node = await openDurableNode(probe);
   const client = new PgClient(node);
   for (const [name] of await rowsOf(client, "select name from pg_available_extensions"))
     await client.require(`create extension if not exists "${name}"`);

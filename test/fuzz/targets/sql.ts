@@ -4,12 +4,12 @@ import { join } from "node:path";
 import { filesBelow, root } from "../../../scripts/lib/repository.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { bind, execute, parse, query } from "../../../src/protocols/pg/testing/raw-client.ts";
-import { SqlError } from "../../../src/sql/sql-error.ts";
 import { TEST_TYPES } from "../../../src/sql/functions/testing/compare-calls.ts";
 import { type Argument, callSources, typeSql } from "../../../src/sql/functions/testing/random-calls.ts";
 import { parseLogicTest } from "../../../src/sql/query/testing/logic-test.ts";
+import { SqlError } from "../../../src/sql/sql-error.ts";
 import { loadParser, parseStatements } from "../../../src/sql/syntax/parse-statement.ts";
-import { openNode } from "../lib/fuzzed-node.ts";
+import { openDurableNode } from "../lib/fuzzed-node.ts";
 import { mutateBytes, mutateText } from "../lib/mutate.ts";
 import { checkSql, outcomeOf, PgClient } from "../lib/pg-client.ts";
 import { literalOf, SqlMutator } from "../lib/sql-mutator.ts";
@@ -44,7 +44,7 @@ function mutantOf(random: Prng, script: readonly string[], index: number): strin
  * preceded by some of its mutants. Those that may change the schema are usually rolled back.
  */
 export const statements: Target = async (probe) => {
-  const node = await openNode(probe);
+  const node = await openDurableNode(probe);
   let client = new PgClient(node);
   let [script, at, databases]: [readonly string[], number, number] = [[], 0, 0];
   let isInTransaction = false;
@@ -84,7 +84,7 @@ export const statements: Target = async (probe) => {
 
 /** Calls functions, operators and casts. One argument is mutated, as text or in its binary format. */
 export const values: Target = async (probe) => {
-  const node = await openNode(probe);
+  const node = await openDurableNode(probe);
   const client = new PgClient(node);
   await client.require(TEST_TYPES);
   for (const name of ["hstore", "pgcrypto", "pg_trgm", "citext", "vector"])
