@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import { buffer } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { concatBytes, utf8 } from "../base/bytes.ts";
@@ -132,7 +133,7 @@ test("a file that changes after it was verified is rejected, so that no member g
     const opened = await openEtcdFile(file);
     await fixture.put("later", "x".repeat(20_000));
     await save(fixture.store, file);
-    await expect(Array.fromAsync(opened.snapshot())).rejects.toThrow("the file has changed");
+    await expect(buffer(opened.snapshot())).rejects.toThrow("the file has changed");
   });
 });
 

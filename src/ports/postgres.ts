@@ -2,11 +2,12 @@
 
 /**
  * Makes commits wait for the server's disk, also if `synchronous_commit` is off. Otherwise a crash of the server could
- * undo a commit that has already been recorded elsewhere. A stronger setting stays.
+ * undo a commit that has already been recorded elsewhere. Another setting is pinned, so that reloading the server's
+ * configuration cannot turn it off.
  */
 export const durableCommits = (scope: "session" | "transaction"): string =>
-  `select set_config('synchronous_commit', 'on', ${scope === "transaction"}) ` +
-  "where current_setting('synchronous_commit') = 'off'";
+  "select set_config('synchronous_commit', coalesce(nullif(current_setting('synchronous_commit'), 'off'), 'on'), " +
+  `${scope === "transaction"})`;
 
 export interface SqlStatement {
   /** The server plans a statement once for each connection and name. */

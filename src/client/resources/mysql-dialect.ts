@@ -202,7 +202,10 @@ export class MysqlDialect implements Dialect {
     await connection.run(COMMIT);
     const holder = rows[0]?.[0] ?? undefined;
     // If the branch has committed meanwhile, its connection may already serve another caller.
-    const committed = await connection.run(`SELECT 1 FROM ${this.#table} WHERE xid = ${literal(xid)}`);
+    const committed = await connection.run(
+      "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
+      `SELECT 1 FROM ${this.#table} WHERE xid = ${literal(xid)}`,
+    );
     await connection.run(COMMIT);
     if (holder === undefined || committed.rows.length > 0) return;
     await this.terminate(connection, Number(holder));

@@ -41,7 +41,7 @@ export const mysqlBarrierTable = (
   create_time datetime not null default current_timestamp,
   update_time datetime not null default current_timestamp,
   unique key (gid, branch_id, op, barrier_id)
-) character set utf8mb4`;
+) engine = InnoDB character set utf8mb4`;
 
 /** `mysqlBarrier(createPool(…))`: create its table once with `mysqlBarrierTable()`. */
 export function mysqlBarrier<C extends MysqlConnection>(
@@ -64,13 +64,13 @@ export function mysqlBarrier<C extends MysqlConnection>(
         await connection.query("start transaction");
         const ids = [run, branch].map((id) => barrierId(id, false)); // even utf8mb4_bin ignores trailing spaces
         const passed = await passBarrier(rowsIn(connection, table, ids), op, () => guarded(connection, use, work));
-        await connection.query("commit");
+        await connection.query("commit and no chain no release");
         await release();
         return passed;
       } catch (error) {
         // ROLLBACK would wait behind a stream that is not read to its end. Closing the connection rolls back too.
         if (use.hasStream) closeSocket(connection);
-        else await connection.query("rollback").then(release, () => connection.destroy());
+        else await connection.query("rollback and no chain no release").then(release, () => connection.destroy());
         throw error;
       }
     },

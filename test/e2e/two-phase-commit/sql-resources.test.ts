@@ -402,6 +402,16 @@ function mariadbOnly(): void {
     await expectBalance("mariadb", account, 1);
   });
 
+  test("recovery ends the holder of a branch, whatever the pool's isolation level", async () => {
+    await using owner = await direct(banks.mariadb.url);
+    await using other = await direct(banks.mariadb.url, { connections: 1 });
+    await other.query("set session transaction isolation level read uncommitted");
+    const { xid, account } = await depositIn(owner);
+    await owner.prepare(xid, call);
+    expect(await other.commit(xid, call)).toBe("committed");
+    await expectBalance("mariadb", account, 1);
+  });
+
   test("row 16: the victim of a deadlock votes no, even if the application ignores the error", async () => {
     await using resource = await direct(banks.mariadb.url);
     const [first, second] = [await depositIn(resource), await depositIn(resource)];
