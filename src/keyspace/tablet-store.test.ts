@@ -8,6 +8,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { ByteReader, fromUtf8, utf8 } from "../base/bytes.ts";
+import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
 import { groupId } from "../base/ids.ts";
 import { Prng } from "../base/prng.ts";
@@ -16,7 +17,7 @@ import { MapEngine } from "../coordination/testing/map-engine.ts";
 import { LmdbEngine } from "../host/lmdb/lmdb-engine.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { isLong } from "../sim/testing/engines.ts";
-import { ManualClock } from "../sim/testing/manual-clock.ts";
+import { ManualClock, settle } from "../sim/testing/manual-clock.ts";
 import { openExportedRange } from "./exported-range.ts";
 import { EVERY_KEY, singleKeyRange } from "./key-range.ts";
 import { SharedEngine } from "./shared-engine.ts";
@@ -697,6 +698,19 @@ describe("TabletStore.gcStep()", () => {
 });
 
 describe("TabletStore.measure()", () => {
+  test("reads a tablet whose first checkpoint is visible, but not reported yet", async () => {
+    const { engine, open } = memory();
+    const store = open();
+    put(store, "a", 1, "v");
+    put(store, "a", 2, "v");
+    const reported = new Deferred<void>();
+    engine.reportGate = reported.promise;
+    const saving = store.durable.checkpoint(meta);
+    await settle();
+    expect((await store.measure()).bytes).toBe(22);
+    reported.resolve();
+    await saving;
+  });
   test("finds the key in the middle of the bytes", async () => {
     const { open } = memory();
     const store = open();

@@ -98,7 +98,7 @@ type LayersOf = (piece: TabletPiece) => readonly MemtableView[];
 
 interface SlicedWrite {
   view: ContentView;
-  readonly layersOf: LayersOf;
+  layersOf: LayersOf;
   /** Releases the segments that its cursors may read. */
   readonly release: () => void;
 }
@@ -499,7 +499,12 @@ export class TabletStore implements MergeableTablet {
     if (dirtyBytes > 0) store.onWork?.();
     // tablet-store/no-partial-write: the batch is visible in the engine before the memtables are dropped.
     for (const piece of pieces) piece.unfreeze({ isSaved: true });
-    this.#view = this.#newView();
+    if (this.#sliced !== undefined) {
+      // Its readers drop them too. Otherwise they would find rows there whose deletions a fold has removed since.
+      const { layersOf } = this.#sliced;
+      this.#sliced.layersOf = (piece) => layersOf(piece).slice(0, pieces.includes(piece) ? -1 : undefined);
+    }
+    this.#renewViews();
     this.#saved = saved;
     this.#isDiskFull = false;
     this.#sizeBytes = Math.max(0, this.#sizeBytes - batch.removedBytes);

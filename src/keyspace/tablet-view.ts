@@ -388,8 +388,9 @@ export class TabletView implements ContentView {
     const cursors = this.#layers.map(({ versions }) => versions.cursor(bounds.from, bounds.to, reverse));
     const group: Group = { key: range.from, entries: cursors.map(() => undefined), stored: undefined };
     const isStored = stored === "all" || (stored === "outside-gaps" && !this.#gaps.hasRange(bounds.from, bounds.to));
+    // `versions` also reads the older versions, which a checkpoint may have written since the view was created.
     const engine =
-      isStored && this.#newestStored > TIMESTAMP_ZERO
+      isStored && (stored === "all" || this.#newestStored > TIMESTAMP_ZERO)
         ? this.#engine.range({ ...this.#keys.newestSpan(bounds.range), reverse })[Symbol.iterator]()
         : undefined;
     try {

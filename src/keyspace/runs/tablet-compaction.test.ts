@@ -316,6 +316,23 @@ describe("compaction", () => {
     expect([node.entries, exported?.isStillValid()]).toEqual([0, false]);
   });
 
+  test("brings no cleared row back for the readers of a sliced write that outlasts a checkpoint", async () => {
+    const node = new Node();
+    node.put("a", 5, "v");
+    node.store.raiseHorizon(timestamp(10));
+    node.store.clearRange(EVERY_KEY);
+    const saving = node.save(10);
+    const write = node.store.asOneWrite(
+      (function* () {
+        yield;
+      })(),
+    );
+    write.next();
+    await saving;
+    while (await node.store.gcStep());
+    expect([node.entries, node.rows()]).toEqual([0, []]);
+  });
+
   test("is visible to readers between the slices of a write", async () => {
     const node = new Node();
     node.put("a", 5, "v");

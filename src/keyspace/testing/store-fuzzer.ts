@@ -160,6 +160,24 @@ export class StoreFuzzer {
     this.#exported.push({ exported, at, excluded, rows, checkHistory: check });
   }
 
+  /** A checkpoint ends, and compaction and GC run, between two slices of a write. */
+  async sliceWrite(): Promise<void> {
+    const replica = this.#prng.pick(this.node.replicas);
+    if (replica.store === undefined) return;
+    await replica.checkpoint;
+    const checkpoint = this.node.checkpoint(replica);
+    const write = replica.store.asOneWrite(
+      (function* () {
+        yield;
+      })(),
+    );
+    write.next();
+    await checkpoint;
+    for (let steps = 0; steps < 4; steps++, await replica.store.gcStep()) compare(replica, this.#prng);
+    await replica.store.measure();
+    write.next();
+  }
+
   /** Makes all old versions garbage, and collects it while writes may fail. */
   async collectAll(): Promise<void> {
     for (const replica of this.node.replicas) {
@@ -389,7 +407,7 @@ const inRange = ({ range }: NaiveTablet, key: Uint8Array): boolean =>
 
 /**
  * One random run on the memory engine, with power failures. Returns what happened in it. `fullRate` is the share of the
- * writes that fail with DISK_FULL.
+ * writes that fail with DISK_FULL. Such a run also has time-sliced writes.
  */
 export async function fuzzOnce(seed: number, fullRate = 0): Promise<TabletNode["seen"]> {
   const prng = new Prng(seed);
@@ -411,7 +429,10 @@ export async function fuzzOnce(seed: number, fullRate = 0): Promise<TabletNode["
     disk.crash(prng);
     return open();
   });
-  for (let i = 0; i < STEPS; i++) await fuzzer.step();
+  for (let i = 0; i < STEPS; i++) {
+    await fuzzer.step();
+    if (fullRate > 0 && prng.chance(0.05)) await fuzzer.sliceWrite();
+  }
   if (fullRate > 0) await fuzzer.collectAll();
   await assertClean(node);
   for (const replica of node.replicas) compare(replica, prng);
