@@ -224,6 +224,20 @@ describe("LmdbEngine", () => {
     engine.snapshot().close();
   });
 
+  test("a closed snapshot releases its slot although a range of it was left open (lmdb/reader-slots)", async () => {
+    const engine = await open("cursors");
+    const ranges = [];
+    for (let i = 0; i < 600; i++) {
+      await engine.write([put("a", String(i)), put("b", "")]);
+      const snapshot = engine.snapshot();
+      const range = snapshot.range({ from: new Uint8Array(), to: undefined })[Symbol.iterator]();
+      ranges.push(range);
+      expect(range.next().done).toBe(false);
+      snapshot.close();
+    }
+    for (const range of ranges) range.return?.();
+  });
+
   test("close() waits for the write under way, and size() returns the sizes of file and data", async () => {
     const engine = await open("closing");
     await engine.write([put("a", "x".repeat(100_000))]);

@@ -37,13 +37,17 @@ export function readValue(
   return value === undefined ? undefined : copyOf(value, 0, value.length);
 }
 
-/** Reads only while `usable` is true: an iterator that outlives its engine must not touch freed memory. */
+/**
+ * Reads only while `usable` is true: an iterator that outlives its engine must not touch freed memory. Its cursor is in
+ * `cursors` until it ends.
+ */
 export function* readRange(
   store: LmdbStore,
   transaction: LmdbTransaction,
   range: EngineRange,
   directory: string,
   usable: () => boolean,
+  cursors?: Set<Iterator<unknown>>,
 ): Generator<readonly [key: Uint8Array, value: Uint8Array], void, undefined> {
   const bounds = lmdbRange(range, transaction);
   if (bounds === undefined) return;
@@ -51,6 +55,7 @@ export function* readRange(
     assert(usable(), "a range is read after its engine or snapshot was closed", { directory });
   assertUsable();
   const entries = store.getRange(bounds)[Symbol.iterator]();
+  cursors?.add(entries);
   try {
     for (;;) {
       let next: ReturnType<typeof entries.next>;
@@ -65,6 +70,7 @@ export function* readRange(
       assertUsable();
     }
   } finally {
+    cursors?.delete(entries);
     if (usable()) entries.return?.();
   }
 }
@@ -91,6 +97,8 @@ export class LmdbSnapshot implements EngineSnapshot {
   readonly #directory: string;
   readonly #files: ValueFileReader;
   readonly #onClose: () => void;
+  /** Each has a reference to the transaction, and would keep its reader slot and its pages. */
+  readonly #cursors = new Set<Iterator<unknown>>();
   #open = true;
 
   /** The caller has called `transaction.use()` for this snapshot. */
@@ -115,7 +123,7 @@ export class LmdbSnapshot implements EngineSnapshot {
 
   range(range: EngineRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {
     assert(this.#open, "a closed snapshot is not used", { directory: this.#directory });
-    return readRange(this.#store, this.#transaction, range, this.#directory, () => this.#open);
+    return readRange(this.#store, this.#transaction, range, this.#directory, () => this.#open, this.#cursors);
   }
 
   readPart(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array {
@@ -125,6 +133,7 @@ export class LmdbSnapshot implements EngineSnapshot {
   close(): void {
     if (!this.#open) return;
     this.#open = false;
+    for (const cursor of this.#cursors) cursor.return?.();
     this.#transaction.done();
     this.#onClose();
   }
