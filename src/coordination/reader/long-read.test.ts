@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { MachineSnapshot } from "../../group/state-machine.ts";
 import { simKernels } from "../../sim/sim-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
 import { ReaderService } from "../../storage/engine/reader-service.ts";
@@ -92,6 +93,26 @@ test("long-read/matching-view: a read whose state is replaced before the thread 
   expect((await range(f)).kvs).toHaveLength(ROWS);
   expect(thread.begun).toBe(2);
   expect(f.observed.filter(({ level }) => level === "error")).toEqual([]);
+});
+
+test("long-read/matching-view: a snapshot takes no bytes from a thread that has opened a replaced state", async () => {
+  const { f, thread } = await filled();
+  const bytesOf = async (copy: MachineSnapshot): Promise<Uint8Array> => {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of copy.chunks()) chunks.push(chunk);
+    copy.close();
+    return concatBytes(chunks);
+  };
+  const expected = await bytesOf(f.store.snapshot());
+  const { f: other } = await filled();
+  for (let i = 0; i < ROWS; i++) await other.put(`k${i}`, "new");
+  await other.coordination.kv.compact(CompactionRequest.make({ revision: other.store.revision }));
+  thread.before = async () => {
+    thread.before = undefined;
+    await f.store.restore(other.store.snapshot().chunks());
+  };
+  expect(Buffer.compare(await bytesOf(f.store.snapshot()), expected)).toBe(0);
+  expect(f.observed.filter(({ type }) => type === "read-in-thread")).toHaveLength(1);
 });
 
 test("long-read/verify-corruption: damage that the thread finds counts only if it is found here too", async () => {

@@ -24,6 +24,8 @@ export interface SnapshotParts {
   readonly lane: BackgroundLane;
   readonly readers: ReaderLane | undefined;
   readonly sliceUnits: number;
+  /** Whether a snapshot has begun to replace the state since the call. */
+  readonly isReplaced: () => boolean;
 }
 
 /** Yields the bytes, and undefined where it may be interrupted. `head`: the result of `encodeSnapshotHead`. */
@@ -45,7 +47,7 @@ export type SnapshotFormat = keyof typeof formats;
 /** A frozen copy of all data. All compactions must have finished. */
 export function freezeSnapshot(
   data: StoreData,
-  { kernels, lane, readers, sliceUnits }: SnapshotParts,
+  { kernels, lane, readers, sliceUnits, isReplaced }: SnapshotParts,
   format: SnapshotFormat = "snapshot",
 ): MachineSnapshot {
   const { state, mvcc } = data;
@@ -74,7 +76,10 @@ export function freezeSnapshot(
     return { work: format, input: [head, ...input], opened: history.release };
   });
   // Starts immediately, because no old record is deleted until then, and the consumer may be slow.
-  const first = thread.next().finally(history.release);
+  const first = thread
+    .next()
+    .then((next) => (isReplaced() ? thread.return(false) : next)) // long-read/matching-view
+    .finally(history.release);
   first.catch(() => undefined); // the first chunk reports the error
   let isConsumed = false;
   return {

@@ -437,6 +437,7 @@ export class Mvcc {
   reset(state: { readonly revision: number; readonly compactRevision: number; readonly compacted: number }): void {
     this.#sub = undefined; // a suspended transaction is dropped with everything else
     this.isSuspended = false;
+    this.#pins.clear(); // it is never resumed, so its pins would prevent every later compaction
     this.#index.clear();
     this.#cache.clear();
     this.#history.reset(state.revision);

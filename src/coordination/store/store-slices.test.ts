@@ -204,6 +204,19 @@ describe("a change in slices", () => {
     expect(rig.store.hashAll()).toBe(hash);
     await rig.store.durable.checkpoint(utf8("meta"));
   });
+
+  test("prevents no compaction after a snapshot has replaced the state (kv-mvcc/pinned-read)", async () => {
+    const rig = new Rig();
+    for (const name of "abcdef") rig.apply(command(CommandTag.put, PutRequest, { key: utf8(name) }));
+    const copy = rig.store.snapshot();
+    const request = { key: utf8("a"), rangeEnd: utf8("z"), prevKv: true };
+    rig.begin(command(CommandTag.deleteRange, DeleteRangeRequest, request)).next();
+    await rig.store.restore(copy.chunks());
+    copy.close();
+    rig.apply(command(CommandTag.put, PutRequest, { key: utf8("a") }));
+    rig.apply(command(CommandTag.compact, CompactionRequest, { revision: rig.store.mvcc.revision }));
+    expect(rig.store.mvcc.finishCompaction()).toBe(true);
+  });
 });
 
 test("a checksum in slices is that of its first moment", () => {

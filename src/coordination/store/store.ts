@@ -352,9 +352,9 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreQueryRe
       // kv-store/sliced-command
       throw new AlthingError("GROUP_OVERLOADED", "Cannot open a snapshot now: a large change or read is under way");
     }
-    const { lane, readers } = this;
+    const { lane, readers, era } = this;
     const parts = { kernels: this.#kernels, lane, readers, sliceUnits: this.#clock.sliceUnits };
-    return freezeSnapshot(this.#data, parts, format);
+    return freezeSnapshot(this.#data, { ...parts, isReplaced: () => this.#era !== era }, format);
   }
 
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
