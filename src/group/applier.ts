@@ -96,7 +96,7 @@ export class Applier {
       this.#yield();
       this.#endWaits();
     }
-    this.#port.advanced();
+    if (this.#isComplete) this.#port.advanced(); // no read may see an entry that has failed halfway
   }
 
   #applyWaiting(): void {

@@ -312,6 +312,19 @@ describe("Proposer", () => {
     expect([rig.proposer.isStuck(300, 100), rig.proposer.isStuck(301, 100)]).toEqual([false, true]);
   });
 
+  test("a replica that applies each attempt to open a session after the next one was sent still gets one", () => {
+    const rig = new Rig();
+    rig.submit("a");
+    rig.proposer.flush(0);
+    rig.proposer.resend();
+    rig.proposer.flush(200);
+    const [first = new Uint8Array(), second = first] = rig.sent.splice(0);
+    rig.commit(first);
+    rig.proposer.flush(300);
+    for (const part of [second, ...rig.sent.splice(0)]) rig.commit(part);
+    expect(rig.proposer.pendingCommands).toBe(0);
+  });
+
   test("close() ends every call, in order", () => {
     const rig = new Rig();
     rig.submit("open");

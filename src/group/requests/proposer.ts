@@ -51,13 +51,14 @@ export interface ProposerRoute {
   send(part: Uint8Array): boolean;
 }
 
+const NONCES_MAX = 100;
 const PARTS_IN_FLIGHT_MAX = 8;
 /** The assumed throughput of a slow link between the leader and another node. */
 const SLOW_BYTES_PER_MS = 100;
 
 type SessionState =
   | { readonly type: "none" }
-  | { readonly type: "opening"; readonly nonce: number; readonly sentMs: number }
+  | { readonly type: "opening"; readonly sentMs: number }
   | { readonly type: "open"; readonly id: SessionId };
 
 export class Proposer<Result> {
@@ -65,6 +66,8 @@ export class Proposer<Result> {
   readonly #route: ProposerRoute;
   readonly #nonce: () => number;
   #session: SessionState = { type: "none" };
+  /** The attempts to open a session. Any counts, because a lagging replica applies each after the next was sent. */
+  #nonces: readonly number[] = [];
   /** Outstanding commands in order: first the sent ones (numbers `#base`, `#base + 1`, …), then the unsent ones. */
   #queue: Pending<Result>[] = [];
   /** The head of the queue. The consumed part of the array is removed occasionally. */
@@ -141,7 +144,8 @@ export class Proposer<Result> {
     if (this.#session.type === "none") {
       const nonce = this.#nonce();
       if (!this.#route.send(encodePart({ type: "open-session", nonce }))) return;
-      this.#session = { type: "opening", nonce, sentMs: nowMs };
+      this.#session = { type: "opening", sentMs: nowMs };
+      this.#nonces = [...this.#nonces.slice(1 - NONCES_MAX), nonce];
       return;
     }
     if (this.#session.type === "opening") return;
@@ -197,7 +201,8 @@ export class Proposer<Result> {
   // ---------------------------------------------------------------- from the local replica
 
   sessionOpened(nonce: number, id: SessionId): void {
-    if (this.#session.type !== "opening" || this.#session.nonce !== nonce) return;
+    if (!this.#nonces.includes(nonce)) return;
+    this.#nonces = [];
     this.#session = { type: "open", id };
   }
 

@@ -176,7 +176,9 @@ export class Reads {
 
   releaseSession(): void {
     if (this.#session.length === 0 || !this.#state.isComplete) return;
-    const { completedBelow } = this.#writes;
+    // A command that was withdrawn never completes.
+    const isIdle = this.#writes.nextNumber <= this.#writes.completedBelow;
+    const completedBelow = isIdle ? Number.POSITIVE_INFINITY : this.#writes.completedBelow;
     const due = this.#session.filter((s) => s.number <= completedBelow);
     if (due.length === 0) return;
     this.#session = this.#session.filter((s) => s.number > completedBelow);
@@ -186,6 +188,7 @@ export class Reads {
   /** Rejects reads that have timed out or were aborted. */
   expire(nowMs: number): void {
     this.#gate.expire(nowMs);
+    this.releaseSession();
     const expired = this.#afterInstall.filter((reader) => hasExpired(reader, nowMs));
     if (expired.length === 0) return;
     this.#afterInstall = this.#afterInstall.filter((reader) => !expired.includes(reader));
