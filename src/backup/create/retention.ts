@@ -20,9 +20,9 @@ export function expiredBackups(
   const expired: string[] = [];
   const ids = new Set([null, ...manifests.map(({ id }) => id)]);
   for (const [i, { id, parent, takenAtMs }] of [...manifests.entries()].reverse()) {
-    if (takenAtMs < cutoffMs && !needed.has(id)) expired.push(id);
-    // The parent's manifest is damaged. It may be repaired from a copy, and then needs the backups before it.
-    else needed.add(ids.has(parent) ? parent : (manifests[i - 1]?.id ?? null));
+    // A parent whose manifest is damaged may be repaired from a copy, and then needs the backups before it.
+    if (takenAtMs >= cutoffMs || needed.has(id)) needed.add(ids.has(parent) ? parent : (manifests[i - 1]?.id ?? null));
+    else expired.push(id);
   }
   return expired.slice(0, EXPIRED_MAX);
 }

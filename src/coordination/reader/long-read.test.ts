@@ -103,16 +103,21 @@ test("long-read/matching-view: a snapshot takes no bytes from a thread that has 
     copy.close();
     return concatBytes(chunks);
   };
-  const expected = await bytesOf(f.store.snapshot());
   const { f: other } = await filled();
-  for (let i = 0; i < ROWS; i++) await other.put(`k${i}`, "new");
-  await other.coordination.kv.compact(CompactionRequest.make({ revision: other.store.revision }));
+  await other.put("k0", "new");
+  for (const { coordination, store } of [f, other]) {
+    await coordination.kv.compact(CompactionRequest.make({ revision: store.revision }));
+    while (store.compactStep());
+    await store.durable.checkpoint(utf8("meta"));
+  }
+  const expected = await bytesOf(f.store.snapshot());
   thread.before = async () => {
     thread.before = undefined;
     await f.store.restore(other.store.snapshot().chunks());
   };
+  f.clock.sliceUnits = 1_000;
   expect(Buffer.compare(await bytesOf(f.store.snapshot()), expected)).toBe(0);
-  expect(f.observed.filter(({ type }) => type === "read-in-thread")).toHaveLength(1);
+  expect([thread.begun, f.observed.filter(({ type }) => type === "read-in-thread")]).toEqual([1, []]);
 });
 
 test("long-read/verify-corruption: damage that the thread finds counts only if it is found here too", async () => {
