@@ -107,7 +107,7 @@ export class StoreFuzzer {
     const prng = this.#prng;
     const replica = prng.pick(this.node.replicas);
     const roll = this.#isGcHeavy && prng.chance(0.4) ? prng.pick(gcHeavyRolls) : prng.below(100);
-    this.mayFail = roll !== 74 && roll !== 96 && roll !== 97;
+    this.mayFail = true;
     if (roll < 49) this.#write(replica);
     else if (roll < 64) this.#setRow(replica);
     else if (roll < 67) this.node.execute(replica, { type: "collect", horizon: this.#horizon(replica) });

@@ -48,6 +48,8 @@ const positionOf = (meta: Uint8Array): number => new ByteReader(meta).varint();
 export const unlessFull = <T>(work: Promise<T>): Promise<T | undefined> =>
   work.catch((error: unknown) => (hasCode(error, "DISK_FULL") ? undefined : Promise.reject(error)));
 
+const succeeds = async (work: Promise<void>): Promise<boolean> => (await unlessFull(work.then(() => true))) === true;
+
 export class TabletNode {
   readonly replicas: Replica[] = [];
   /** Merged into their neighbours, and not destroyed yet. */
@@ -137,7 +139,7 @@ export class TabletNode {
     this.#merged.shift(); // not earlier: its parent may apply the split meanwhile, and looks for it
     // A split that is not durable yet will open it first.
     if (replica.store === undefined) this.#merged.push(replica);
-    else await replica.store.destroy();
+    else if (!(await succeeds(replica.store.destroy()))) this.#merged.push(replica);
   }
 
   #catchUp(replica: Replica): void {
@@ -190,10 +192,10 @@ export class TabletNode {
   checkpoint(replica: Replica): Promise<void> {
     const { store, applied } = replica;
     if (store === undefined) return Promise.resolve();
-    replica.checkpoint ??= unlessFull(store.durable.checkpoint(metaOf(applied)).then(() => true)).then((isSaved) => {
+    replica.checkpoint ??= succeeds(store.durable.checkpoint(metaOf(applied))).then((isSaved) => {
       if (replica.store !== store) return; // the process that began it has crashed
       replica.checkpoint = undefined;
-      if (isSaved !== true) return;
+      if (!isSaved) return;
       replica.durable = applied;
       this.seen.checkpoints++;
     });
@@ -202,6 +204,7 @@ export class TabletNode {
 
   /**
    * Installs the replica's own state from a snapshot, cut into other chunks. Then it writes a checkpoint, or crashes.
+   * On a full disk it makes two attempts, with garbage collection after each.
    */
   async reinstall(replica: Replica, options: { readonly cut: number; readonly isSaved: boolean }): Promise<void> {
     const { store } = replica;
@@ -214,8 +217,12 @@ export class TabletNode {
       for (let at = 0; at < chunk.length; at += options.cut) chunks.push(chunk.slice(at, at + options.cut));
     }
     snapshot.close();
-    await store.restore(streamOf(chunks));
-    if (options.isSaved) await this.checkpoint(replica);
+    let isInstalled = false;
+    for (let left = 2; left > 0 && !isInstalled; left--) {
+      isInstalled = await succeeds(store.restore(streamOf(chunks)));
+      if (!isInstalled) while ((await unlessFull(this.sharedEngine.gcStep())) === true);
+    }
+    if (isInstalled && options.isSaved) await this.checkpoint(replica);
     else await this.crash(() => Promise.resolve(this.#engine));
   }
 
