@@ -9,7 +9,7 @@
  * state from the leader again.
  */
 import { BytesError, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Engine, EngineWrite } from "../../storage/engine/engine.ts";
 import type { DirectoryEntry } from "../directory.ts";
@@ -40,7 +40,7 @@ const INSTALL_BATCH_BYTES = 4 * 1024 * 1024;
 
 /** Writes the data as of this call. What changes during the write belongs to the next checkpoint. */
 export async function writeCheckpoint(data: StoreData, meta: Uint8Array, write: Write, pause: Pause): Promise<void> {
-  const { leases, directory, history, isOnlyInstalled } = data;
+  const { leases, directory, history, isOnlyInstalled, hasLeftovers } = data;
   const state = encodeState(data.state);
   const compacted = utf8(String(data.mvcc.compactedRevision));
   const changedLeases = leases.takeChanges();
@@ -53,6 +53,7 @@ export async function writeCheckpoint(data: StoreData, meta: Uint8Array, write: 
   let isWritten = false;
   try {
     const writes = await frozen.writes(pause);
+    if (hasLeftovers) writes.unshift({ type: "delete-range", ...storeBounds });
     for (const row of leaseRows) writes.push(row);
     for (const row of entryRows) writes.push(row);
     writes.push({ type: "put", key: STATE_KEY, value: state });
@@ -61,6 +62,7 @@ export async function writeCheckpoint(data: StoreData, meta: Uint8Array, write: 
     if (isOnlyInstalled) writes.push({ type: "delete", key: INSTALLING_KEY });
     await write(writes);
     isWritten = true;
+    data.hasLeftovers = false;
     if (isOnlyInstalled) data.isOnlyInstalled = false;
   } finally {
     if (!isWritten) {
@@ -74,7 +76,10 @@ export async function writeCheckpoint(data: StoreData, meta: Uint8Array, write: 
 /** Loads the last checkpoint. Returns its `meta`, or undefined if there is none. */
 export async function loadCheckpoint(data: StoreData, engine: Engine, pause: Pause): Promise<Uint8Array | undefined> {
   if (engine.get(INSTALLING_KEY) !== undefined) {
-    await engine.write([{ type: "delete-range", ...storeBounds }]);
+    await engine.write([{ type: "delete-range", ...storeBounds }]).catch((error: unknown) => {
+      if (!hasCode(error, "DISK_FULL")) throw error;
+      data.hasLeftovers = true; // a full disk may be what interrupted the installation, and the node must start
+    });
     return undefined;
   }
   const meta = engine.get(META_KEY);
@@ -124,6 +129,7 @@ export async function installSnapshot(
           { type: "delete-range", ...storeBounds },
           { type: "put", key: INSTALLING_KEY, value: new Uint8Array([1]) },
         ]);
+        data.hasLeftovers = false;
         data.reset(state, leases, state.compactRevision);
         directory = received;
       },

@@ -38,6 +38,8 @@ export class StoreData {
   directory: DirectoryState = new DirectoryState();
   /** The data came from a snapshot, and no checkpoint contains it yet. */
   isOnlyInstalled = false;
+  /** The engine has only the rows of an interrupted installation. Nothing reads them; the next write deletes them. */
+  hasLeftovers = false;
 
   constructor({ engine, latin1, cacheBytesMax, compactionKeys, onDamage }: StoreDataOptions) {
     this.history = new History(engine, latin1, onDamage);

@@ -2,7 +2,8 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
-import { hasCode } from "../../base/errors.ts";
+import { Deferred } from "../../base/deferred.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { logIndex, sessionId, term } from "../../base/ids.ts";
 import type { InferInput } from "../../base/protobuf.ts";
 import { simKernels } from "../../sim/sim-kernels.ts";
@@ -93,6 +94,17 @@ class Bench {
     const done = this.store.durable.checkpoint(utf8(`meta ${this.index}`));
     await done;
     this.log = this.log.slice(covered);
+  }
+
+  /** Runs `work` on a disk that is full after `writes` more writes. Returns false if it has failed for that reason. */
+  async withSpaceFor(writes: number, work: () => Promise<unknown>): Promise<boolean> {
+    const { engine } = this;
+    const write = engine.write.bind(engine);
+    const full = new AlthingError("DISK_FULL", "Cannot write: the disk is full");
+    engine.write = (batch) => (writes-- > 0 ? write(batch) : Promise.reject(full));
+    const result = await work().catch((e: unknown) => (e === full ? full : Promise.reject(e)));
+    engine.write = write;
+    return result !== full;
   }
 
   async restart(): Promise<void> {
@@ -186,6 +198,15 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.constant({ type: "checkpoint" as const }) },
   { weight: 2, arbitrary: fc.constant({ type: "restart" as const }) },
   { weight: 1, arbitrary: fc.constant({ type: "reinstall" as const }) },
+  { weight: 2, arbitrary: fc.nat(6).map((steps) => ({ type: "fail-checkpoint" as const, steps })) },
+  {
+    weight: 1,
+    arbitrary: fc.record({
+      type: fc.constant("fail-install" as const),
+      at: fc.tuple(fc.nat(2), fc.nat(2)),
+      isUsed: fc.boolean(),
+    }),
+  },
 );
 
 const kvs = (list: readonly KeyValue[]) => list.map(plain);
@@ -233,11 +254,58 @@ const filling = [...keys, ...keys].map((each): Step => {
   return { type: "put", q: PutRequest.make({ key: each, value: utf8("old") }) };
 });
 
+/** Nothing of an interrupted installation is read. `isUsed`: also not after a command, a checkpoint and a restart. */
+async function expectEmpty(bench: Bench, isUsed: boolean): Promise<void> {
+  const empty = new Bench();
+  if (isUsed) for (const one of [bench, empty]) one.put({ key: b("new") });
+  expect(await bytesOf(bench.store)).toEqual(await bytesOf(empty.store));
+  if (!isUsed) return;
+  await bench.checkpoint();
+  await bench.restart();
+  expect(await bytesOf(bench.store)).toEqual(await bytesOf(empty.store));
+}
+
 async function compareRun(steps: readonly Step[]): Promise<void> {
   const bench = new Bench(1_400, 2); // a cache for a few records; a compaction takes several steps
   const naive = new NaiveStore();
-  for (const s of steps) {
+  /** A checkpoint that fails with DISK_FULL before the step `at`. Commands and compaction continue until then. */
+  let failing: { readonly at: number; readonly fail: () => Promise<void> } | undefined;
+  for (const [i, s] of steps.entries()) {
+    if (i === failing?.at || /checkpoint|install|restart/.test(s.type)) {
+      await failing?.fail();
+      failing = undefined;
+    }
     switch (s.type) {
+      case "fail-checkpoint": {
+        const gate = new Deferred<void>();
+        bench.engine.gate = gate.promise;
+        const writing = bench.checkpoint();
+        const fail = async (): Promise<void> => {
+          gate.reject(new AlthingError("DISK_FULL", "Cannot write: the disk is full"));
+          await expect(writing).rejects.toThrow("the disk is full");
+          bench.engine.gate = undefined;
+        };
+        void gate.promise.catch(() => undefined);
+        failing = { at: i + 1 + s.steps, fail };
+        break;
+      }
+      case "fail-install": {
+        const [writes, restartWrites] = s.at;
+        const bytes = await bytesOf(bench.store);
+        const install = async (): Promise<void> => {
+          await bench.store.restore(streamOf([bytes]));
+          await bench.checkpoint();
+        };
+        expect(await bench.withSpaceFor(writes, install)).toBe(false);
+        if (restartWrites < 2) {
+          bench.store = bench.open();
+          expect(await bench.withSpaceFor(restartWrites, () => bench.store.durable.load())).toBe(true);
+          if (writes > 0) await expectEmpty(bench, s.isUsed);
+        }
+        await (bench.store.isComplete && restartWrites === 2 ? bench.checkpoint() : install());
+        expect(await bytesOf(bench.store)).toEqual(bytes);
+        break;
+      }
       case "put": {
         const r = bench.put(s.q);
         const got = failure(r) ?? (r.type === "put" && { prev: r.prevKv && plain(r.prevKv), revision: r.revision });
@@ -300,6 +368,7 @@ async function compareRun(steps: readonly Step[]): Promise<void> {
     }
     expect(bench.store.revision).toBe(naive.revision);
   }
+  await failing?.fail();
   bench.store.mvcc.finishCompaction();
   expectNoGarbage(bench.store, naive);
   // Compares every revision that can be read, and every change that can be watched.
@@ -321,6 +390,10 @@ async function compareRun(steps: readonly Step[]): Promise<void> {
     const wanted = [...naive.at(naive.revision).values()].filter((kv) => kv.lease === l.id).map((kv) => kv.key);
     expect(held).toEqual(wanted.sort());
   }
+}
+
+async function* streamOf(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+  yield* chunks;
 }
 
 async function bytesOf(store: Store): Promise<Buffer> {
