@@ -1,15 +1,22 @@
 /**
  * Compares the store with a map, with power failures after every possible number of disk operations, killed processes,
  * full disks and compactions at any time. What was acknowledged must be there whole; what was deleted must stay away.
+ * Some processes run on a disk that misreads pages. What they cannot see must be back when the disk has recovered.
  */
+import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
+import type { Disk, DiskFile } from "../../ports/disk.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
+import { CrashDisk } from "../wal/testing/crash-disk.ts";
 import { BLOCK_BYTES } from "./blob-format.ts";
 import { INDEX_PARTS } from "./blob-index.ts";
 import { BlobWorld, blob, codeOf, contentOf } from "./testing/blob-world.ts";
+
+type Fault = "eio" | "flip";
 
 type Step =
   | { readonly type: "put"; readonly sizes: readonly number[]; readonly wait: boolean }
@@ -20,6 +27,13 @@ type Step =
   | { readonly type: "full"; readonly freeBytes: number }
   | { readonly type: "power"; readonly afterOperations: number }
   | { readonly type: "crash"; readonly seed: number }
+  | {
+      readonly type: "misread";
+      readonly seed: number;
+      readonly fault: Fault;
+      readonly when: "start" | "later" | "both";
+    }
+  | { readonly type: "flaky"; readonly seed: number }
   | { readonly type: "kill" }
   | { readonly type: "close" };
 
@@ -52,24 +66,88 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ type: fc.constant("full"), freeBytes: fc.integer({ min: 0, max: 20_000 }) }) },
   { weight: 3, arbitrary: fc.record({ type: fc.constant("power"), afterOperations: fc.integer({ min: 0, max: 20 }) }) },
   { weight: 2, arbitrary: fc.record({ type: fc.constant("crash"), seed: fc.nat() }) },
+  {
+    weight: 3,
+    arbitrary: fc.record({
+      type: fc.constant("misread"),
+      seed: fc.nat(),
+      fault: fc.constantFrom<Fault>("eio", "flip"),
+      when: fc.constantFrom("start", "later", "both"),
+    }),
+  },
+  { weight: 1, arbitrary: fc.record({ type: fc.constant("flaky"), seed: fc.nat() }) },
   { weight: 1, arbitrary: fc.constant<Step>({ type: "kill" }) },
   { weight: 1, arbitrary: fc.constant<Step>({ type: "close" }) },
 );
 
-/** What may be true of a blob: `unsure` until the next start decides. */
-interface Known {
-  readonly bytes: number;
-  state: "there" | "gone" | "unsure";
+const PAGE_BYTES = 4_096;
+
+/** Adds faults that leave the stored data intact. */
+class FlakyDisk extends CrashDisk {
+  /** A quarter of the pages fail with EIO, or are read with a flipped byte. */
+  misreads: { readonly fault: Fault; readonly seed: number } | undefined;
+  /** Decides which operations fail with DISK_FULL. On a copy-on-write file system, even a truncation needs space. */
+  fullDraws: Prng | undefined;
+
+  constructor() {
+    super();
+    this.before = (operation) => {
+      if (["write", "truncate", "rename"].includes(operation) && this.fullDraws?.chance(0.3) === true)
+        throw new AlthingError("DISK_FULL", `Cannot ${operation}: the disk is full`);
+    };
+  }
+
+  override boot(): Disk {
+    const disk = super.boot();
+    const open: Disk["open"] = async (path, options) => {
+      const file = await disk.open(path, options);
+      return file && { ...file, read: (target, offset) => this.#read(file, target, offset) };
+    };
+    return { ...disk, open };
+  }
+
+  async #read(file: DiskFile, target: Uint8Array, offset: number): Promise<number> {
+    const count = await file.read(target, offset);
+    if (this.misreads === undefined) return count;
+    const { fault, seed } = this.misreads;
+    for (let page = offset - (offset % PAGE_BYTES); page < offset + count; page += PAGE_BYTES) {
+      const prng = new Prng(seed + page + crc32(file.path));
+      if (!prng.chance(0.25)) continue;
+      if (fault === "eio") throw new AlthingError("DISK_FAILED", "Cannot read", { details: { errno: "EIO" } });
+      // Headers and marks are mostly at the beginning of a sector.
+      for (let sector = page; sector < page + PAGE_BYTES; sector += 512) {
+        const at = sector + prng.below(100) - offset;
+        if (prng.chance(0.5) && at >= 0 && at < count) target[at] = (target[at] ?? 0) ^ 4;
+      }
+    }
+    return count;
+  }
 }
 
-const reached = { starts: 0, compacted: 0, full: 0, torn: 0, powerCuts: 0 };
+/**
+ * What may be true of a blob: `unsure` until the next start decides, `hidden` until a start reads everything, `garbage`
+ * if it may have reappeared after its deletion.
+ */
+interface Known {
+  readonly bytes: number;
+  state: "there" | "gone" | "unsure" | "hidden" | "garbage";
+}
+
+const reached = { starts: 0, compacted: 0, full: 0, torn: 0, powerCuts: 0, hidden: 0 };
 
 class Model {
   readonly world = new BlobWorld(kernels);
+  readonly disk = new FlakyDisk();
   readonly blobs = new Map<number, Known>();
   #next = 1;
+  /** A mark or a second record may have been hidden, so that a deleted blob is garbage again. */
+  #mayReappear = false;
   /** Calls that have not returned. */
   #open = new Set<unknown>();
+
+  constructor() {
+    this.world.disk = this.disk;
+  }
 
   async apply(step: Step): Promise<void> {
     const { world } = this;
@@ -94,7 +172,7 @@ class Model {
       case "rest":
         await settle();
         await world.clock.advance(1_100);
-        if (!world.disk.isDead && world.disk.capacityBytes === Number.POSITIVE_INFINITY)
+        if (!world.disk.isDead && world.disk.capacityBytes === Number.POSITIVE_INFINITY && !this.disk.fullDraws)
           expect(this.#open.size).toBe(0);
         return;
       case "full":
@@ -106,6 +184,14 @@ class Model {
       case "crash":
         world.disk.crash(new Prng(step.seed));
         return this.#restart(step.seed);
+      case "flaky":
+        this.disk.fullDraws = new Prng(step.seed);
+        return;
+      case "misread":
+        if (step.when !== "later") await this.#restartMisreading(step);
+        if (step.when !== "later" || step.fault === "flip") this.#mayReappear = true;
+        this.disk.misreads = step.when === "start" ? undefined : step;
+        return;
       case "kill":
         world.disk.killProcess();
         return this.#restart(0);
@@ -116,8 +202,34 @@ class Model {
     }
   }
 
+  /** The disk stays as full as it is. A start that fails must have changed nothing. */
+  async #restartMisreading(misreads: NonNullable<FlakyDisk["misreads"]>): Promise<void> {
+    const { world } = this;
+    world.disk.killProcess();
+    this.#open = new Set();
+    this.disk.misreads = misreads;
+    this.#mayReappear = true;
+    const code = await codeOf(world.open());
+    if (code !== undefined) {
+      expect(code).toBe("DISK_FAILED");
+      world.disk.killProcess();
+      return this.#restart(0);
+    }
+    // A documented limit: a misread last batch looks like a torn one.
+    const recovered = world.events.findLast(({ type }) => type === "blobs-recovered");
+    const isTorn = misreads.fault === "flip" && recovered?.["tornBytes"] !== 0;
+    for (const [counter, known] of this.blobs) {
+      if (!["there", "hidden"].includes(known.state) || world.store.find(blob(counter))) continue;
+      known.state = isTorn ? "unsure" : "hidden";
+      reached.hidden++;
+    }
+  }
+
   async #restart(seed: number): Promise<void> {
     const { world } = this;
+    expect(world.failures).toEqual([]);
+    this.disk.misreads = undefined;
+    this.disk.fullDraws = undefined;
     world.disk.capacityBytes = Number.POSITIVE_INFINITY;
     this.#open = new Set();
     if (seed % 3 === 1) {
@@ -132,15 +244,21 @@ class Model {
 
   /** Everything that is sure must be so; the rest is now decided. */
   async check(): Promise<void> {
+    let found = 0;
     for (const [counter, known] of this.blobs) {
       const isThere = this.world.store.find(blob(counter)) !== undefined;
+      if (isThere && this.#mayReappear && ["gone", "unsure"].includes(known.state)) known.state = "garbage";
+      if (isThere) found++;
+      if (known.state === "garbage") continue;
       if (known.state === "unsure") known.state = isThere ? "there" : "gone";
+      if (known.state === "hidden") known.state = "there";
       expect(isThere, `blob ${counter} is ${known.state}`).toBe(known.state === "there");
       if (isThere) await this.#read(counter, known, 0, known.bytes);
     }
+    this.#mayReappear = false;
     let size = 0;
     for (let part = 0; part < INDEX_PARTS; part++) size += this.world.store.blobsOf(part).length;
-    expect(size).toBe([...this.blobs.values()].filter(({ state }) => state === "there").length);
+    expect(size).toBe(found);
   }
 
   async #put(counter: number, known: Known): Promise<void> {
@@ -153,7 +271,7 @@ class Model {
     }
     expect(code).toBe("DISK_FULL");
     reached.full++;
-    if (isNew && known.state === "unsure") known.state = "gone";
+    if (isNew && known.state === "unsure" && !this.disk.fullDraws) known.state = "gone"; // unless its truncation failed
   }
 
   async #delete(counters: readonly number[]): Promise<void> {
@@ -165,7 +283,9 @@ class Model {
 
   async #read(counter: number, known: Known, from: number, to: number): Promise<void> {
     if (known.state !== "there") return;
-    const read = await this.world.store.read(blob(counter), from, Math.max(from, to));
+    const reading = this.world.store.read(blob(counter), from, Math.max(from, to));
+    if (this.disk.misreads !== undefined && (await codeOf(reading)) === "DATA_CORRUPT") return;
+    const read = await reading;
     const expected = contentOf(blob(counter), known.bytes).subarray(from, Math.max(from, to));
     expect(Buffer.compare(read, expected), `blob ${counter}, bytes ${from} to ${to}`).toBe(0);
   }

@@ -68,6 +68,8 @@ export class BlobLog {
   #active: ActiveSegment | undefined;
   /** No further batch goes into this segment. */
   #retired: number | undefined;
+  /** The active segment ends with a rejected batch, because its truncation has failed with DISK_FULL too. */
+  #hasRejectedTail = false;
   #writer: Promise<void> | undefined;
   #lists: Promise<void> = Promise.resolve();
   #failure: AlthingError | undefined;
@@ -181,15 +183,20 @@ export class BlobLog {
 
   /** blob-log/new-sector, blob-log/rejected-is-truncated. */
   async #append(file: DiskFile, active: ActiveSegment, buffers: readonly Uint8Array[], isCold: boolean): Promise<void> {
-    const from = active.endBytes === 0 ? 0 : alignUp(active.endBytes, SECTOR_BYTES);
     try {
-      await file.write(buffers, from, { isCold });
+      await file.write(buffers, alignUp(active.endBytes, SECTOR_BYTES), { isCold });
       await file.trim?.(); // otherwise a batch could use up the disk's reserve
       await file.sync();
     } catch (error) {
-      if (hasCode(error, "DISK_FULL")) await file.truncate(from);
+      if (hasCode(error, "DISK_FULL")) await this.#truncate(file, active);
       throw error;
     }
+  }
+
+  async #truncate(file: DiskFile, { endBytes }: ActiveSegment): Promise<void> {
+    this.#hasRejectedTail = true;
+    await file.truncate(alignUp(endBytes, SECTOR_BYTES));
+    this.#hasRejectedTail = false;
   }
 
   #encode(
@@ -231,6 +238,7 @@ export class BlobLog {
   async #activeFor(bytes: number): Promise<ActiveSegment> {
     const active = this.#active;
     if (active !== undefined) {
+      if (this.#hasRejectedTail) await this.#files.use(active.list.segment, (file) => this.#truncate(file, active));
       const fits =
         active.endBytes === 0 || alignUp(active.endBytes, SECTOR_BYTES) + bytes <= this.#options.segmentBytes;
       if (fits && active.list.segment !== this.#retired) return active;

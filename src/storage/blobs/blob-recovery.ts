@@ -30,7 +30,7 @@ export interface RecoveredBlobs {
   readonly segments: SegmentTable;
   /** Records that must be marked as garbage. */
   readonly unmarked: readonly BlobLocation[];
-  /** Segments with unreadable sectors, which may contain more blobs, and others that must stay because of them. */
+  /** Segments with unreadable parts, which may contain more blobs, and others that must stay because of them. */
   readonly withGaps: ReadonlySet<number>;
   /** Older records that are marked only when their blob is deleted, by `blobIdText`. */
   readonly spares: ReadonlyMap<string, readonly BlobLocation[]>;
@@ -53,6 +53,8 @@ export async function recoverBlobs(
   const withGaps = new Set<number>();
   const spares = new Map<string, readonly BlobLocation[]>();
   let active: ActiveSegment | undefined;
+  /** The next startup scans a torn segment again. If it was only misread, that scan may find more marks. */
+  let isProvisional = false;
   let tornBytes = 0;
   let damagedBytes = 0;
   for (const segment of numbers.toReversed()) {
@@ -65,7 +67,7 @@ export async function recoverBlobs(
         if (isLast) await file.sync(); // a killed process may leave bytes that are readable and not durable
         const salvaged = new SalvagedFile(file);
         const found = await scanSegment(ports.kernels, salvaged, { segment, salt });
-        if (salvaged.hasGaps) withGaps.add(segment);
+        if (salvaged.hasGaps || found.hasGaps) withGaps.add(segment);
         return found;
       });
       if (scanned === undefined) continue;
@@ -80,7 +82,10 @@ export async function recoverBlobs(
         active = { list: listOf(segment, content), endBytes: scanned.endBytes };
       } else {
         const list = listOf(segment, content).finish(ports.kernels, salt, content.endBytes);
-        await files.writeList(segment, list).catch(ignoreFull); // the next startup scans the segment again
+        await files.writeList(segment, list).catch((error: unknown) => {
+          ignoreFull(error); // the next startup scans the segment again
+          isProvisional ||= scanned.tornBytes > 0;
+        });
       }
     }
     segments.grow(segment, content.endBytes);
@@ -98,7 +103,7 @@ export async function recoverBlobs(
       if (index.get(blob.id) !== undefined) {
         // A gap may hide a mark of the newer record, and then this one is the blob's last.
         const [location, id] = [{ segment, offset: blob.offset }, blobIdText(blob.id)];
-        if (withGaps.size === 0) unmarked.push(location);
+        if (withGaps.size === 0 && !isProvisional) unmarked.push(location);
         else {
           withGaps.add(segment);
           spares.set(id, [...(spares.get(id) ?? []), location]);
@@ -135,21 +140,29 @@ async function findSalt(
 ): Promise<number | undefined> {
   if (numbers.length === 0) return undefined;
   const heads: SalvagedFile[] = [];
+  let hasRecords = false;
   for (const segment of numbers) {
-    const read = (file: DiskFile): Promise<number | undefined> => {
+    const read = async (file: DiskFile): Promise<number | undefined> => {
       const head = new SalvagedFile(file);
       heads.push(head);
-      return readSalt(kernels, segment, head);
+      const salt = await readSalt(kernels, segment, head);
+      if (salt === undefined) hasRecords ||= (await file.length()) > SECTOR_BYTES;
+      return salt;
     };
     const salt = (await files.use(segment, read)) ?? (await saltInList(kernels, files, segment));
     if (salt !== undefined) return salt;
   }
   const salt = await saltInList(kernels, files, NO_SEGMENT);
   if (salt !== undefined) return salt;
-  if (!heads.some(({ hasGaps }) => hasGaps) && (await files.readList(NO_SEGMENT))?.length !== 0) return undefined;
+  const copy = await files.readList(NO_SEGMENT);
+  const isUnreadable = heads.some(({ hasGaps }) => hasGaps) || copy?.length === 0;
+  if (!isUnreadable && (copy === undefined || !hasRecords)) return undefined;
   // With a new salt, the blobs written from now on would be lost if the old one became readable again.
-  const why = "the disk returns EIO for the beginning of their files; nothing was changed; repair or replace the disk";
-  throw new AlthingError("DISK_FAILED", `Cannot read the blobs: ${why}`, { details: { errno: "EIO" } });
+  const returned = isUnreadable ? "EIO" : "corrupt data";
+  const why = `the disk returns ${returned} for the beginning of their files; nothing was changed; repair or replace the disk`;
+  throw new AlthingError("DISK_FAILED", `Cannot read the blobs: ${why}`, {
+    details: isUnreadable ? { errno: "EIO" } : {},
+  });
 }
 
 async function saltInList(

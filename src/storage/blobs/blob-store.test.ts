@@ -242,6 +242,46 @@ describe("damage", () => {
     expect(recovered?.["damagedBytes"]).toBeGreaterThan(700);
   });
 
+  test("a header that is misread at one start hides its blob only until the next", async () => {
+    for (let i = 1; i <= 3; i++) await world.put(blob(i), 700);
+    const { path, offset } = locate(contentOf(blob(2), 700));
+    world.disk.rot(path, offset - 10, 1);
+    await restart();
+    await world.put(blob(4), 20_000);
+    await world.store.delete([blob(1), blob(3)]);
+    await world.store.compacted();
+    expect(segments()).toContain(path);
+    world.disk.rot(path, offset - 10, 1);
+    await restart();
+    expect(await world.store.read(blob(2))).toEqual(contentOf(blob(2), 700));
+  });
+
+  test("does not start with a new salt while both copies are misread", async () => {
+    await world.put(blob(1), 700);
+    await world.store.close();
+    const flip = (): void => {
+      for (const path of world.disk.names()) world.disk.rot(path, 10, 1);
+    };
+    flip();
+    expect(await codeOf(world.open())).toBe("DISK_FAILED");
+    flip();
+    await world.open();
+    expect(await world.store.read(blob(1))).toEqual(contentOf(blob(1), 700));
+  });
+
+  test("no corrupt byte of a list prevents a start", async () => {
+    await world.put(blob(1), 10_000);
+    await world.put(blob(2), 10_000);
+    await restart();
+    for (const path of world.disk.names().filter((name) => name.endsWith(".list"))) {
+      for (let offset = 0; offset < world.disk.content(path).length; offset++) {
+        world.disk.rot(path, offset, 0x80);
+        await restart();
+        expect(world.store.stats.blobs).toBe(2);
+      }
+    }
+  });
+
   test("a damaged first sector hides no blob, also if there is no other segment", async () => {
     for (let i = 1; i <= 3; i++) await world.put(blob(i), 700);
     expect(segments()).toHaveLength(1);
@@ -281,6 +321,23 @@ test("a blob whose content is a whole segment is not mistaken for records", asyn
   await world.put(blob(4), 20_000);
   await restart();
   expect(world.store.find(blob(1))).toBeUndefined();
+});
+
+test("blob-log/rejected-is-truncated: a rejected batch whose truncation fails does not hide later ones", async () => {
+  await world.put(blob(1), 700);
+  world.disk.capacityBytes = world.disk.usedBytes + 3_000;
+  world.reserveBytes = Number.NEGATIVE_INFINITY;
+  world.disk.before = (operation) => {
+    if (operation === "truncate") throw new AlthingError("DISK_FULL", "Cannot truncate");
+  };
+  // The first put is a batch of its own. The header of the last lies in the padding after blob 5.
+  const puts = [world.put(blob(1_000), 10), world.put(blob(2), 100), world.put(blob(3), 9_000)];
+  expect(await Promise.all(puts.map(codeOf))).toEqual([undefined, "DISK_FULL", "DISK_FULL"]);
+  world.disk.before = () => {};
+  world.disk.capacityBytes = Number.POSITIVE_INFINITY;
+  for (const i of [5, 6, 7]) await world.put(blob(i), 10);
+  await restart();
+  expect(await world.store.read(blob(6))).toEqual(contentOf(blob(6), 10));
 });
 
 describe("blob-store/full-disk: a full disk", () => {

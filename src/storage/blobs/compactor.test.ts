@@ -341,3 +341,34 @@ test("only an idle store compacts segments with little garbage, and then it writ
   await world.clock.advance(100 * TIDY_MS);
   expect(hasWritten()).toBe(false);
 });
+
+test.each(["has space", "is full"])(
+  "blob-store/durable-put: misread marks of abandoned copies lose no blob at a start whose disk %s",
+  async (space) => {
+    const full = (): never => {
+      throw new AlthingError("DISK_FULL", "Cannot write");
+    };
+    const world = await prepared();
+    let writes = 0;
+    world.disk.before = (operation) => {
+      if (operation === "write" && ++writes === 3) full(); // after the deletion and the first copies
+    };
+    await world.store.delete(first);
+    await world.store.compacted();
+    await world.store.close();
+    const path = world.disk.names().findLast((name) => name.endsWith(".blobs")) ?? "";
+    const offset = world.disk.content(path).findLastIndex((byte) => byte !== 0);
+    world.disk.before = (operation, file) => {
+      if (space === "is full" && operation === "write" && file.endsWith(".list")) full();
+    };
+    world.disk.rot(path, offset, 1);
+    world.copyBytes = 100; // too small for any segment to be worth compacting
+    await world.open();
+    await settle();
+    world.disk.killProcess();
+    world.disk.before = () => undefined;
+    world.disk.rot(path, offset, 1);
+    await world.open();
+    expect(world.store.stats.blobs).toBe(BLOBS - first.length);
+  },
+);

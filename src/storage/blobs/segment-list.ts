@@ -60,9 +60,11 @@ export function readSegmentList(
 ): (SegmentContent & { readonly salt: number }) | undefined {
   const tailBytes = 17;
   if (bytes.length < tailBytes) return undefined;
-  const tail = new ByteReader(bytes, bytes.length - tailBytes);
-  const [endBytes, salt, version, crc] = [tail.u53(), tail.u32(), tail.u8(), tail.u32()];
+  const last = new ByteReader(bytes, bytes.length - 5);
+  const [version, crc] = [last.u8(), last.u32()];
   if (crc !== kernels.crc32(bytes.subarray(0, -4), seedOf(0, segment)) || version !== VERSION) return undefined;
+  const tail = new ByteReader(bytes, bytes.length - tailBytes); // only now, because `u53` throws on corrupt bytes
+  const [endBytes, salt] = [tail.u53(), tail.u32()];
   const blobs: IndexEntry[] = [];
   const marks: BlobLocation[] = [];
   const reader = new ByteReader(bytes.subarray(0, -tailBytes));

@@ -37,6 +37,8 @@ export interface ScannedSegment extends SegmentContent {
   readonly damagedBytes: number;
   /** Bytes at the end that hold nothing that was known to be durable. */
   readonly tornBytes: number;
+  /** A record that was known to be durable failed its checksum. The disk may return it correctly another time. */
+  readonly hasGaps: boolean;
 }
 
 /** Reads the salt from the head of a segment. Returns undefined if the head is corrupt. */
@@ -65,18 +67,28 @@ export async function scanSegment(
   let damagedBytes = 0;
   let tornBytes = 0;
   let endBytes = SECTOR_BYTES;
+  /** The offset of the first record that could not be read. */
+  let skipped = fileBytes;
   for (let at = SECTOR_BYTES; at + HEADER_BYTES <= fileBytes; ) {
     const bytes = await window.from(at);
     const header = decodePrefix(kernels, seed, bytes);
     if (header === undefined) {
+      // Only zeroes follow the last record of a batch in its sector.
+      const padding = at === endBytes ? bytes.subarray(0, alignUp(at, SECTOR_BYTES) - at) : [];
+      if (padding.some((byte) => byte !== 0)) skipped = Math.min(skipped, at);
       at += nextCandidate(bytes);
       continue;
     }
-    if (at > alignUp(endBytes, SECTOR_BYTES)) damagedBytes += at - endBytes;
+    if (at > alignUp(endBytes, SECTOR_BYTES)) {
+      damagedBytes += at - endBytes;
+      skipped = Math.min(skipped, alignUp(endBytes, SECTOR_BYTES));
+    }
     durableBytes = Math.max(durableBytes, header.durableBytes);
-    if (header.type === RecordType.marks)
-      for (const mark of await readMarks(kernels, file, at, header)) marks.push(mark);
-    else blobs.push({ segment, offset: at, bodyBytes: header.bodyBytes, slot: header.slot, id: header.id });
+    if (header.type === RecordType.marks) {
+      const read = await readMarks(kernels, file, at, header);
+      if (read === undefined) skipped = Math.min(skipped, at);
+      for (const mark of read ?? []) marks.push(mark);
+    } else blobs.push({ segment, offset: at, bodyBytes: header.bodyBytes, slot: header.slot, id: header.id });
     endBytes = at + recordBytes(header.bodyBytes);
     // The file ends within these marks. The next scan would skip whatever is appended as a part of them.
     if (header.type === RecordType.marks && endBytes > fileBytes) tornBytes += fileBytes - at;
@@ -88,12 +100,14 @@ export async function scanSegment(
     if (blob.offset < durableBytes || (await readVerified(kernels, file, seed, blob)) !== undefined) intact.push(blob);
     else tornBytes += recordBytes(blob.bodyBytes);
   }
+  const hasGaps = skipped < Math.min(durableBytes, fileBytes);
   return {
     blobs: intact,
     marks,
     damagedBytes,
     endBytes: Math.min(endBytes, Math.max(fileBytes, SECTOR_BYTES)),
-    tornBytes,
+    tornBytes: hasGaps ? tornBytes : Math.max(tornBytes, fileBytes - skipped),
+    hasGaps,
   };
 }
 
@@ -112,17 +126,17 @@ export async function readVerified(
   return header?.bodyBytes === bodyBytes && areIntact(kernels, bytes, 0, body) ? { header, body } : undefined;
 }
 
-/** Unreadable marks are ignored. Their records reappear as garbage, which is collected again. */
+/** Returns undefined if the marks are corrupt. Their records reappear as garbage, which is collected again. */
 async function readMarks(
   kernels: Pick<Kernels, "crc32">,
   file: ScannedFile,
   at: number,
   { bodyBytes }: RecordHeader,
-): Promise<BlobLocation[]> {
+): Promise<BlobLocation[] | undefined> {
   const prefix = prefixBytes(bodyBytes);
   const bytes = new Uint8Array(prefix + bodyBytes);
-  if ((await file.read(bytes, at)) < bytes.length) return [];
-  if (!areIntact(kernels, bytes, 0, bytes.subarray(prefix))) return [];
+  if ((await file.read(bytes, at)) < bytes.length) return undefined;
+  if (!areIntact(kernels, bytes, 0, bytes.subarray(prefix))) return undefined;
   const reader = new ByteReader(bytes, prefix);
   const marks: BlobLocation[] = [];
   while (reader.remaining > 0) marks.push({ segment: reader.u32(), offset: reader.u32() * UNIT_BYTES });
