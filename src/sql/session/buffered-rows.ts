@@ -90,7 +90,11 @@ export class BufferedRows {
       await this.close();
       return undefined;
     };
-    return { type: "rows", columns, rows: { next, close: () => this.close() }, tag, isComplete: true };
+    const close = async (): Promise<void> => {
+      await rest.return();
+      await this.close();
+    };
+    return { type: "rows", columns, rows: { next, close }, tag, isComplete: true };
   }
 
   close(): Promise<void> | undefined {

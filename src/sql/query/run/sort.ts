@@ -177,22 +177,26 @@ class SortedRuns {
       head.values = valuesOf(head.rows[head.at] as SqlRow);
       heap.push(head);
     };
-    for (const run of sources.keys()) await advance({ run, rows: [], at: 0, values: [] });
-    let out: SqlRow[] = [];
-    for (let head = heap.pop(); head !== undefined; head = heap.pop()) {
-      out.push(head.rows[head.at++] as SqlRow);
-      for (const value of head.values) this.#runtime.budget.spend(workOf(value));
-      if (head.at < head.rows.length) {
-        head.values = valuesOf(head.rows[head.at] as SqlRow);
-        heap.push(head);
-      } else await advance(head);
-      if (out.length < batchRows && !this.#runtime.budget.isDue) continue;
-      const pause = this.#runtime.spend(out.length);
-      if (pause !== undefined) await pause;
+    try {
+      for (const run of sources.keys()) await advance({ run, rows: [], at: 0, values: [] });
+      let out: SqlRow[] = [];
+      for (let head = heap.pop(); head !== undefined; head = heap.pop()) {
+        out.push(head.rows[head.at++] as SqlRow);
+        for (const value of head.values) this.#runtime.budget.spend(workOf(value));
+        if (head.at < head.rows.length) {
+          head.values = valuesOf(head.rows[head.at] as SqlRow);
+          heap.push(head);
+        } else await advance(head);
+        if (out.length < batchRows && !this.#runtime.budget.isDue) continue;
+        const pause = this.#runtime.spend(out.length);
+        if (pause !== undefined) await pause;
+        yield out;
+        out = [];
+      }
       yield out;
-      out = [];
+    } finally {
+      for (const source of sources) await source.return(); // each may hold the memory of a long row
     }
-    yield out;
   }
 
   async remove(): Promise<void> {
