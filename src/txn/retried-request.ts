@@ -6,6 +6,8 @@
  *
  * retried-request/counts-once. Each response counts once. A late response to an earlier attempt counts too, because all
  *     attempts are the same request.
+ * retried-request/growing-timeout. Each `unknown` doubles the timeout of the next attempt, up to eight times the first.
+ *     Otherwise a request that always takes longer, on a slow disk or link, would be retried forever.
  */
 
 import { backoffMs } from "../base/backoff.ts";
@@ -18,7 +20,11 @@ export interface SendEffect {
   readonly id: number;
   readonly key: Uint8Array;
   readonly request: TabletRequest;
+  /** retried-request/growing-timeout: the sender multiplies its timeout by this. Default 1. */
+  readonly timeoutFactor?: number;
 }
+
+const TIMEOUT_FACTOR_MAX = 8;
 
 /** Allocates request ids for one state machine and its parts. */
 export class RequestIds {
@@ -50,6 +56,7 @@ export class RetriedRequest {
   /** Ids of pending attempts; usually one. */
   #sent: readonly number[] = [];
   #retries = 0;
+  #timeoutFactor = 1;
   #retryAtMs: number | undefined;
 
   constructor(target: KeyedRequest, ids: RequestIds, backoff: RetryBackoff) {
@@ -63,7 +70,8 @@ export class RetriedRequest {
     this.#sent = this.#sent.length === 0 ? [id] : [...this.#sent, id];
     this.#retryAtMs = undefined;
     const { key, request } = this.target;
-    return { type: "send", id, key, request };
+    const effect: SendEffect = { type: "send", id, key, request };
+    return this.#timeoutFactor === 1 ? effect : { ...effect, timeoutFactor: this.#timeoutFactor };
   }
 
   has(id: number): boolean {
@@ -75,6 +83,7 @@ export class RetriedRequest {
     this.#sent = this.#sent.filter((other) => other !== id);
     if (response.type !== "unknown" && response.type !== "unavailable" && response.type !== "wrong-tablet")
       return response;
+    if (response.type === "unknown") this.#timeoutFactor = Math.min(2 * this.#timeoutFactor, TIMEOUT_FACTOR_MAX);
     this.scheduleRetry(nowMs);
     return undefined;
   }

@@ -25,6 +25,8 @@ export interface TabletCallClientOptions {
 
 export class TabletCallClient {
   readonly #options: TabletCallClientOptions;
+  /** The last node that has used up the time of a call. Asked first, it would keep the others from being asked. */
+  #slow: NodeId | undefined;
 
   constructor(options: TabletCallClientOptions) {
     this.#options = options;
@@ -36,7 +38,8 @@ export class TabletCallClient {
     const bytes = encodeTabletCall(call);
     const untilMs = clock.monotonicMs() + timeoutMs;
     const known = leaderOf(call.tablet);
-    const order = known === undefined ? replicas : [known, ...replicas.filter((id) => id !== known)];
+    const others = replicas.toSorted((a, b) => Number(a === this.#slow) - Number(b === this.#slow));
+    const order = known === undefined ? others : [known, ...others.filter((id) => id !== known)];
     for (const id of order) {
       const leftMs = untilMs - clock.monotonicMs();
       if (leftMs <= 0) return undefined;
@@ -45,6 +48,7 @@ export class TabletCallClient {
         if (new ByteReader(response).u8() === SERVED) return response.subarray(1);
       } catch (error) {
         if (!(error instanceof AlthingError)) throw error;
+        if (error.code === "TIMEOUT") this.#slow = id;
       }
     }
     return undefined;

@@ -45,6 +45,17 @@ describe("Gateway", () => {
     }
   });
 
+  it("reads over a link that always needs five seconds (retried-request/growing-timeout)", async () => {
+    const cluster = new MemoryCluster();
+    await cluster.until(begin(cluster.gateway).commit([put("a", "1")]));
+    const { link } = cluster;
+    const send = link.send.bind(link);
+    link.readsNow = false;
+    link.send = (key, request, timeoutMs, done) =>
+      send(key, request, timeoutMs, (response) => done(timeoutMs < 5_000 ? { type: "unknown" } : response));
+    expect(await valueOf(cluster, "a")).toBe("1");
+  });
+
   it("sends nothing but the commit where this process leads everything (gateway-txn/effects-first)", async () => {
     const both = { type: "read", keys: [utf8("a"), utf8("z")] } as const;
     for (const level of ["serializable", "repeatable-read", "read-committed"] as const) {

@@ -400,11 +400,14 @@ export class Gateway implements TransactionService {
     this.#checkIdle();
   }
 
-  #send(transaction: GatewayTransaction, { id, key, request }: SendEffect): () => void {
+  #send(transaction: GatewayTransaction, { id, key, request, timeoutFactor = 1 }: SendEffect): () => void {
     if (this.#isClosed) return ignore;
     if (request.type === "flush") this.flushedBytes += request.segment.length;
     const baseMs = request.type === "flush" ? FLUSH_TIMEOUTS * this.#timeoutMs : this.#timeoutMs;
-    const timeoutMs = baseMs + (request.type === "lock" ? Math.min(request.waitMs, LOCK_RESEND_MS) : 0);
+    const timeoutMs =
+      request.type === "lock" && request.waitMs > 0
+        ? baseMs + Math.min(request.waitMs, LOCK_RESEND_MS)
+        : baseMs * timeoutFactor;
     const send = (): (() => void) => {
       if (request.type === "lock" || isRead(request)) this.#mayWait.add(request);
       const cancel = this.#options.link.send(key, request, timeoutMs, (response) => {

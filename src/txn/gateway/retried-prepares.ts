@@ -33,7 +33,7 @@ export class RetriedPrepares {
       const send = response.type === "unknown" ? this.#sends.find((each) => each.id === id) : undefined;
       if (send === undefined) return count(this.#tally, id, response);
       const call = new RetriedRequest(send, this.#ids, this.#backoff);
-      call.scheduleRetry(nowMs);
+      call.onResponse(id, response, nowMs);
       this.#calls.push({ first: id, call });
       return false;
     }

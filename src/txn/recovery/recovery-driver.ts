@@ -31,7 +31,7 @@ export interface RecoveryDriverOptions {
 }
 
 const TICK_MS = 50;
-/** Timeout of one request. The request is retried until it gets a response. */
+/** Timeout of a request's first attempt. The request is retried until it gets a response. */
 const TIMEOUT_MS = 1_000;
 
 export class RecoveryDriver {
@@ -91,8 +91,8 @@ export class RecoveryDriver {
       if (effect.type === "recovered") this.#recovered(effect.transaction, effect.decision);
       else if (effect.type === "prepared") void this.#foundPrepared(effect.prepared, effect.isCommitting);
       else {
-        const { id, key, request } = effect;
-        this.#link.send(key, request, TIMEOUT_MS, (response) => {
+        const { id, key, request, timeoutFactor = 1 } = effect;
+        this.#link.send(key, request, TIMEOUT_MS * timeoutFactor, (response) => {
           if (this.#isClosed) return;
           this.#runEffects(this.#queue.step({ type: "response", id, response, nowMs: this.#clock.monotonicMs() }));
         });

@@ -143,10 +143,13 @@ export class PreparedFinisher implements PreparedTransactions {
     const { link } = this.#options;
     const responses: FinalResponse[] = [];
     for (let open = ranges, failures = 1; !this.#closed.signal.aborted; failures++) {
+      // retried-request/growing-timeout
+      const leftMs = limit.untilMs - this.#options.clock.monotonicMs();
+      const timeoutMs = Math.max(REQUEST_MS, Math.min(REQUEST_MS * Math.min(failures, 8), leftMs));
       const parts = rangesByTablet(open, link.routing).map(async (part) => {
         const range = hullOf(part);
         const response = await new Promise<TabletResponse>((done) =>
-          link.send(range.from, request(range), REQUEST_MS, done),
+          link.send(range.from, request(range), timeoutMs, done),
         );
         if (response.type === "unknown" || response.type === "unavailable" || response.type === "wrong-tablet")
           return part;
