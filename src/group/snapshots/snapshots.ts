@@ -221,9 +221,11 @@ export class Snapshots<Result> {
     const { replica, applier, checkpoints, members, reads, proposer } = this.#port;
     const { core, ports, settings } = this.#driver;
     // If the installation fails, the applier stays paused: the partial state must not be changed, read or saved.
+    const wasComplete = applier.isComplete;
     applier.pause();
     await checkpoints.idle();
     if (snapshot.start.index <= core.commit) {
+      if (!wasComplete) return; // an entry or an installation has failed halfway
       this.#resumeApplying(); // entries have overtaken the snapshot, and the applied state must never regress
       reads.replaced();
       return;
