@@ -283,6 +283,7 @@ class Executor {
     const { attempt, output, runsAt } = command;
     const names = files.close();
     if (disk.failure !== undefined) throw disk.failure; // task-disk/write-errors
+    await this.#sides.pathsOf(command.sideFiles, { disk, heartbeat: undefined }); // side-files/same-bytes
     const storage = await this.#storages.at(output.type);
     for (const name of names) {
       const file = join(directory, name);

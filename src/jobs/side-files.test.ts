@@ -32,3 +32,14 @@ test("task-disk/reserve a side file leaves the reserve on the disk, and shows th
   expect(readFileSync(list, "utf8")).toBe("abc");
   expect(heartbeats).toBe(2);
 });
+
+test("side-files/same-bytes: a local side file is checked for every task", async () => {
+  const file = { path: "/lists/a", size: 3, version: "1" };
+  const now = { ...file };
+  const storage = { list: () => Promise.resolve([now]) } as unknown as JobStorage; // nothing else is used
+  const sides = new SideFiles({ at: () => Promise.resolve(storage) }, directory);
+  const copy = { disk: new TaskDisk(directory, 1), heartbeat: undefined };
+  expect(await sides.pathsOf({ list: { type: "local", file } }, copy)).toEqual({ list: file.path });
+  now.version = "2";
+  await expect(sides.pathsOf({ list: { type: "local", file } }, copy)).rejects.toThrow("changed");
+});

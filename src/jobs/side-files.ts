@@ -70,7 +70,7 @@ export class SideFiles {
   async #pathOf({ type, file }: SideFile, { disk, heartbeat }: SideCopy): Promise<string> {
     const id = `${type} ${file.path} ${file.version}`;
     const known = this.#paths.get(id);
-    if (known !== undefined) return known;
+    if (known !== undefined && type !== "local") return known;
     const storage = await this.#storages.at(type);
     let path = file.path;
     if (type === "local") {

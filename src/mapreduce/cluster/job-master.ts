@@ -104,6 +104,8 @@ export class JobMaster implements Executors {
   #stopped: string[] = [];
   #assigned: (readonly [string, RunningTask, TaskCommand])[] = [];
   #isFlushing = false;
+  /** One write at a time, or the retry of an executor's command could replace its next one. */
+  #writing = Promise.resolve();
   /** Why reports can no longer be collected, or commands written. */
   #failure: { readonly error: unknown } | undefined;
   #stage: { readonly run: StageRun; readonly index: number; readonly inputBytes: number } | undefined;
@@ -395,7 +397,7 @@ export class JobMaster implements Executors {
   /** A failure stops this master: it would wait forever for the tasks whose commands were lost. */
   async #flush(): Promise<void> {
     try {
-      await this.#writeCommands();
+      await (this.#writing = this.#writing.then(() => this.#writeCommands()));
     } catch (error) {
       if (!isReplaced(error) && !this.#stop.signal.aborted) this.#failure = { error };
       this.kill();

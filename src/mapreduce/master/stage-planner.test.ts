@@ -68,6 +68,7 @@ test("the planner ignores the response to a previous master's command", async ()
       listener.onJoined("old", "1", { task: "sample", attempt: "sample", revision: 0 });
       listener.onJoined("new", "2");
       listener.onReport("old", { type: "sampled", bounds: stale });
+      listener.onReport("old", { type: "failed", attempt: undefined, reason: "lost", isFinal: false, lost: undefined });
       listener.onReport("new", { type: "sampled", bounds: current });
     },
     send: () => undefined,

@@ -351,9 +351,11 @@ export async function callExecutor(
     },
     onReport: (executor, report) => {
       const isResponse = report.type === "sampled" || report.type === "aligned";
-      if (isResponse && executor !== chosen) return; // to a previous master's command, which may be a different one
+      const isRetriable = report.type === "failed" && command !== undefined && !report.isFinal;
+      // It concerns a previous master's command, which may be a different one.
+      if ((isResponse || isRetriable) && executor !== chosen) return;
       wait();
-      if (report.type === "failed" && (command === undefined || report.isFinal || executor !== chosen))
+      if (report.type === "failed" && !isRetriable)
         done.reject(new AlthingError(command === undefined ? "REQUEST_INVALID" : "JOB_FAILED", report.reason));
       else if (isResponse || report.type === "failed") done.resolve(report);
     },
