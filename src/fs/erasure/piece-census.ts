@@ -18,6 +18,7 @@ export async function takeCensus(
   nodes: Pick<ShardNodes, "pieces">,
   placement: Pick<ShardPlacement, "allNodes">,
   blobs: readonly BlobId[],
+  onSilent?: (node: NodeId) => void,
 ): Promise<readonly (readonly HeldPiece[])[]> {
   const held = blobs.map((): HeldPiece[] => []);
   const ask = async (node: NodeId): Promise<void> => {
@@ -29,6 +30,7 @@ export async function takeCensus(
       });
     } catch (error) {
       if (!(error instanceof AlthingError)) throw error;
+      onSilent?.(node);
     }
   };
   await Promise.all(placement.allNodes.map(ask));

@@ -1,5 +1,6 @@
 /** The decisions of node 1, whose view of the other nodes the test controls. `test/sim/erasure.test.ts` has whole nodes. */
 import { expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
 import { nodeId } from "../../base/ids.ts";
 import { fakeKernels } from "../../sim/testing/fake-ports.ts";
 import { BlobWorld } from "../../storage/blobs/testing/blob-world.ts";
@@ -20,15 +21,15 @@ async function nodeOne(disks: Disks, staying: readonly number[] = [1, 2, 3, 4]) 
   const own = (disks[1] ?? []).map((tag) => pieceId(blob, tag));
   for (const id of own) await world.put(id, 10);
   const owners = staying.slice(0, 3).map(nodeId);
-  const state = { disks, requests: [] as (readonly [node: number, tag: number])[] };
+  const state = { disks, silent: 0, requests: [] as (readonly [node: number, tag: number])[] };
   const repair = new HeldRepair({
     nodes: {
       self: nodeId(1),
       fetch: async (node, ids) => void state.requests.push(...ids.map((id) => [node, tagOfPiece(id)] as const)),
-      pieces: async (node) => ({
-        version: 1,
-        pieces: [(state.disks[node] ?? []).map((tag) => ({ tag, bytes: 10, state: "kept" }))],
-      }),
+      pieces: async (node) => {
+        if (node === state.silent) throw new AlthingError("UNREACHABLE", "Cannot call the node");
+        return { version: 1, pieces: [(state.disks[node] ?? []).map((tag) => ({ tag, bytes: 10, state: "kept" }))] };
+      },
     },
     placement: {
       ...{ version: 1, copiesNeeded: 2, allNodes: [1, 2, 3, 4].map(nodeId), shardZones: () => [] },
@@ -88,4 +89,12 @@ test("garbage that no backup holds is not repaired, and neither is a piece that 
   expect(await audit(3)).toHaveLength(2);
   await remove();
   expect([await audit(3), repair.backlog]).toEqual([[], 0]);
+});
+
+test("a node that restarts only delays the repair of a blob that needs its shard", async () => {
+  const { audit, state } = await nodeOne({ 1: [A], 3: [C] });
+  state.silent = 3;
+  expect(await audit(2)).toEqual([]);
+  state.silent = 0;
+  expect(await audit(2)).toEqual([[2, B]]);
 });

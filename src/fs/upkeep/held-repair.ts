@@ -96,13 +96,15 @@ export class HeldRepair {
 
   async #askOwners(ids: readonly BlobId[]): Promise<void> {
     const { nodes, placement } = this.#options;
-    const census = await takeCensus(nodes, placement, ids.map(blobOfPiece));
+    const silent = new Set<NodeId>();
+    const census = await takeCensus(nodes, placement, ids.map(blobOfPiece), (node) => silent.add(node));
+    const mayHaveMore = placement.eligible.some(({ id, isDead }) => !isDead && silent.has(id));
     const staying = this.#staying();
     const lacking = ids.flatMap((id, at) => {
       const held = census[at] ?? [];
       const kept = held.filter(({ node }) => staying.has(node));
       const wanted = isReadable(held) && !this.#isRedundant(blobOfPiece(id), kept) ? this.#lacking(id, held) : [];
-      if (wanted.length === 0) this.#pending.delete(blobIdText(id));
+      if (wanted.length === 0 && (isReadable(held) || !mayHaveMore)) this.#pending.delete(blobIdText(id));
       return wanted;
     });
     for (const [owner, some] of Map.groupBy(lacking, ({ node }) => node)) {

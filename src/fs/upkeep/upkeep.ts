@@ -7,8 +7,8 @@
  * blob-upkeep/audit-triggers. An audit runs after startup, and whenever its result could differ: the slot table has
  *     changed (a node has joined, left, died, was drained, or has another weight), a connection was lost (a node that
  *     restarts forgets which replicas others still need), a writer has started a new session or has requested an audit,
- *     the last audit found more garbage than it could record, a fetch was abandoned, or a day has passed. Audits take
- *     at most a twentieth of the time.
+ *     the last audit found more garbage than it could record, a fetch was abandoned or keeps failing, or a day has
+ *     passed. Audits take at most a twentieth of the time.
  * blob-upkeep/surplus. A surplus replica is deleted only when every owner has the blob, and confirms that under the
  *     same slot table. This node first marks the blob as one that it will not keep. So of all nodes that delete a
  *     replica, the one with the newest table relies on replicas that stay. While a slot has fewer owners than a blob
@@ -113,6 +113,8 @@ const READER_SHARE = 1 / 60;
 const AUDIT_EVERY_MS: number = 24 * 60 * 60_000;
 /** blob-upkeep/audit-triggers. */
 const REST_SHARE = 20;
+/** Blobs that are still missing after this many checks cause another audit. */
+const STUCK_CHECKS = 5;
 /** The number of blobs that are fetched concurrently after an audit. */
 const FETCHES = 4;
 
@@ -336,7 +338,10 @@ export class Upkeep {
     const isSecond = this.#needsSecondAudit && sinceMs >= checkMs; // blob-upkeep/second-audit
     const lastMs = this.#settled.atMs + checkMs;
     const isLast = this.#audited.atMs < lastMs && lastMs <= nowMs; // blob-upkeep/second-audit
-    const isOther = this.#audited.situation !== situation || isUnfinished || isSecond || isLast || this.#hasAbandoned;
+    // While a node is down, a fetch cannot tell that the file was deleted meanwhile.
+    const isStuck = this.#missing.size > 0 && sinceMs >= STUCK_CHECKS * checkMs;
+    const isOther =
+      this.#audited.situation !== situation || isUnfinished || isSecond || isLast || isStuck || this.#hasAbandoned;
     return isOther && sinceMs >= (this.#options.tuning?.restShare ?? REST_SHARE) * this.#audited.tookMs;
   }
 
