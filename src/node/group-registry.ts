@@ -146,6 +146,7 @@ export class GroupRegistry {
     try {
       await this.#save();
     } catch (error) {
+      if (this.#replicas.get(group) !== replica) throw error; // a later change has its own write
       if (before === undefined) this.#replicas.delete(group);
       else this.#replicas.set(group, before);
       throw error;
