@@ -6,7 +6,7 @@
  *
  * tablet-leader/commit-priority. After reads have overtaken a commit `OVERTAKEN_MAX` times, the leader rejects the
  *     requests of other transactions that raise the timestamp cache, until the next attempt arrives or `PRIORITY_MS`
- *     have passed.
+ *     have passed. That time doubles twice if the commit is overtaken again, because a retry may need longer to arrive.
  *
  * That covers all keys of the tablet, because keys share slots of the timestamp cache. A rejected request has done
  * nothing, and its gateway retries it. Safety does not depend on any of this.
@@ -21,7 +21,7 @@ const COUNTS_MAX = 1_024;
 export class CommitPriority {
   readonly #counts = new Map<TransactionId, number>();
   /** `untilMs` is set by the first request that is rejected. */
-  #granted: { readonly transaction: TransactionId; untilMs?: number } | undefined;
+  #granted: { readonly transaction: TransactionId; readonly forMs: number; untilMs?: number } | undefined;
 
   get isGranted(): boolean {
     return this.#granted !== undefined;
@@ -33,14 +33,15 @@ export class CommitPriority {
     const count = (this.#counts.get(transaction) ?? 0) + 1;
     if (count === 1 && this.#counts.size >= COUNTS_MAX) this.#counts.clear();
     this.#counts.set(transaction, count);
-    if (count >= OVERTAKEN_MAX) this.#granted ??= { transaction };
+    const forMs = PRIORITY_MS * 2 ** Math.min(count - OVERTAKEN_MAX, 2);
+    if (count >= OVERTAKEN_MAX) this.#granted ??= { transaction, forMs };
   }
 
   admits(request: TabletRequest, nowMs: number): boolean {
     const granted = this.#granted;
     if (granted === undefined || request.type === "watch" || request.type === "heartbeat") return true;
     const isOwn = "transaction" in request && request.transaction === granted.transaction;
-    if (isOwn || nowMs >= (granted.untilMs ??= nowMs + PRIORITY_MS)) {
+    if (isOwn || nowMs >= (granted.untilMs ??= nowMs + granted.forMs)) {
       this.#granted = undefined;
       return true;
     }

@@ -88,6 +88,16 @@ describe("tablet-leader/commit-priority: a commit that reads overtake", () => {
     expect(read()).toBe("values");
   });
 
+  test("succeeds although each retry needs longer than its first priority lasts", () => {
+    const { rig, read, attempt } = starve();
+    const slowly = (): string | undefined => {
+      read();
+      rig.nowMs += 1.5 * PRIORITY_MS;
+      return attempt();
+    };
+    expect([slowly(), slowly()]).toEqual(["write-too-old", "yes"]);
+  });
+
   test("delays reads only until it gives up, or its time is over", () => {
     const [aborted, silent] = [starve(), starve()];
     aborted.rig.send({ type: "unlock", transaction: aborted.transaction, keys: [utf8("a")] });
