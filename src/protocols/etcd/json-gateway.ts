@@ -297,10 +297,11 @@ class HttpUnary implements UnaryCall {
       this.#fail(statusOf(error)); // the client has disconnected, or the node is closing
       return;
     }
-    if (outcome.type === "fallback") return this.#convertInline(buffers, converted);
+    // Buffers that were transferred to the thread are empty here.
+    if (outcome.type === "fallback" && bytesOf(buffers) > 0) return this.#convertInline(buffers, converted);
     converted();
     if (outcome.type === "done") this.#send(outcome.response);
-    else this.#fail(statusOf(new EtcdError("READER_LOST", { cause: outcome.cause })));
+    else this.#fail(statusOf(new EtcdError("READER_LOST", outcome.type === "lost" ? { cause: outcome.cause } : {})));
   }
 
   #send(chunks: readonly Uint8Array[]): void {
