@@ -102,6 +102,8 @@ export class TabletReplicas<Service extends ReplicaService> {
   readonly #replicas = new Map<GroupId, { readonly replica: TabletReplica; readonly service: Service }>();
   /** Children of durable splits on this node that are not open yet. */
   readonly #children = new Set<GroupId>();
+  /** Destroyed replicas whose rows were found at startup. On a full disk they cannot be deleted immediately. */
+  readonly #leftovers = new Set<GroupId>();
   /** Replicas being destroyed. They are not opened again before they are deleted, whatever the directory says. */
   readonly #destroying = new Set<GroupId>();
   /** Those of them that are to be rebuilt. */
@@ -174,11 +176,24 @@ export class TabletReplicas<Service extends ReplicaService> {
     // After a crash between a durable split and the opening of the child, only the child's rows are here.
     const held = new Set(sharedEngine.tablets().map(({ tablet }) => tablet));
     for (const tablet of held) {
-      if (host.hasDestroyed(tablet)) await this.#newStore(tablet, EVERY_KEY).then((store) => store.destroy());
+      if (host.hasDestroyed(tablet)) this.#leftovers.add(tablet);
       else if (!host.has(tablet)) this.#children.add(tablet);
     }
+    await this.#deleteLeftovers();
     // replicas/never-empty: a replica without state waits until the directory says whether to bootstrap it here.
     for (const tablet of hosted) if (held.has(tablet)) await this.#open(tablet, { mayPostponeWake: true });
+  }
+
+  async #deleteLeftovers(): Promise<void> {
+    for (const tablet of this.#leftovers) {
+      try {
+        await (await this.#newStore(tablet, EVERY_KEY)).destroy();
+        this.#leftovers.delete(tablet);
+      } catch (error) {
+        if (!hasCode(error, "DISK_FULL")) throw error;
+        if (this.#isStarted) this.#task.wake(RETRY_MS);
+      }
+    }
   }
 
   /** `changed`: the tablets whose descriptors have changed. */
@@ -231,11 +246,14 @@ export class TabletReplicas<Service extends ReplicaService> {
   /** replicas/when-opened, replicas/when-destroyed. */
   async #reconcile(): Promise<void> {
     const { host, isMergedAway, map } = this.#options;
+    if (this.#leftovers.size > 0) await this.#deleteLeftovers();
     await this.#openChildren();
     const known = map();
     const unsettled = [...this.#unsettled];
     const isClosed = (tablet: GroupId): boolean => !host.isOpen(tablet) && !this.#replicas.has(tablet);
-    const declared = unsettled.filter(isClosed).flatMap((tablet) => known.descriptorOf(tablet) ?? []);
+    const declared = unsettled
+      .filter((tablet) => isClosed(tablet) && !this.#leftovers.has(tablet))
+      .flatMap((tablet) => known.descriptorOf(tablet) ?? this.#missedChild(tablet) ?? []);
     for (const descriptor of declared.sort((a, b) => compareBytes(a.range.from, b.range.from))) {
       const { tablet } = descriptor;
       if (isClosed(tablet)) await this.#attempt(tablet, () => this.#openDeclared(descriptor));
