@@ -205,4 +205,11 @@ describe("election/pause-is-not-silence: a node that was paused", () => {
     expect(isRecent(timing, { contactMs, nowMs: 1039 })).toBe(true);
     expect(isRecent(timing, { contactMs, nowMs: 1040 })).toBe(false);
   });
+
+  test("contactAfterPauseMs() leaves more time if the election timeout was raised for a slow link", () => {
+    const slow = { ...timing, electionMs: 1500 };
+    const contactMs = contactAfterPauseMs(slow, 5000);
+    expect(isRecent(slow, { contactMs, nowMs: 5299 })).toBe(true);
+    expect(isRecent(slow, { contactMs, nowMs: 5300 })).toBe(false);
+  });
 });

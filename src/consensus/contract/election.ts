@@ -147,10 +147,12 @@ export function wasPaused(timing: ElectionTiming, times: { readonly nowMs: numbe
 
 /**
  * election/pause-is-not-silence: a leader that was paused treats its peers as last active at this time or later. That
- * gives them two heartbeats to respond.
+ * gives them two heartbeats to respond, or a fifth of the election timeout, which covers a round trip on a slow link.
+ * Otherwise a quiescent leader would step down there whenever it wakes.
  */
 export function contactAfterPauseMs(timing: ElectionTiming, nowMs: number): number {
-  return nowMs - timing.electionMs - (timing.extensionMs?.() ?? 0) + timing.heartbeatMs * 2;
+  const graceMs = Math.max(timing.heartbeatMs * 2, timing.electionMs / 5);
+  return nowMs - timing.electionMs - (timing.extensionMs?.() ?? 0) + graceMs;
 }
 
 /** True if `contactMs` is less than an election timeout ago. Use negative infinity for "never". */
