@@ -4,7 +4,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import type { TabletWork } from "../tablet-protocol.ts";
 import { lockOf, TabletRig, writeOf } from "../testing/tablet-rig.ts";
-import { OVERTAKEN_MAX, PRIORITY_MS } from "./commit-priority.ts";
+import { OVERTAKEN_MAX, PRIORITY_MS, SLOW_MICROS } from "./commit-priority.ts";
 import { BULK_WRITES } from "./validation.ts";
 
 const keyAt = (i: number): string => `é${String(i).padStart(3, "0")}`;
@@ -63,7 +63,7 @@ test.each([1, 2, 3, 40])(
 );
 
 describe("tablet-leader/commit-priority: a commit that reads overtake", () => {
-  function starve() {
+  function starve(attempts = OVERTAKEN_MAX) {
     const rig = new TabletRig();
     const transaction = rig.begin();
     const locks = [lockOf("a", rig.locked(transaction, "a"))];
@@ -75,7 +75,7 @@ describe("tablet-leader/commit-priority: a commit that reads overtake", () => {
       rig.applyAll();
       return rig.response(id)?.type;
     };
-    for (let i = 0; i < OVERTAKEN_MAX; i++) expect(attempt()).toBe("write-too-old");
+    for (let i = 0; i < attempts; i++) expect(attempt()).toBe("write-too-old");
     return { rig, transaction, read, attempt };
   }
 
@@ -96,6 +96,14 @@ describe("tablet-leader/commit-priority: a commit that reads overtake", () => {
       return attempt();
     };
     expect([slowly(), slowly()]).toEqual(["write-too-old", "yes"]);
+  });
+
+  test("gets priority after two attempts if they are slow", () => {
+    const { rig, read, attempt } = starve(1);
+    for (let i = 0; i < SLOW_MICROS; i++) rig.now();
+    expect([attempt(), read()]).toEqual(["write-too-old", "unavailable"]);
+    rig.nowMs += 3 * PRIORITY_MS;
+    expect(attempt()).toBe("yes");
   });
 
   test("delays reads only until it gives up, or its time is over", () => {
