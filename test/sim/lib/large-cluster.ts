@@ -88,7 +88,7 @@ export function largeConfig(id: number, options: LargeClusterOptions): NodeConfi
   };
 }
 
-async function startNode(ports: Ports, config: NodeConfig, tuning: KeyspaceTuning = {}): Promise<LargeNode> {
+export async function startNode(ports: Ports, config: NodeConfig, tuning: KeyspaceTuning = {}): Promise<LargeNode> {
   const node = await AlthingNode.open(ports, memoryEngineOpener(ports), config, tuning);
   const { keyspace } = node;
   assert(keyspace !== undefined, "a node with a keyspace");
