@@ -98,3 +98,23 @@ test("blob-store/durable-put: a put survives the next start, wherever a crash ha
     expect(world.store.find(blob(1_000)), `cut at ${length}`).toBeDefined();
   }
 });
+
+test("a crash that cuts the file within a header leaves nothing that later looks like damage", async () => {
+  for (let bytes = 300; bytes < 460; bytes += 8) {
+    const world = new BlobWorld(kernels);
+    await world.open();
+    // The first put is a batch of its own. The header of the third may span two sectors.
+    await Promise.all([world.put(blob(1), 8), world.put(blob(2), bytes), world.put(blob(3), 8)]);
+    world.disk.killProcess();
+    const path = world.disk.names().find((name) => name.endsWith(".blobs")) ?? "";
+    world.disk.cut(path, Math.min(1_536, world.disk.content(path).length));
+    await world.open();
+    for (const counter of [4, 5]) await world.put(blob(counter), 8);
+    await world.store.close();
+    await world.open();
+    expect(
+      world.events.findLast(({ type }) => type === "blobs-recovered"),
+      `${bytes}`,
+    ).toMatchObject({ level: "debug" });
+  }
+});
