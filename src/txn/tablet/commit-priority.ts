@@ -8,12 +8,14 @@
  *     requests of other transactions that raise the timestamp cache, until the next attempt arrives or `PRIORITY_MS`
  *     have passed. A commit that has been overtaken for `SLOW_MICROS` gets priority earlier, or it would time out
  *     first. For such a commit, and for one that is overtaken again, the priority lasts four times as long.
+ *     The commits of older transactions are not rejected.
  *
  * That covers all keys of the tablet, because keys share slots of the timestamp cache. A rejected request has done
  * nothing, and its gateway retries it. Safety does not depend on any of this.
  */
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { CommitRequest, TabletRequest, TransactionId } from "../tablet-protocol.ts";
+import { compareAges } from "../transaction-id.ts";
 
 export const OVERTAKEN_MAX = 4;
 export const PRIORITY_MS = 500;
@@ -51,6 +53,8 @@ export class CommitPriority {
       this.#granted = undefined;
       return true;
     }
+    // Two commits with priority in different tablets would otherwise block each other until their time is over.
+    if ("work" in request && compareAges(request.transaction, granted.transaction) < 0) return true;
     const { type } = request;
     return !("work" in request || type === "read" || type === "scan" || type === "scan-ranges" || type === "compute");
   }

@@ -65,6 +65,7 @@ test.each([1, 2, 3, 40])(
 describe("tablet-leader/commit-priority: a commit that reads overtake", () => {
   function starve(attempts = OVERTAKEN_MAX) {
     const rig = new TabletRig();
+    const older = rig.begin();
     const transaction = rig.begin();
     const locks = [lockOf("a", rig.locked(transaction, "a"))];
     const read = (): string | undefined => rig.response(rig.read("a", rig.now()))?.type;
@@ -76,7 +77,7 @@ describe("tablet-leader/commit-priority: a commit that reads overtake", () => {
       return rig.response(id)?.type;
     };
     for (let i = 0; i < attempts; i++) expect(attempt()).toBe("write-too-old");
-    return { rig, transaction, read, attempt };
+    return { rig, older, transaction, read, attempt };
   }
 
   test("succeeds after a few attempts, and then reads are served again", () => {
@@ -104,6 +105,13 @@ describe("tablet-leader/commit-priority: a commit that reads overtake", () => {
     expect([attempt(), read()]).toEqual(["write-too-old", "unavailable"]);
     rig.nowMs += 3 * PRIORITY_MS;
     expect(attempt()).toBe("yes");
+  });
+
+  test("delays the commits of younger transactions only", () => {
+    const { rig, older } = starve();
+    const ids = [older, rig.begin()].map((each) => rig.commit(each, { writes: [writeOf("b", "new")] }, rig.now()));
+    rig.applyAll();
+    expect(ids.map((id) => rig.response(id)?.type)).toEqual(["yes", "unavailable"]);
   });
 
   test("delays reads only until it gives up, or its time is over", () => {
