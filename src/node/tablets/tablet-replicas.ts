@@ -264,6 +264,8 @@ export class TabletReplicas<Service extends ReplicaService> {
         // A replica that has lost its state, and whose tablet was merged meanwhile, is never opened. Its records would
         // keep the node's log from being trimmed.
         if (host.has(tablet) && isMergedAway(tablet)) await this.#attempt(tablet, () => host.destroy(tablet));
+        // It may be a missed child, once the parent has caught up.
+        else if (host.has(tablet) && known.parentOf(tablet) !== undefined) this.#task.wake(RETRY_MS);
       } else if (this.#destroying.has(tablet) || this.#isObsolete(replica, known)) {
         await this.#attempt(tablet, () => this.#destroy(tablet));
       }
