@@ -65,11 +65,15 @@ interface Sample {
   readonly below: number;
 }
 
-/** Reads all entries of `view`. Of the segments it reads only the indexes. Returns the size of the entries too. */
+/**
+ * Reads all entries of `view`. Of the segments it reads only the indexes. Returns the size of the entries too.
+ * Gives up, without a split key, when that exceeds `entryBytesMax`.
+ */
 export async function measureOf(
   view: ContentView,
   manifest: Manifest,
   pause: Pause,
+  entryBytesMax: number,
 ): Promise<Measure & { readonly entryBytes: number }> {
   let samples: Sample[] = [];
   let [bytes, spacing, inBatch, pausedAt] = [0, 0, 0, 0];
@@ -87,6 +91,7 @@ export async function measureOf(
       }
     }
     bytes += versionBytes(row.key, row.stored);
+    if (bytes > entryBytesMax) return { bytes, splitKey: undefined, entryBytes: bytes };
     if (++inBatch < BATCH_ROWS && bytes - pausedAt < BATCH_BYTES) continue;
     [inBatch, pausedAt] = [0, bytes];
     await pause();

@@ -695,6 +695,26 @@ describe("TabletStore.gcStep()", () => {
     while (await store.gcStep());
     expect(store.sizeBytes).toBe((await store.measure()).bytes);
   });
+
+  test("corrects the sizes that a split has guessed, so that emptied tablets can be merged", async () => {
+    const { open } = memory();
+    const left = open();
+    const keys = Array.from({ length: 50 }, (_, i) => `z${i}`);
+    for (const key of keys) put(left, key, 1, "v".repeat(100_000));
+    await left.measure();
+    left.split({ tablet: groupId(2), at: k("m"), meta, side: () => "both", isKnown: false, onDurable: () => {} });
+    await left.durable.checkpoint(meta);
+    const right = open(2);
+    for (const store of [left, right]) while (await store.gcStep());
+    expect(left.sizeBytes).toBe(0);
+    expect(right.sizeBytes).toBeLessThan(3_000_000); // a tablet that is large either way is not read completely
+
+    for (const key of keys.slice(20)) put(right, key, 2);
+    right.raiseHorizon(at(3));
+    await right.durable.checkpoint(meta);
+    while (await right.gcStep());
+    expect(right.sizeBytes).toBeGreaterThan(2_000_000);
+  });
 });
 
 describe("TabletStore.measure()", () => {

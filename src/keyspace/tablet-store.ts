@@ -103,6 +103,9 @@ interface SlicedWrite {
   readonly release: () => void;
 }
 
+/** Up to this size, an error of the estimate decides whether a tablet is merged. */
+const SMALL_BYTES = 1024 * 1024;
+
 export class TabletStore implements MergeableTablet {
   readonly tablet: GroupId;
   readonly #engine: SharedEngine;
@@ -127,6 +130,11 @@ export class TabletStore implements MergeableTablet {
   #to: string | undefined;
   /** Without the segments. */
   #sizeBytes: number;
+  /**
+   * A split halves the size wherever the keys are, and the error remains when they are deleted. So GC checks whether
+   * the tablet has become small when `#sizeBytes` is below this. 0: it was measured since it was opened or split.
+   */
+  #checkBelowBytes = Number.POSITIVE_INFINITY;
   /** Of overlapping measurements, only the last corrects the size. */
   #measurements = 0;
   /** The last checkpoint; `spans` undefined: there is none. */
@@ -606,6 +614,7 @@ export class TabletStore implements MergeableTablet {
       manifest: clippedManifest(this.#manifests.live, range),
     });
     this.#sizeBytes = half;
+    this.#checkBelowBytes = Number.POSITIVE_INFINITY;
     this.#gc.restart(); // a write of the current step precedes all writes of the child
     this.#splits.push(pending);
     if (pending.onDurable !== undefined) this.#pendingChildren.add(tablet);
@@ -672,6 +681,8 @@ export class TabletStore implements MergeableTablet {
     const { committed } = this.#compaction.saved?.manifest ?? EMPTY_MANIFEST;
     const { removedBytes, hasMore } = await this.#gc.step(this.#pieces.all, this.#saved.horizon, committed);
     this.#sizeBytes = Math.max(0, this.#sizeBytes - removedBytes);
+    if (!hasMore && this.#phase === "ready" && this.#sizeBytes < this.#checkBelowBytes)
+      await this.#measure(EMPTY_MANIFEST, this.#sizeBytes > SMALL_BYTES ? SMALL_BYTES : Number.POSITIVE_INFINITY);
     return hasMore && this.#phase === "ready";
   }
 
@@ -691,16 +702,22 @@ export class TabletStore implements MergeableTablet {
   }
 
   /** Measures the content and finds its middle key. Corrects `sizeBytes`. */
-  async measure(): Promise<Measure> {
+  measure(): Promise<Measure> {
+    return this.#measure(this.#visibleManifest, Number.POSITIVE_INFINITY);
+  }
+
+  async #measure(manifest: Manifest, entryBytesMax: number): Promise<Measure> {
     const { view, close } = this.#freeze(EMPTY_MANIFEST, TIMESTAMP_ZERO); // garbage counts until it is removed
     // The view omits the time-sliced write in progress.
     const before = this.#before === undefined ? this.#sizeBytes : undefined;
     const [generation, measurement] = [this.#manifests.generation, ++this.#measurements];
     try {
-      const { entryBytes, ...measure } = await measureOf(view, this.#visibleManifest, this.#pause);
+      const { entryBytes, ...measure } = await measureOf(view, manifest, this.#pause, entryBytesMax);
       const isCurrent = this.#manifests.generation === generation && this.#measurements === measurement;
-      if (before !== undefined && this.#phase === "ready" && isCurrent)
-        this.#sizeBytes = Math.max(0, entryBytes + this.#sizeBytes - before);
+      if (before === undefined || this.#phase !== "ready" || !isCurrent) return measure;
+      const isComplete = entryBytes <= entryBytesMax;
+      if (isComplete) this.#sizeBytes = Math.max(0, entryBytes + this.#sizeBytes - before);
+      this.#checkBelowBytes = isComplete ? 0 : before;
       return measure;
     } finally {
       close();
