@@ -106,6 +106,9 @@ export function aclOf(object: Owned): Acl {
   return object.acl ?? (kind === undefined ? [] : defaultAcl(kind, object.owner));
 }
 
+export const publicHas = (object: Owned, privilege: Privilege): boolean =>
+  aclOf(object).some(({ grantee, privileges }) => grantee === PUBLIC && privileges.includes(privilege));
+
 /** Sets of privileges are strings of letters, in the order of `privilegeNames`. */
 const those = (test: (letter: string) => boolean): string => ALL_PRIVILEGES.split("").filter(test).join("");
 export const union = (a: string, b: string): string => those((one) => a.includes(one) || b.includes(one));

@@ -11,7 +11,8 @@
  */
 
 import type { Node, SelectStmt, SubLink } from "@pgsql/types";
-import type { Authority } from "../../catalog/authority.ts";
+import { publicHas } from "../../catalog/acl.ts";
+import { type Authority, permissionDenied } from "../../catalog/authority.ts";
 import { builtins } from "../../catalog/builtin-names.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { Oid, Table, View } from "../../catalog/relation.ts";
@@ -177,6 +178,17 @@ export class Binding {
   /** For the schema of a qualified name of a function or type. Fails with 42501. */
   requireUsage(schema: string | undefined): void {
     if (schema !== undefined && !this.isStored) this.context.authority?.requireUsage(this.catalog, schema);
+  }
+
+  /**
+   * routines/inlining-usage. For the schema of a function or type that a name has resolved to. Fails with 42501, which
+   * makes the binder fall back to a call. Without an authority, any role may evaluate the expression.
+   */
+  requireInlinedUsage(name: string | undefined): void {
+    const schema =
+      name === undefined || this.isStored || this.inlining.length === 0 ? undefined : this.catalog.schema(name);
+    if (schema === undefined) return;
+    if (!(this.context.authority?.has(schema, "U") ?? publicHas(schema, "U"))) throw permissionDenied(schema);
   }
 
   /** Binds with the privileges and policies of another role. */

@@ -229,6 +229,7 @@ function findRoutine(
     const type = args.length === 1 ? findType(binding, names.length > 1 ? names.at(-2) : undefined, name) : undefined;
     const expression = type && first && coerce(binding, first, type, { context: "explicit" });
     if (type === undefined || expression === undefined) throw found.error;
+    binding.requireInlinedUsage(type.schema);
     binding.context.onObject?.(type.oid, binding.text);
     return { type: "cast", expression };
   });

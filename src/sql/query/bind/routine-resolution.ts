@@ -154,6 +154,7 @@ function declaredNames(binding: Binding, match: Match, args: readonly Expression
 function arranged(binding: Binding, match: Match, args: readonly Expression[]): ResolvedRoutine {
   const { routine, positions, isSpread } = match;
   const { types } = binding.catalog;
+  binding.requireInlinedUsage(binding.catalog.schemaOf(routine.schema)?.name);
   (binding.context.authority ?? binding.context.routineAuthority)?.require(routine, "X", routine.routineKind);
   binding.context.onObject?.(routine.oid, binding.text);
   binding.resolvesNames = true; // the routine may have been replaced, also if the statement reads no table

@@ -21,6 +21,7 @@ export function typeOf(
   if (base === undefined && isUnsupported(binding, parts.at(-2), name))
     throw binding.error("0A000", `type ${name} is not supported`, location);
   if (base === undefined) throw binding.error("42704", `type "${parts.join(".")}" does not exist`, location);
+  binding.requireInlinedUsage(base.schema);
   binding.context.onObject?.(base.oid, binding.text);
   binding.usesCatalogType ||= base.schema !== "pg_catalog" || base.name.startsWith("reg");
   const modifiers = typmods.map((typmod) => {
