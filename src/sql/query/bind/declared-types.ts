@@ -25,6 +25,7 @@ export interface ValueType {
 /** The type of the rows of a table, view or composite type. */
 function rowTypeOf(binding: Binding, names: readonly string[]): SqlType {
   const [name = "", schema] = names.toReversed();
+  binding.requireUsage(schema);
   const type = findType(binding, schema, name);
   if (type?.kind === "composite") return type;
   throw new SqlError("42P01", `relation "${names.join(".")}" does not exist`);
@@ -55,9 +56,10 @@ export function variableTypes(
       return { type: call.parameterTypes[declared.index] ?? call.resultType, typmod: -1 };
     if (declared.type === "name") {
       try {
-        return binding.within(TYPE_PREFIX + declared.text, binding.searchPath, () =>
-          typeOf(binding, parseTypeName(declared.text)),
-        );
+        return binding.within(TYPE_PREFIX + declared.text, binding.searchPath, () => {
+          binding.isStored = false; // the names in a body are checked for each role that runs it
+          return typeOf(binding, parseTypeName(declared.text));
+        });
       } catch (error) {
         throw shifted(error, positionAt(call.source, declared.offset) - 1 - TYPE_PREFIX.length);
       }
