@@ -89,7 +89,9 @@ export function convert(
 function cast(execution: SessionExecution, value: SqlValue, from: SqlType, to: ValueType): MaybePromise<SqlValue> {
   const { catalog, owner, block } = execution;
   const known = conversions.get(catalog) ?? new Map<string, Conversion>();
-  const key = `${from.oid} ${to.type.oid} ${to.typmod}`;
+  // authority/in-plan-key: the checks of a domain, also of one in an array or a row, can call functions.
+  const role = to.type.schema === "pg_catalog" ? "" : owner.roles.authority.key;
+  const key = `${from.oid} ${to.type.oid} ${to.typmod} ${role}`;
   const [{ values }, { startedAt }] = [owner.settings, block];
   const { onlyFor, compute: cached } = known.get(key) ?? {};
   let compute =
@@ -97,7 +99,7 @@ function cast(execution: SessionExecution, value: SqlValue, from: SqlType, to: V
   if (compute === undefined) {
     // The session creates every execution with a version.
     const context = owner.runner.setup.context(block, catalog as Parameters<typeof owner.runner.setup.context>[1], []);
-    const binding = new Binding({ ...context, authority: undefined }, "", binders);
+    const binding = new Binding(context, "", binders);
     const variable = binding.variable("value", from);
     const { layout, prepare } = expressionPlanner(binding, [variable]);
     const e = variableOf(variable);

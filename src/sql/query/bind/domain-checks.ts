@@ -53,7 +53,12 @@ function violation(binding: Binding, { domain }: Domain, check: StoredExpression
   scope.tables = [{ name: undefined, columns: [{ name: "value", expression }], hasPlainColumns: true }];
   scope.clause = "check constraints";
   const negated: Node = { BoolExpr: { boolop: "NOT_EXPR", args: [node] } };
-  return binding.within(text, check.searchPath, () => binding.binders.expression(binding, scope, negated));
+  try {
+    return binding.within(text, check.searchPath, () => binding.binders.expression(binding, scope, negated));
+  } catch (error) {
+    if (!(error instanceof SqlError)) throw error;
+    throw new SqlError(error.sqlState, error.message, { ...error.fields, position: undefined }); // of the stored text
+  }
 }
 
 /** Returns `value` unless `isViolated` is true. */
