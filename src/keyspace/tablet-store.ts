@@ -681,8 +681,10 @@ export class TabletStore implements MergeableTablet {
     const { committed } = this.#compaction.saved?.manifest ?? EMPTY_MANIFEST;
     const { removedBytes, hasMore } = await this.#gc.step(this.#pieces.all, this.#saved.horizon, committed);
     this.#sizeBytes = Math.max(0, this.#sizeBytes - removedBytes);
-    if (!hasMore && this.#phase === "ready" && this.#sizeBytes < this.#checkBelowBytes)
+    if (!hasMore && this.#phase === "ready" && this.#sizeBytes < this.#checkBelowBytes) {
+      this.#checkBelowBytes = this.#sizeBytes; // a measurement that fails is not repeated in every round
       await this.#measure(EMPTY_MANIFEST, this.#sizeBytes > SMALL_BYTES ? SMALL_BYTES : Number.POSITIVE_INFINITY);
+    }
     return hasMore && this.#phase === "ready";
   }
 
