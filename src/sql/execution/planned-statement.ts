@@ -66,6 +66,7 @@ export function planStatement(
     database,
     given.authority?.key ?? JSON.stringify(user),
     given.routineAuthority?.key,
+    given.usageAuthority?.key,
     JSON.stringify(searchPath),
     parameterTypes.join(","),
   ].join("\u0000");

@@ -49,6 +49,8 @@ export interface PlanContext {
   readonly hasStoredParameters?: boolean;
   /** For a statement without `authority`: the role that needs EXECUTE on the functions that it calls. */
   readonly routineAuthority?: Authority | undefined;
+  /** Without `authority`: the role that evaluates the plan, for routines/inlining-usage. */
+  readonly usageAuthority?: Authority | undefined;
   /** The `RoutineVariables` of `bind/binding.ts`, for a statement of a routine. */
   readonly variables?: object | undefined;
   /** Functions that need the session, such as nextval and set_config. */
@@ -328,3 +330,10 @@ export interface ConflictUpdate {
   readonly assigned: readonly Assigned[];
   readonly evaluate: (row: SqlRow, execution: Execution) => SqlRow | undefined | Promise<SqlRow | undefined>;
 }
+
+/** For DDL and referential actions, which need no privileges on what they read and write. */
+export const withoutPrivileges = (context: PlanContext): PlanContext => ({
+  ...context,
+  authority: undefined,
+  usageAuthority: context.authority,
+});

@@ -86,6 +86,15 @@ describe("CREATE INDEX CONCURRENTLY", () => {
     for (const table of ["small", "large"]) expect(await a.run(`${sql} on ${table} (f(n))`)).toEqual(["CREATE INDEX"]);
   });
 
+  test("REINDEX finds the functions that writers find, whatever the search path", async () => {
+    const { a } = await setUp({ backfillBatchRows: 2 });
+    await a.run(`create schema app; set search_path = app; create table t (n int);
+      create function g(n int) returns int immutable language sql as 'select n + 1';
+      create function f(n int) returns int immutable language sql as 'select g(n)';
+      create index i on t (f(n)); reset search_path; insert into app.t select generate_series(1, 5)`);
+    expect(await a.run("reindex index app.i")).toEqual(["REINDEX"]);
+  });
+
   test("leaves an invalid index after a timeout, which REINDEX completes", async () => {
     const { a } = await setUp({ backfillBatchRows: 2 });
     await a.run(`create table t (n int); insert into t values (1), (2), (0), (3); set statement_timeout = '5s';

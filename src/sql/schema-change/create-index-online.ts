@@ -27,7 +27,7 @@ import { hasEntries } from "../catalog/relation.ts";
 import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes.ts";
 import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
-import type { PlanContext } from "../query/query-plan.ts";
+import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { newestChunks } from "../storage/large-values.ts";
 import { tableRange } from "../storage/row-keys.ts";
@@ -71,7 +71,7 @@ async function fillOnline(session: SessionContext, statement: ParsedStatement, i
     while (position !== undefined) {
       const from: BackfillPosition = position;
       position = await runner.runDmlSeparately((execution, context) =>
-        fill(index, from, backfillBatchRows, execution, { ...context, authority: undefined }),
+        fill(index, from, backfillBatchRows, execution, withoutPrivileges(context)),
       );
       session.check();
     }

@@ -21,7 +21,7 @@ import type { ConstraintChecks } from "../execution/constraint-checks.ts";
 import { sendNotice } from "../execution/notices.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import type { StatementSetup } from "../execution/statement-setup.ts";
-import type { PlanContext } from "../query/query-plan.ts";
+import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
 import { StoredRows } from "../schema-change/stored-rows.ts";
 import { NewSequences } from "../services/sequence-values.ts";
 import { readOnly } from "../sql-error.ts";
@@ -166,7 +166,7 @@ async function attemptDdl<T>(
       return change.catalog;
     },
   };
-  const context = (): PlanContext => ({ ...setup.context(block, change.catalog, []), authority: undefined });
+  const context = (): PlanContext => withoutPrivileges(setup.context(block, change.catalog, []));
   const rows = new StoredRows({
     context,
     execution,

@@ -51,7 +51,7 @@ import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
-import { type PlanContext, RowChanged } from "../query/query-plan.ts";
+import { type PlanContext, RowChanged, withoutPrivileges } from "../query/query-plan.ts";
 import { RoutineRunner } from "../routines/routine-runner.ts";
 import { addsOnlyChecks, alterTableOnline, type Definition } from "../schema-change/alter-table-online.ts";
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
@@ -575,8 +575,7 @@ export class StatementRunner implements StatementServices {
     try {
       for (;;) {
         const context = {
-          ...this.setup.context(block, catalog, types),
-          authority: undefined,
+          ...withoutPrivileges(this.setup.context(block, catalog, types)),
           routineAuthority: "UpdateStmt" in statement.node ? this.session.roles.authority : undefined,
           hasStoredParameters: true,
         };

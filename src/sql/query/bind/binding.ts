@@ -188,7 +188,8 @@ export class Binding {
     const schema =
       name === undefined || this.isStored || this.inlining.length === 0 ? undefined : this.catalog.schema(name);
     if (schema === undefined) return;
-    if (!(this.context.authority?.has(schema, "U") ?? publicHas(schema, "U"))) throw permissionDenied(schema);
+    const authority = this.context.authority ?? this.context.usageAuthority;
+    if (!(authority?.has(schema, "U") ?? publicHas(schema, "U"))) throw permissionDenied(schema);
   }
 
   /** Binds with the privileges and policies of another role. */
