@@ -181,8 +181,8 @@ export class Binding {
   }
 
   /**
-   * routines/inlining-usage. For the schema of a function or type that a name has resolved to. Fails with 42501, which
-   * makes the binder fall back to a call. Without an authority, any role may evaluate the expression.
+   * For the schema of a function or type that a name has resolved to (routines/inlining-usage). Fails with 42501, which
+   * makes the binder fall back to a call. Without any authority, any role may evaluate the expression.
    */
   requireInlinedUsage(name: string | undefined): void {
     const schema =

@@ -6,7 +6,8 @@
  * routines/inlining-invisible. Inlining changes neither the result nor how often a volatile argument is evaluated.
  * routines/inlining-usage. The names in a quoted body are not checked when it is stored, so it is inlined only if the
  *     role has USAGE on their schemas. Otherwise the default `f()`, with the body `select hidden.g()`, would run `g` in
- *     ALTER TABLE, which binds without privileges. So would `select g()` in a view whose stored search path has `hidden`.
+ *     ALTER TABLE, which binds without privileges. So would `select g()` in a view whose stored search path has
+ *     `hidden`.
  */
 import type { Node } from "@pgsql/types";
 import { isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE } from "../../catalog/routine.ts";
