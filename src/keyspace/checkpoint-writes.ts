@@ -70,9 +70,8 @@ export async function checkpointWrites(
     const { key } = versions.current;
     const before = isEmpty ? undefined : stored.newest(key);
     const isRemoved = isDeletion(versions.current.stored) && noteDeletion(batch, versions.current, before, port);
-    if (!isRemoved) writeVersions(writes, versions.current, before, keys);
-    for (let entry = isRemoved ? versions.current : undefined; entry !== undefined; entry = entry.older)
-      batch.removedBytes += versionBytes(key, withoutTimestamp(entry.stored));
+    if (isRemoved) batch.removedBytes += chainBytes(versions.current);
+    else writeVersions(writes, versions.current, before, keys);
     if (++count % BATCH === 0) await pause();
   }
   for (const space of ["intent", "record", "rejection"] as const) {
@@ -85,6 +84,13 @@ export async function checkpointWrites(
     }
   }
   for (const write of memtable.extras) writes.push(write);
+}
+
+function chainBytes(newest: VersionEntry): number {
+  let bytes = 0;
+  for (let entry: VersionEntry | undefined = newest; entry !== undefined; entry = entry.older)
+    bytes += versionBytes(entry.key, withoutTimestamp(entry.stored));
+  return bytes;
 }
 
 /** Returns true if no read can see the key any more, and the batch removes all its versions from the engine. */

@@ -26,7 +26,7 @@ import type { ProvisionalRun } from "./runs/provisional-run.ts";
 import { SegmentSink } from "./runs/segment-sink.ts";
 import type { SharedEngine } from "./shared-engine.ts";
 import type { TabletKeys } from "./stored-keys.ts";
-import { isOlderDeletion, olderVersionOf } from "./stored-version.ts";
+import { isOlderDeletion, olderVersionOf, versionBytes } from "./stored-version.ts";
 import type { StateRow, TabletSink } from "./tablet-stream.ts";
 import type { VersionRow } from "./tablet-view.ts";
 
@@ -113,7 +113,7 @@ export class SnapshotInstallation implements TabletSink {
 
   #entry({ key, timestamp, stored }: VersionRow, isNewest: boolean): void {
     if (timestamp > this.newest) this.newest = timestamp;
-    this.bytes += key.length + TIMESTAMP_BYTES + stored.length;
+    this.bytes += versionBytes(key, stored);
     if (!isNewest || isOlderDeletion(stored)) this.#put(this.#keys.older(key, timestamp), stored);
     if (!isNewest) return;
     const value = new Uint8Array(TIMESTAMP_BYTES + stored.length);

@@ -8,6 +8,7 @@
  *     attempts are the same request.
  * retried-request/growing-timeout. Each `unknown` doubles the timeout of the next attempt, up to eight times the first.
  *     Otherwise a request that always takes longer, on a slow disk or link, would be retried forever.
+ *     The gateway does not apply this to a lock request that may wait.
  */
 
 import { backoffMs } from "../base/backoff.ts";

@@ -370,7 +370,8 @@ export class TabletController {
     const last = this.#unsplittable;
     if (last !== undefined && atMs - last.atMs < UNSPLITTABLE_MS && bytes < 1.5 * last.bytes) return undefined;
     const measured = await replica.store.measure();
-    const splitKey = 2 * measured.bytes > limits.splitBytes ? measured.splitKey : undefined; // `bytes` is an estimate
+    // A tablet that has at most half of `splitBytes` after all is not split.
+    const splitKey = 2 * measured.bytes > limits.splitBytes ? measured.splitKey : undefined;
     this.#unsplittable = splitKey === undefined ? { atMs, bytes } : undefined;
     return splitKey;
   }

@@ -143,7 +143,7 @@ export class PreparedFinisher implements PreparedTransactions {
     const { link } = this.#options;
     const responses: FinalResponse[] = [];
     for (let open = ranges, failures = 1; !this.#closed.signal.aborted; failures++) {
-      // retried-request/growing-timeout
+      // The timeout grows with each attempt, but not beyond the time that the call has left.
       const leftMs = limit.untilMs - this.#options.clock.monotonicMs();
       const timeoutMs = Math.max(REQUEST_MS, Math.min(REQUEST_MS * Math.min(failures, 8), leftMs));
       const parts = rangesByTablet(open, link.routing).map(async (part) => {

@@ -182,7 +182,7 @@ export class Binding {
 
   /**
    * For the schema of a function or type that a name has resolved to (routines/inlining-usage). Fails with 42501, which
-   * makes the binder fall back to a call. Without any authority, any role may evaluate the expression.
+   * makes the binder fall back to a call. Without any authority, PUBLIC must have USAGE.
    */
   requireInlinedUsage(name: string | undefined): void {
     const schema =

@@ -95,6 +95,7 @@ function matching(value: SqlValue, fields: readonly CompositeField[]): SqlValue 
   const { typeOids } = value;
   const at = fields.findIndex(({ type }, i) => type.oid !== typeOids[i]);
   if (at < 0 && typeOids.length === fields.length) {
+    if (fields.every(({ typmod }) => typmod < 0)) return value;
     const fitted = fields.map(({ type, typmod }, i) => {
       const field = value.fields[i] ?? null;
       return field === null || typmod < 0 ? field : type.coerce(field, typmod, false);
