@@ -52,6 +52,7 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
   const before = ddl.change.catalog.relation(plain, [schema.name]);
   if (before !== undefined || ddl.isTaken(schema, plain)) {
     if (replace !== true) throw ddl.error("42P07", `relation "${plain}" already exists`);
+    if (before !== undefined) ddl.authority.requireOwner(before);
     if (before?.kind !== "view") throw ddl.error("42809", `"${plain}" is not a view`);
     checkColumns(ddl, before, columns);
   }

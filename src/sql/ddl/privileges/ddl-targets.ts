@@ -63,10 +63,8 @@ const rules: Rules = {
   RenameStmt: (ddl, statement) =>
     statement.renameType === "OBJECT_ROLE" || ownsNamed(ddl, statement.renameType, statement),
   TruncateStmt: ownChecks,
-  ViewStmt(ddl, { view, replace }) {
-    const schemaname = view?.schemaname ?? ddl.schemaOfRelation(view).name;
-    return replace === true && ownsRelation(ddl, { ...view, schemaname });
-  },
+  // Only `createView` knows which view it replaces, because the query decides whether the view is temporary.
+  ViewStmt: (_, { replace }) => replace === true,
 };
 
 /** Fails with 42501. Returns false if `ddl-checks.ts` has to check the ownership of whatever the statement changes. */
