@@ -20,7 +20,7 @@ const missing = (names: readonly string[]): SqlError =>
   new SqlError("42704", `collation "${names.join(".")}" for encoding "UTF8" does not exist`);
 
 function copied(ddl: DdlContext, names: readonly string[]): Definition {
-  const id = findCollation(ddl.change.catalog, names, ddl.path);
+  const id = findCollation(ddl.change.catalog, names, ddl.pathFor(names.at(-2)));
   const object = typeof id === "number" ? ddl.change.catalog.objectOf(id) : undefined;
   if (object?.kind === "collation") return { provider: object.provider, locale: object.locale };
   if (typeof id !== "string") throw missing(names);
@@ -99,7 +99,7 @@ export const collationKind: ObjectKind<UserCollation> & NamedKind<UserCollation>
   dependencies: ({ schema }) => [{ oid: schema }],
   find(ddl, node, { isOptional }) {
     const names = namesIn(node);
-    const id = findCollation(ddl.change.catalog, names, ddl.path);
+    const id = findCollation(ddl.change.catalog, names, ddl.pathFor(names.at(-2)));
     if (typeof id === "string") throw new SqlError("42501", `must be owner of collation ${id}`);
     const found = ddl.change.catalog.objectOf(id ?? 0);
     if (found?.kind === "collation") return found;

@@ -278,19 +278,22 @@ export class DdlContext {
 
   find(name: RangeVar | undefined): Table | View | Sequence | undefined {
     this.checkDatabase(name);
-    return this.change.catalog.relation(name?.relname ?? "", this.#pathOf(name));
+    return this.change.catalog.relation(name?.relname ?? "", this.pathFor(name?.schemaname));
   }
 
   findIndex(name: RangeVar | undefined): TableIndex | undefined {
-    return this.change.catalog.index(name?.relname ?? "", this.#pathOf(name));
+    return this.change.catalog.index(name?.relname ?? "", this.pathFor(name?.schemaname));
   }
 
   findType(name: RangeVar | undefined): UserType | undefined {
-    return this.change.catalog.userType(name?.relname ?? "", this.#pathOf(name));
+    return this.change.catalog.userType(name?.relname ?? "", this.pathFor(name?.schemaname));
   }
 
-  #pathOf(name: RangeVar | undefined): readonly string[] {
-    return name?.schemaname === undefined ? this.path : [name.schemaname];
+  /** The schemas in which to look up a name of the statement. Fails with 42501 without USAGE on its qualifier. */
+  pathFor(qualifier: string | undefined): readonly string[] {
+    if (qualifier === undefined) return this.path; // has only schemas with USAGE
+    this.authority.requireUsage(this.change.catalog, qualifier);
+    return [qualifier];
   }
 
   /** 42P01 if it does not exist, 42809 if it is something else. */

@@ -11,7 +11,9 @@ import type { NamedKind, ObjectKind } from "./object-kind.ts";
 
 /** Returns the error if the type is missing. */
 export function findDomain(ddl: DdlContext, names: readonly string[], isQuoted = false): Domain | SqlError {
-  const type = findType(ddl.binding(), names.at(-2), names.at(-1) ?? "");
+  const [name = "", schema] = names.toReversed();
+  if (schema !== undefined) ddl.authority.requireUsage(ddl.change.catalog, schema);
+  const type = findType(ddl.binding(), schema, name);
   if (type === undefined) return new SqlError("42704", `type "${names.join(".")}" does not exist`);
   const found = ddl.change.catalog.objectOf(type.oid);
   if (isDomain(found)) return found;

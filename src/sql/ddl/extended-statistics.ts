@@ -91,7 +91,7 @@ function columnsOf(ddl: DdlContext, table: Table, elements: readonly Node[] | un
 
 function find(ddl: DdlContext, names: readonly string[]): ExtendedStatistics | SqlError {
   const [name = "", schema] = names.toReversed();
-  for (const candidate of schema === undefined ? ddl.path : [schema]) {
+  for (const candidate of ddl.pathFor(schema)) {
     const found = named(ddl, ddl.change.catalog.schema(candidate)?.oid, name);
     if (found === undefined) continue;
     if (!ddl.authority.owns(found)) throw new SqlError("42501", `must be owner of statistics object ${name}`);

@@ -13,7 +13,7 @@ export const nounOf = (kind: Kind): string => `text ${kind.replace("-", " ")}`;
 function find(ddl: DdlContext, kind: Kind, names: readonly string[]): SearchObject | SqlError {
   const [name = "", schema] = names.toReversed();
   return (
-    findSearchObject(ddl.change.catalog, kind, { name, schema }, ddl.path) ??
+    findSearchObject(ddl.change.catalog, kind, { name, schema }, ddl.pathFor(schema)) ??
     new SqlError("42704", `${nounOf(kind)} "${names.join(".")}" does not exist`)
   );
 }

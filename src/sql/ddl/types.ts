@@ -40,7 +40,7 @@ function checkLabel(ddl: DdlContext, label: string): void {
 
 export function alterEnum(ddl: DdlContext, statement: AlterEnumStmt): string {
   const [name = "", schemaName] = namesOf(statement.typeName).toReversed();
-  const type = ddl.change.catalog.userType(name, schemaName === undefined ? ddl.path : [schemaName]);
+  const type = ddl.change.catalog.userType(name, ddl.pathFor(schemaName));
   if (type === undefined) throw ddl.error("42704", `type "${name}" does not exist`);
   if (type.kind !== "enum") throw ddl.error("42809", `${name} is not an enum`);
   const labels = type.labels ?? [];

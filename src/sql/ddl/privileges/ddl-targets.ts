@@ -71,19 +71,24 @@ const rules: Rules = {
 export function checkTargets(ddl: DdlContext, node: Node): boolean {
   const [[tag, statement] = []] = Object.entries(node);
   visit(node, (inner) => {
-    const schema = qualifierOf(inner);
-    if (schema !== undefined) ddl.authority.requireUsage(ddl.change.catalog, schema);
+    for (const schema of qualifiersOf(inner))
+      if (schema !== undefined) ddl.authority.requireUsage(ddl.change.catalog, schema);
   });
   // The key of a rule is the tag of the node that it takes.
   return (rules as Readonly<Record<string, Rule<unknown>>>)[tag ?? ""]?.(ddl, statement) ?? false;
 }
 
-/** Names in stored SQL are not checked when it is used. A type name or a trigger's function may have no tag. */
-function qualifierOf(node: Node): string | undefined {
-  // These fields are lists of names in every node that has them.
-  const { funcname, names, collname } = node as Partial<Record<"funcname" | "names" | "collname", readonly Node[]>>;
-  const parts = funcname ?? names ?? collname;
-  return parts === undefined ? as(node, "RangeVar")?.schemaname : namesOf(parts).at(-2);
+/** These fields are qualified names in every node that has them. */
+const nameFields = ["funcname", "objname", "names", "collname", "collation", "opclass"] as const;
+
+/**
+ * For the names that the binder resolves, because stored SQL is not checked when it is used. Their nodes may have no
+ * tag. `DdlContext.pathFor` checks the names that DDL resolves itself.
+ */
+function qualifiersOf(node: Node): readonly (string | undefined)[] {
+  const fields = node as Partial<Record<(typeof nameFields)[number], readonly Node[]>>;
+  const position = "pct_type" in node ? -3 : -2; // schema.table.column%TYPE
+  return [as(node, "RangeVar")?.schemaname, ...nameFields.map((field) => namesOf(fields[field]).at(position))];
 }
 
 type Command = "drop" | "alter";
@@ -91,7 +96,6 @@ type Command = "drop" | "alter";
 /** The owner of a schema may drop the objects in it. */
 function requireOwner(ddl: DdlContext, object: CatalogObject, command: Command, noun?: string, name?: string): true {
   const schema = object.kind === "schema" ? undefined : ddl.change.catalog.schemaOf(object.schema);
-  if (schema !== undefined && schema.name !== "pg_temp") ddl.authority.require(schema, "U");
   if (command === "drop" && schema !== undefined && ddl.authority.owns(schema)) return true;
   ddl.authority.requireOwner({ ...object, name: name ?? object.name }, noun ?? nounOf(object));
   return true;
