@@ -115,6 +115,7 @@ async function addKey(ddl: DdlContext, table: Table, node: ConstraintNode): Prom
   }
   const type = isPrimary ? "primary-key" : "unique";
   if (node.indexname !== undefined) return await adoptIndex(ddl, table, node, type);
+  ddl.requireCreate(table.schema);
   const names = namesOf(node.keys);
   const columns = names.map((name) => columnOf(ddl, table, name, `column "${name}" named in key does not exist`));
   for (const [i, name] of names.entries()) {

@@ -1,7 +1,7 @@
 /** The context of a DDL statement. */
 
 import type { Node, RangeVar, RoleSpec, TypeName } from "@pgsql/types";
-import type { Authority } from "../catalog/authority.ts";
+import { Authority } from "../catalog/authority.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
 import type {
@@ -270,6 +270,13 @@ export class DdlContext {
     if (schema.oid !== TEMPORARY_SCHEMA_OID && !this.authority.has(schema, "C"))
       throw this.error("42501", `permission denied for schema ${schema.name}`, name?.location);
     return schema;
+  }
+
+  /** For a new name in this schema. Fails with 42501. `user`: a new owner. */
+  requireCreate(oid: Oid, user: string = this.authority.user): void {
+    const schema = this.change.catalog.schemaOf(oid);
+    if (schema === undefined || isTemporary(schema) || this.authority.ownsAll) return;
+    (user === this.authority.user ? this.authority : new Authority(this.authority.scope, user)).require(schema, "C");
   }
 
   schemaName(oid: Oid): string {

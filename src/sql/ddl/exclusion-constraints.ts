@@ -30,6 +30,7 @@ export async function addExclusion(ddl: DdlContext, table: Table, node: Constrai
     ...(indexspace === undefined ? {} : { tableSpace: indexspace }),
   };
   const operators = pairs.map(([, operator]) => namesOf(as(operator, "List")?.items).at(-1) ?? "");
+  ddl.requireCreate(table.schema);
   const index = await defineIndex(ddl, table, statement, "public", operators);
   checkConstraintName(ddl, table, index.name);
   checkExclusionOperators(ddl, index);

@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, CreateStatistics() in src/backend/commands/statscmds.c, for the messages.
  */
 import type { AlterStatsStmt, CreateStatsStmt, Node } from "@pgsql/types";
-import { type ExtendedStatistics, isTemporary, namesOfColumns, type Oid, type Table } from "../catalog/relation.ts";
+import { type ExtendedStatistics, namesOfColumns, type Oid, type Table } from "../catalog/relation.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -20,12 +20,6 @@ const named = (ddl: DdlContext, schema: Oid | undefined, name: string): Extended
     .flatMap(({ extendedStatistics = [] }) => extendedStatistics)
     .find((it) => it.schema === schema && it.name === name);
 
-/** `ddl-checks.ts` sees only a change of the table. */
-function requireCreate({ authority, change }: DdlContext, oid: Oid): void {
-  const schema = change.catalog.schemaOf(oid);
-  if (schema !== undefined && !isTemporary(schema)) authority.require(schema, "C");
-}
-
 export function createStatistics(ddl: DdlContext, statement: CreateStatsStmt): string {
   const [range, ...others] = statement.relations ?? [];
   if (as(range, "RangeVar") === undefined || others.length > 0)
@@ -35,7 +29,7 @@ export function createStatistics(ddl: DdlContext, statement: CreateStatsStmt): s
   const columns = columnsOf(ddl, table, statement.exprs);
   const [given, schemaName] = namesOf(statement.defnames).toReversed();
   const schema = given === undefined ? table.schema : ddl.schemaFor(schemaName).oid;
-  requireCreate(ddl, schema);
+  ddl.requireCreate(schema);
   const isTaken = (name: string): boolean => named(ddl, schema, name) !== undefined;
   const name = given ?? uniqueName(table.name, namesOfColumns(table, columns).join("_"), "stat", isTaken);
   if (isTaken(name)) {
@@ -106,8 +100,11 @@ function put(ddl: DdlContext, changed: ExtendedStatistics): void {
     throw ddl.error("42710", `statistics object "${name}" already exists in schema "${ddl.schemaName(schema)}"`);
   const table = ddl.change.catalog.tableOf(changed.table);
   const old = table?.extendedStatistics?.find((it) => it.oid === oid);
-  if (old?.schema !== schema || old.name !== name) requireCreate(ddl, schema);
-  if (old?.owner !== changed.owner && !ddl.authority.ownsAll) ddl.authority.requireMember(changed.owner);
+  if (old?.schema !== schema || old.name !== name) ddl.requireCreate(schema);
+  if (old?.owner !== changed.owner && !ddl.authority.ownsAll) {
+    ddl.authority.requireMember(changed.owner);
+    ddl.requireCreate(schema, changed.owner);
+  }
   const extendedStatistics = table?.extendedStatistics?.map((it) => (it.oid === oid ? changed : it)) ?? [];
   if (table !== undefined) ddl.change.put({ ...table, extendedStatistics });
 }

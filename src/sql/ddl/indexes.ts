@@ -68,6 +68,7 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
   const table = ddl.table(statement.relation);
   if (table.partitioning !== undefined && statement.concurrent === true)
     throw ddl.error("0A000", `cannot create index on partitioned table "${table.name}" concurrently`);
+  ddl.requireCreate(table.schema);
   const named = statement.idxname;
   if (named !== undefined && statement.if_not_exists === true && isNameTaken(ddl, table, named))
     return ddl.skip(true, ddl.error("42P07", `relation "${named}" already exists`));

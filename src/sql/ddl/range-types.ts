@@ -32,6 +32,7 @@ function differenceFunction(ddl: DdlContext, names: readonly string[], subtype: 
     catalog
       .routines(name)
       .find((it) => path.includes(ddl.schemaName(it.schema)) && inputTypesOf(it).join(" ") === signature);
+  if (found !== undefined && "routineKind" in found) ddl.authority.require(found, "X");
   if (found !== undefined) return found.oid;
   throw new SqlError("42883", `function ${name}(${subtype.sqlName}, ${subtype.sqlName}) does not exist`);
 }

@@ -146,6 +146,7 @@ function renameIndex(ddl: DdlContext, range: RenameStmt["relation"], name: strin
   const found = ddl.findIndex(range);
   if (found === undefined) return false;
   const { table, index } = found;
+  ddl.requireCreate(table.schema);
   checkFree(ddl, table.schema, name);
   if (table.constraints.some((it) => "index" in it && it.index === index.oid)) checkConstraintName(ddl, table, name);
   const before = ddl.change.catalog;

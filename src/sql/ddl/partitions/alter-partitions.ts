@@ -163,6 +163,7 @@ async function alterChild({ ddl, commands, apply }: Alteration, parent: Altered,
   work.newNotNull.push(...nullable.map(({ number }) => number));
   table = { ...table, columns: table.columns.map((it) => (nullable.includes(it) ? { ...it, isNotNull: true } : it)) };
   const { table: after, indexes, constraints } = await inheritParts(ddl, parent.after, table, parent.before);
+  if (indexes.length > 0) ddl.requireCreate(table.schema);
   work.newIndexes.push(...indexes);
   work.newConstraints.push(...constraints);
   return { before, after, work };

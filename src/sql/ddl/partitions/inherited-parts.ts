@@ -203,6 +203,7 @@ export async function indexPartitions(ddl: DdlContext, before: Table, isOnly: bo
   for (const child of partitionsOf(change.catalog, parent)) {
     await change.lockTable(child.rows);
     const { table, indexes } = await inheritParts(ddl, parent, child, before);
+    if (indexes.length > 0) ddl.requireCreate(table.schema);
     for (const index of indexes) await ddl.rows.fillIndex(table, index);
     change.put(table);
     if (indexes.length > 0) await indexPartitions(ddl, child, false);

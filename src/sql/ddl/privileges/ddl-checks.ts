@@ -67,15 +67,13 @@ function checkOwnsChanged({ authority, change }: DdlContext, before: Catalog): v
   for (const old of before.objects()) if (change.catalog.objectOf(old.oid) !== old) authority.requireOwner(old);
 }
 
-function requireCreate(ddl: DdlContext, authority: Authority, object: CatalogObject): void {
-  const schema = object.kind === "schema" ? undefined : ddl.change.catalog.schemaOf(object.schema);
-  if (schema !== undefined && !isTemporary(object)) authority.require(schema, "C");
-}
-
 /** The types that an object stores, takes or returns. */
 function typesOf(object: CatalogObject | undefined): readonly number[] {
   if (object?.kind === "table" || object?.kind === "view") return object.columns.map(({ type }) => type);
-  if (object?.kind === "routine") return [object.resultType, ...object.parameters.map(({ type }) => type)];
+  if (object?.kind === "routine") {
+    const { resultType, aggregate, parameters } = object;
+    return [resultType, aggregate?.stateType ?? resultType, ...parameters.map(({ type }) => type)];
+  }
   if (object?.kind === "composite") return (object.fields ?? []).map(({ type }) => type);
   return object?.kind === "domain" && object.domain !== undefined ? [object.domain.base] : [];
 }
@@ -96,7 +94,7 @@ function checkNew(ddl: DdlContext, object: CatalogObject, database: SqlDatabase)
   } else if (object.kind === "schema") {
     authority.require(ownedDatabase(database), "C");
     authority.requireMember(object.owner);
-  } else if (object.kind !== "extension") requireCreate(ddl, authority, object);
+  } else if (object.kind !== "extension") ddl.requireCreate(object.schema);
   else if (!authority.has(ownedDatabase(database), "C")) {
     throw new SqlError("42501", `permission denied to create extension "${object.name}"`, {
       hint: "Must have CREATE privilege on current database to create this extension.",
@@ -130,8 +128,8 @@ async function completeChange(ddl: DdlContext, node: Node, old: CatalogObject, c
   let object = isReplaced ? withAclsOf(old, changed) : changed;
   const isMoved = old.name !== object.name || ("schema" in old && "schema" in object && old.schema !== object.schema);
   if (!authority.ownsAll && isMoved) {
-    requireCreate(ddl, authority, object);
     if (object.kind === "schema") authority.require(ownedDatabase(await currentDatabase(ddl)), "C");
+    else ddl.requireCreate(object.schema);
   }
   requireTypes(ddl, old, object);
   if (old.owner !== object.owner) {
@@ -168,7 +166,7 @@ async function checkNewOwner(ddl: DdlContext, object: CatalogObject): Promise<vo
   const creator = object.kind === "schema" ? authority : new Authority(authority.scope, object.owner);
   if (object.kind === "schema" || object.kind === "publication")
     creator.require(ownedDatabase(await currentDatabase(ddl)), "C");
-  else requireCreate(ddl, creator, object);
+  else ddl.requireCreate(object.schema, object.owner);
 }
 
 /** CREATE OR REPLACE keeps the privileges. */

@@ -4,6 +4,7 @@
  * Source  the section of each statement in PostgreSQL's documentation.
  */
 import type { Node, ObjectType, RangeVar } from "@pgsql/types";
+import { aclKindOf } from "../../catalog/acl.ts";
 import { nounOf } from "../../catalog/authority.ts";
 import type { CatalogObject } from "../../catalog/relation.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -40,8 +41,8 @@ const rules: Rules = {
   CreateStmt(ddl, { inhRelations, tableElts }) {
     for (const parent of nodesOf(inhRelations, "RangeVar")) ownsRelation(ddl, parent);
     for (const { relation } of nodesOf(tableElts, "TableLikeClause")) {
-      const source = ddl.find(relation);
-      if (source !== undefined) ddl.authority.require(source, "r");
+      const source = ddl.find(relation) ?? ddl.findType(relation);
+      if (source !== undefined) ddl.authority.require(source, aclKindOf(source) === "type" ? "U" : "r");
     }
     return true;
   },
@@ -87,7 +88,7 @@ const nameFields = ["funcname", "objname", "names", "collname", "collation", "op
  */
 function qualifiersOf(node: Node): readonly (string | undefined)[] {
   const fields = node as Partial<Record<(typeof nameFields)[number], readonly Node[]>>;
-  const position = "pct_type" in node ? -3 : -2; // schema.table.column%TYPE
+  const position = "pct_type" in node && node.pct_type === true ? -3 : -2; // schema.table.column%TYPE
   return [as(node, "RangeVar")?.schemaname, ...nameFields.map((field) => namesOf(fields[field]).at(position))];
 }
 

@@ -90,6 +90,7 @@ export function putRoutine(ddl: DdlContext, described: Routine, mayReplace: bool
 }
 
 function checkReplacement(ddl: DdlContext, old: Routine, next: Routine): void {
+  ddl.requireCreate(old.schema);
   ddl.authority.requireOwner(old, "function");
   const { name, routineKind } = old;
   if (routineKind !== next.routineKind) {
