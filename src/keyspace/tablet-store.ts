@@ -53,6 +53,7 @@ import { TabletCompaction } from "./runs/tablet-compaction.ts";
 import { runCursorOf, stateViewOf, TabletManifests } from "./runs/tablet-manifests.ts";
 import { WriteTurns } from "./runs/write-turns.ts";
 import type { RangeTombstone, SharedEngine } from "./shared-engine.ts";
+import { SizeEstimate } from "./size-estimate.ts";
 import { SnapshotInstallation } from "./snapshot-installation.ts";
 import { type EngineSpan, headKey, STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX, TabletKeys } from "./stored-keys.ts";
 import { versionBytes } from "./stored-version.ts";
@@ -103,9 +104,6 @@ interface SlicedWrite {
   readonly release: () => void;
 }
 
-/** Up to this size, an error of the estimate decides whether a tablet is merged. */
-const SMALL_BYTES = 1024 * 1024;
-
 export class TabletStore implements MergeableTablet {
   readonly tablet: GroupId;
   readonly #engine: SharedEngine;
@@ -128,15 +126,7 @@ export class TabletStore implements MergeableTablet {
   /** The names of the first key and of the end. */
   #from = "";
   #to: string | undefined;
-  /** Without the segments. */
-  #sizeBytes: number;
-  /**
-   * A split halves the size wherever the keys are, and the error remains when they are deleted. So GC checks whether
-   * the tablet has become small when `#sizeBytes` is below this. 0: it was measured since it was opened or split.
-   */
-  #checkBelowBytes = Number.POSITIVE_INFINITY;
-  /** Of overlapping measurements, only the last corrects the size. */
-  #measurements = 0;
+  #size: SizeEstimate;
   /** The last checkpoint; `spans` undefined: there is none. */
   #saved: { readonly horizon: Timestamp; readonly spans: readonly EngineSpan[] | undefined };
   /** The metadata of the last checkpoint, until the group has loaded it. */
@@ -161,7 +151,7 @@ export class TabletStore implements MergeableTablet {
     const { horizon, sizeBytes, ...pieces } = head ?? { ...empty, storageId: sharedEngine.newStorageId() };
     this.#pieces = TabletPieces.fromHead(pieces);
     this.#horizon = horizon;
-    this.#sizeBytes = sizeBytes;
+    this.#size = new SizeEstimate(sizeBytes);
     this.#saved = { horizon, spans: head === undefined ? undefined : this.#pieces.spans() };
     this.#meta = head?.meta;
     const store = sharedEngine.segments;
@@ -184,7 +174,7 @@ export class TabletStore implements MergeableTablet {
       limits: this.#limits,
       pause: this.#pause,
       onFolded: (entryBytes) => {
-        this.#sizeBytes = Math.max(0, this.#sizeBytes - entryBytes);
+        this.#size.add(-entryBytes);
         this.#gc.restart();
       },
     });
@@ -203,7 +193,7 @@ export class TabletStore implements MergeableTablet {
 
   /** An estimate of the size of keys and values, garbage and provisional runs included. */
   get sizeBytes(): number {
-    return this.#sizeBytes + bytesOf(this.#manifests.live);
+    return this.#size.bytes + bytesOf(this.#manifests.live);
   }
 
   /** No version is later. */
@@ -298,7 +288,7 @@ export class TabletStore implements MergeableTablet {
     );
     assert(key.length <= STORED_KEY_BYTES_MAX, "a key within the limit", { length: key.length });
     this.#pieces.at(key).live.putVersion(this.#nameOf(key), key, version);
-    this.#sizeBytes += key.length + TIMESTAMP_BYTES + 1 + (version.value?.length ?? 0);
+    this.#size.add(key.length + TIMESTAMP_BYTES + 1 + (version.value?.length ?? 0));
   }
 
   setRow(space: RowSpace, key: Uint8Array, bytes: Uint8Array | undefined): void {
@@ -452,7 +442,7 @@ export class TabletStore implements MergeableTablet {
     const installed = this.#installed;
     const saved = { horizon: this.#horizon, spans: this.#pieces.spans() };
     const { range, horizon } = this;
-    const fields = { ...this.#pieces.head(), tablet: this.tablet, range, horizon, sizeBytes: this.#sizeBytes, meta };
+    const fields = { ...this.#pieces.head(), tablet: this.tablet, range, horizon, sizeBytes: this.#size.bytes, meta };
     const manifests = this.#manifests;
     const { generation, dirtyBytes } = manifests;
     manifests.saving = manifests.live;
@@ -515,7 +505,7 @@ export class TabletStore implements MergeableTablet {
     this.#renewViews();
     this.#saved = saved;
     this.#isDiskFull = false;
-    this.#sizeBytes = Math.max(0, this.#sizeBytes - batch.removedBytes);
+    this.#size.add(-batch.removedBytes);
     if (oldCopy !== undefined) {
       this.#engine.scheduleDeletion(oldCopy);
       this.#installed = undefined;
@@ -565,7 +555,7 @@ export class TabletStore implements MergeableTablet {
     this.#installed = { tombstone, oldSpans };
     this.#pieces = new TabletPieces(new TabletPiece(keys, install.range, install.newest));
     this.#horizon = install.horizon;
-    this.#sizeBytes = install.bytes;
+    this.#size = new SizeEstimate(install.bytes);
     this.#splits = [];
     this.#pendingChildren.clear();
     this.#gc.reset();
@@ -605,16 +595,13 @@ export class TabletStore implements MergeableTablet {
     assert(containsKey(this.range, at) && compareBytes(at, from) > 0, "a tablet is split between its keys");
     assert(tablet !== this.tablet, "a child has another id than its parent", { tablet });
     const range: KeyRange = { from: at.slice(), to };
-    const half = Math.floor(this.#sizeBytes / 2);
     const pending = writeChild(child, this, {
       engine: this.#engine,
       pieces: this.#pieces,
       range,
-      sizeBytes: this.#sizeBytes - half,
+      sizeBytes: this.#size.split(),
       manifest: clippedManifest(this.#manifests.live, range),
     });
-    this.#sizeBytes = half;
-    this.#checkBelowBytes = Number.POSITIVE_INFINITY;
     this.#gc.restart(); // a write of the current step precedes all writes of the child
     this.#splits.push(pending);
     if (pending.onDurable !== undefined) this.#pendingChildren.add(tablet);
@@ -640,7 +627,7 @@ export class TabletStore implements MergeableTablet {
     const keys = new TabletKeys(this.#engine.newStorageId(), this.tablet);
     const piece = new TabletPiece(keys, content.range, TIMESTAMP_ZERO);
     const others = piece.fill(content.rows, this.#latin1);
-    for (const row of content.rows) if (row.type === "version") this.#sizeBytes += versionBytes(row.key, row.stored);
+    for (const row of content.rows) if (row.type === "version") this.#size.add(versionBytes(row.key, row.stored));
     this.#pieces.append(piece);
     this.#view = this.#newView();
     return others;
@@ -680,11 +667,9 @@ export class TabletStore implements MergeableTablet {
     if (this.#phase !== "ready") return false;
     const { committed } = this.#compaction.saved?.manifest ?? EMPTY_MANIFEST;
     const { removedBytes, hasMore } = await this.#gc.step(this.#pieces.all, this.#saved.horizon, committed);
-    this.#sizeBytes = Math.max(0, this.#sizeBytes - removedBytes);
-    if (!hasMore && this.#phase === "ready" && this.#sizeBytes < this.#checkBelowBytes) {
-      this.#checkBelowBytes = this.#sizeBytes; // a measurement that fails is not repeated in every round
-      await this.#measure(EMPTY_MANIFEST, this.#sizeBytes > SMALL_BYTES ? SMALL_BYTES : Number.POSITIVE_INFINITY);
-    }
+    this.#size.add(-removedBytes);
+    const bytesMax = !hasMore && this.#phase === "ready" ? this.#size.beginCheck() : undefined;
+    if (bytesMax !== undefined) await this.#measure(EMPTY_MANIFEST, bytesMax);
     return hasMore && this.#phase === "ready";
   }
 
@@ -710,16 +695,12 @@ export class TabletStore implements MergeableTablet {
 
   async #measure(manifest: Manifest, entryBytesMax: number): Promise<Measure> {
     const { view, close } = this.#freeze(EMPTY_MANIFEST, TIMESTAMP_ZERO); // garbage counts until it is removed
-    // The view omits the time-sliced write in progress.
-    const before = this.#before === undefined ? this.#sizeBytes : undefined;
-    const [generation, measurement] = [this.#manifests.generation, ++this.#measurements];
+    const correct = this.#size.beginMeasurement(entryBytesMax);
+    const isWhole = this.#before === undefined; // the view omits the time-sliced write in progress
+    const { generation } = this.#manifests;
     try {
       const { entryBytes, ...measure } = await measureOf(view, manifest, this.#pause, entryBytesMax);
-      const isCurrent = this.#manifests.generation === generation && this.#measurements === measurement;
-      if (before === undefined || this.#phase !== "ready" || !isCurrent) return measure;
-      const isComplete = entryBytes <= entryBytesMax;
-      if (isComplete) this.#sizeBytes = Math.max(0, entryBytes + this.#sizeBytes - before);
-      this.#checkBelowBytes = isComplete ? 0 : before;
+      if (isWhole && this.#phase === "ready" && this.#manifests.generation === generation) correct(entryBytes);
       return measure;
     } finally {
       close();
