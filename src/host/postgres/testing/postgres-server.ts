@@ -16,7 +16,7 @@ const SUPERVISOR = `
 directory=$1; shift; exec 3<&0
 "$@" 3<&- & server=$!
 { if read -r signal <&3; then kill -s "$signal" $server
-  else kill -s QUIT $server; while kill -0 $server; do sleep 0.1; done; rm -rf "$directory"; fi; } 2>/dev/null &
+  else kill -s QUIT $server; while kill -s CONT $server; do sleep 0.1; done; rm -rf "$directory"; fi; } 2>/dev/null &
 wait $server`;
 
 /** Debian installs the servers of all versions side by side, and not on the path. Undefined: there is none. */
@@ -125,7 +125,9 @@ export class PostgresServer {
       this.#directory,
       ...args,
     ];
-    const child = spawn("/bin/sh", command, { ...this.#owner, cwd: "/", stdio: ["pipe", "ignore", "pipe"] });
+    // Detached, because the test runner kills its process group when it ends, before the directory is removed.
+    const options = { ...this.#owner, cwd: "/", detached: true };
+    const child = spawn("/bin/sh", command, { ...options, stdio: ["pipe", "ignore", "pipe"] });
     child.stdin.on("error", () => undefined); // the server has exited on its own
     // A test process can end while the server runs: then the server ends too.
     child.unref();
