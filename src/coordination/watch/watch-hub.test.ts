@@ -1,6 +1,6 @@
 // Watches: order, completeness, atomicity, slow clients, compaction and progress.
 import * as fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { simKernels } from "../../sim/sim-kernels.ts";
@@ -495,6 +495,17 @@ describe("a node that was removed from the cluster", () => {
   });
 });
 
+test("a new watcher does not get a change that was applied earlier in the same log entry", async () => {
+  const f = new Fixture(simKernels);
+  using entryApplied = vi.spyOn(f.store, "entryApplied").mockImplementationOnce(() => undefined);
+  await f.put("a", "2");
+  expect(entryApplied).toHaveBeenCalledOnce();
+  const w = f.watch().create(all);
+  expect(await w.lines()).toEqual(["0@2 created"]);
+  await f.put("a", "3");
+  expect(await w.lines()).toEqual(["0@3 3:a=3"]);
+});
+
 describe("a replica that is replaced by a snapshot", () => {
   test("its watchers get what they missed from the snapshot, or are cancelled if that was compacted", async () => {
     const source = new Fixture(simKernels);
@@ -515,6 +526,17 @@ describe("a replica that is replaced by a snapshot", () => {
     await target.store.restore(snapshot.chunks());
     snapshot.close();
     expect(await w.lines()).toEqual(["0@0 canceled compacted 9"]);
+  });
+
+  test("its watchers stay synced if the snapshot has no new revision", async () => {
+    const [source, target] = [new Fixture(simKernels), new Fixture(simKernels)];
+    const w = target.watch().create(all);
+    for (const f of [source, target]) await f.put("a", "2");
+    const snapshot = source.store.snapshot();
+    await target.store.restore(snapshot.chunks());
+    snapshot.close();
+    expect(target.coordination.watches.counts).toMatchObject({ watchers: 1, unsynced: 0 });
+    expect(await w.lines()).toEqual(["0@1 created", "0@2 2:a=2"]);
   });
 });
 

@@ -221,7 +221,9 @@ export class WatchHub {
                 this.#keyBytes + bytesOf(keys) > watchersMax * KEY_BYTES_PER_WATCHER
               ? etcdErrors.TOO_MANY_REQUESTS.text
               : undefined;
-    const created = { ...emptyResponse(header(this.#published)), created: true };
+    // A command may be acknowledged before the rest of its log entry is applied and published.
+    const revision = store.isComplete ? store.revision : this.#published;
+    const created = { ...emptyResponse(header(revision)), created: true };
     if (rejection !== undefined) {
       stream.send({ ...created, watchId: ALL_WATCHERS, canceled: true, cancelReason: rejection });
       return;
@@ -235,7 +237,7 @@ export class WatchHub {
       prevKv: request.prevKv,
       fragment: request.fragment,
       progressNotify: request.progressNotify,
-      next: request.startRevision <= 0 ? this.#published + 1 : request.startRevision,
+      next: request.startRevision <= 0 ? revision + 1 : request.startRevision,
       wasActive: true, // it gets the response to its creation, so it needs no progress notification soon
       hasJob: false,
       largeRevision: 0,
@@ -446,7 +448,7 @@ export class WatchHub {
     const before = this.#published;
     this.#published = this.#store.publishedRevision;
     for (const watcher of [...this.#synced]) {
-      if (watcher.next <= this.#published) this.#unsync(watcher, before + 1);
+      if (Math.max(watcher.next, before + 1) <= this.#published) this.#unsync(watcher, before + 1);
     }
     this.scheduleCatchUp();
   }
