@@ -107,6 +107,17 @@ describe("granting", () => {
 });
 
 describe("expiry", () => {
+  test("a lease does not expire while its renewal waits for the confirmation", async () => {
+    const f = new LeaseFixture();
+    await f.grant(1n, 10);
+    await f.clock.advance(9_000);
+    f.group.readsHeld = true;
+    const renewal = f.renew(1n);
+    await f.clock.advance(2_000);
+    f.group.releaseReads();
+    expect([await renewal, await f.left(1n)]).toEqual([10, 8]);
+  });
+
   test("a lease ends after its TTL and its keys are deleted, unless it is renewed", async () => {
     const f = new LeaseFixture();
     await f.grant(1n, 3);
@@ -319,6 +330,14 @@ describe("lease checkpoints", () => {
     f.group.stepDown();
     f.group.lead();
     expect(await f.left(1n)).toBe(100);
+  });
+
+  test("a full disk does not prevent a renewal", async () => {
+    const f = new LeaseFixture(options);
+    await f.grant(1n, 100);
+    await f.clock.advance(41_000);
+    f.group.diskFull = true;
+    expect(await f.renew(1n)).toBe(100);
   });
 
   test("a renewal also withdraws a checkpoint that is on its way", async () => {

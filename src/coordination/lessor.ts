@@ -123,20 +123,30 @@ export class Lessor implements LeaseListener {
     const state = this.#state;
     if (state.type !== "leading") throw new EtcdError("NO_LEADER");
     const fromMs = this.#options.clock.monotonicMs();
+    // The confirmation may wait for a long command, and the lease must not expire meanwhile.
+    this.#extend(state, id, owner, fromMs);
     await this.#proveLeadership(state);
-    const deadline = state.deadlines.get(id);
-    const lease = this.#options.table.get(id, owner);
-    if (deadline === undefined || lease === undefined) return undefined;
+    const extended = this.#extend(state, id, owner, fromMs); // lessor/confirmed-renewal
+    if (extended === undefined) return undefined;
+    const { lease, deadline } = extended;
     const { waiters } = deadline;
     if (waiters !== undefined) {
       const hasEnded = await new Promise<boolean>((resolve) => waiters.push(resolve));
       if (hasEnded) return undefined;
       throw new EtcdError("NO_LEADER");
     }
-    deadline.atMs = Math.max(deadline.atMs, fromMs + lease.ttl * 1_000); // lessor/confirmed-renewal
     // The next leader must not use a checkpoint from before this renewal.
     if (deadline.checkpoints > deadline.withdrawn) await this.#withdrawCheckpoints(state, deadline);
     return lease.ttl;
+  }
+
+  /** Restarts the TTL at `fromMs`, unless the lease is already expiring. Returns undefined if it does not exist. */
+  #extend(state: Leading, id: bigint, owner: string, fromMs: number): { lease: Lease; deadline: Deadline } | undefined {
+    const deadline = state.deadlines.get(id);
+    const lease = this.#options.table.get(id, owner);
+    if (deadline === undefined || lease === undefined) return undefined;
+    if (deadline.waiters === undefined) deadline.atMs = Math.max(deadline.atMs, fromMs + lease.ttl * 1_000);
+    return { lease, deadline };
   }
 
   /** The remaining time of a lease in whole seconds, or undefined if it does not exist. Throws NO_LEADER. */
@@ -152,7 +162,7 @@ export class Lessor implements LeaseListener {
   /** Writes a checkpoint with a remaining time of 0, which means the full TTL. */
   async #withdrawCheckpoints(state: Leading, deadline: Deadline): Promise<void> {
     const { id, serial, checkpoints } = deadline; // later checkpoints follow the withdrawal in the log, and stay valid
-    const outcome = await this.#writeCheckpoints(state, [{ id, serial, remainingTtl: 0 }]);
+    const outcome = await this.#writeCheckpoints(state, [{ id, serial, remainingTtl: 0 }], true);
     const isDone = outcome.type === "committed" && outcome.result.type !== "error" && this.#state === state;
     if (!isDone) throw new EtcdError("NO_LEADER");
     deadline.withdrawn = Math.max(deadline.withdrawn, checkpoints);
@@ -332,12 +342,17 @@ export class Lessor implements LeaseListener {
     }
     // The results do not matter: without a checkpoint the next leader gives a lease more time, not less.
     for (let i = 0; i < checkpoints.length; i += CHECKPOINTS_PER_COMMAND) {
-      void this.#writeCheckpoints(state, checkpoints.slice(i, i + CHECKPOINTS_PER_COMMAND));
+      void this.#writeCheckpoints(state, checkpoints.slice(i, i + CHECKPOINTS_PER_COMMAND), false);
     }
   }
 
-  #writeCheckpoints(state: Leading, checkpoints: readonly LeaseCheckpoint[]): Promise<Outcome<StoreResult>> {
+  /** `urgent`: also on a full disk. */
+  #writeCheckpoints(
+    state: Leading,
+    checkpoints: readonly LeaseCheckpoint[],
+    urgent: boolean,
+  ): Promise<Outcome<StoreResult>> {
     const bytes = command(CommandTag.leaseCheckpoint, LeaseCheckpoints, { term: state.term, checkpoints });
-    return new Promise((resolve) => this.#options.handle.submit(bytes, resolve));
+    return new Promise((resolve) => this.#options.handle.submit(bytes, resolve, { urgent }));
   }
 }
