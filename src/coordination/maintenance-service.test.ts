@@ -50,3 +50,15 @@ test("snapshots that no client reads are limited in number, and given up after t
   expect(remaining).toBe(0);
   expect(f.engine.openSnapshots).toBe(0);
 });
+
+test("a snapshot waits for a sliced command", async () => {
+  const f = new Fixture(simKernels);
+  await f.put("k", "v");
+  f.store.mvcc.isSuspended = true;
+  const snapshot = f.coordination.maintenance.etcdSnapshot();
+  const first = snapshot.next();
+  for (let i = 0; i < 10; i++) await new Promise<void>((resolve) => f.clock.afterIteration(resolve));
+  f.store.mvcc.isSuspended = false;
+  expect(await first).toMatchObject({ done: false });
+  await snapshot.return();
+});

@@ -183,7 +183,8 @@ export class MaintenanceService {
     const { local } = store;
     const open = (): ExportedSnapshot => this.#counted(freeze);
     const begin = function* (): Steps<{ exported: ExportedSnapshot; header: ResponseHeader }> {
-      while (local.compactStep()) yield; // in slices; otherwise `exportSnapshot` would do it without yielding
+      // Waits for a sliced command, and compacts in slices: `exportSnapshot` would do that without yielding.
+      while (local.mvcc.isSuspended || local.compactStep()) yield;
       return { exported: open(), header: store.headerNow() };
     };
     const { exported, header } = await store.readInSlices("snapshot", true, begin, options);
