@@ -41,3 +41,22 @@ test("a wrong address, a second consumer and a missing slot are reported without
   expect(await firstItem([], [busy])).toBe(busy);
   expect(await firstItem([], [missing])).toBe(missing);
 });
+
+test("sql-changes/seamless-reconnect: an explicit acknowledgment is retried", async () => {
+  const failures = [lost];
+  const service: SqlService = {
+    open: () => Promise.resolve(1),
+    close: () => Promise.resolve(),
+    run: ({ text }) => {
+      const error = text.includes("acknowledge") ? failures.shift() : undefined;
+      return error === undefined ? Promise.resolve({ ...EMPTY_RESPONSE, rows: [[PAGE]] }) : Promise.reject(error);
+    },
+  };
+  const context = { service, ports: { clock: new NodeClock(), random: new NodeRandom() }, defaults: {} };
+  const feed = openChangeFeed(context, { slot: "s", publications: ["p"], autoAcknowledge: false });
+  const iterator = feed[Symbol.asyncIterator]();
+  await iterator.next();
+  await feed.acknowledge("0/1");
+  await iterator.return?.();
+  expect(failures).toEqual([]);
+});

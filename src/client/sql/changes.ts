@@ -26,6 +26,12 @@ interface FeedContext {
   readonly defaults: SqlOptions;
 }
 
+/** Shared by the loops and the acknowledgments of one feed. */
+interface Feed extends FeedContext {
+  /** Before the first session an error is final, so that a wrong address is reported immediately. */
+  hasConnected: boolean;
+}
+
 const ACTION = "read the changes";
 /** A node responds after a few seconds even without changes. */
 const CALL_MS = 30_000;
@@ -51,14 +57,20 @@ export function openChangeFeed<Row>(context: FeedContext, options: ChangeFeedOpt
     throw invalid("publications must be an array of at least one name");
   if (typeof autoAcknowledge !== "boolean") throw invalid("autoAcknowledge must be true or false");
   const settings = { slot, publications: Array.from<string>(publications), after, autoAcknowledge, signal };
+  const feed: Feed = {
+    service: context.service,
+    ports: context.ports,
+    defaults: context.defaults,
+    hasConnected: false,
+  };
   return {
-    [Symbol.asyncIterator]: () => iteratorOf<Row>(context, settings),
-    acknowledge: (position) => new FeedConnection(context, settings).acknowledge(position),
+    [Symbol.asyncIterator]: () => iteratorOf<Row>(feed, settings),
+    acknowledge: (position) => new FeedConnection(feed, settings).acknowledge(position),
   };
 }
 
 /** A generator queues `return` behind a pending `next`, which waits for a change that may never come. */
-function iteratorOf<Row>(context: FeedContext, options: ChangeFeedOptions): AsyncGenerator<Change<Row>> {
+function iteratorOf<Row>(context: Feed, options: ChangeFeedOptions): AsyncGenerator<Change<Row>> {
   const returned = new AbortController();
   const signal = options.signal === undefined ? returned.signal : AbortSignal.any([options.signal, returned.signal]);
   const changes = changesOf<Row>(context, { ...options, signal }, returned.signal);
@@ -71,7 +83,7 @@ function iteratorOf<Row>(context: FeedContext, options: ChangeFeedOptions): Asyn
 }
 
 async function* changesOf<Row>(
-  context: FeedContext,
+  context: Feed,
   options: ChangeFeedOptions,
   returned: AbortSignal,
 ): AsyncGenerator<Change<Row>> {
@@ -128,14 +140,12 @@ function* rowChanges<Row>({ schema, table, columns, changes }: FeedChanges, int8
 
 /** The session that holds the slot. It is replaced after a failure. */
 class FeedConnection {
-  readonly #context: FeedContext;
+  readonly #context: Feed;
   readonly #options: ChangeFeedOptions;
   #session: Promise<number> | undefined;
-  /** Before the first session an error is final, so that a wrong address is reported immediately. */
-  #hasConnected = false;
   #hasRead = false;
 
-  constructor(context: FeedContext, options: ChangeFeedOptions) {
+  constructor(context: Feed, options: ChangeFeedOptions) {
     this.#context = context;
     this.#options = options;
   }
@@ -158,7 +168,7 @@ class FeedConnection {
 
   async #open(): Promise<number> {
     const session = await this.#context.service.open({ signal: this.#options.signal });
-    this.#hasConnected = true;
+    this.#context.hasConnected = true;
     return session;
   }
 
@@ -203,7 +213,8 @@ class FeedConnection {
       } catch (error) {
         // Later, a lost session of this consumer may hold the slot.
         const isSecondConsumer = isFirstCall && hasState(error, "55006");
-        if (!this.#hasConnected || isSecondConsumer || !isTransient(error) || !(await retries.wait())) throw error;
+        const isFinal = !this.#context.hasConnected || isSecondConsumer || !isTransient(error);
+        if (isFinal || !(await retries.wait())) throw error;
       }
     }
   }

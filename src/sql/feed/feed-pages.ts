@@ -43,13 +43,28 @@ export async function readFeedPage(
   };
   await read();
   if (waits && items.length === 0 && !reader.hasMore) {
-    await session.abortable((signal) => reader.wait(signal));
+    await waitForChanges(session, reader);
     session.check();
     await read();
   }
   const { position = start.position, isOpen } = reader.end;
   const next = `${positionText(position.at)} ${slot.log} ${position.id} ${isOpen ? "open" : "closed"}`;
   return { items, next, completed: positionText(reader.completedAt) };
+}
+
+/** Ends in time for `statement_timeout`, because a feed without changes is not an error. */
+async function waitForChanges(session: SessionContext, reader: SlotReader): Promise<void> {
+  const { statementMs } = session.settings.timeouts;
+  const limit = new AbortController();
+  const timer = statementMs > 0 ? session.services.clock.timer(statementMs / 2, () => limit.abort()) : undefined;
+  try {
+    await session.abortable((signal) => {
+      signal.addEventListener("abort", () => limit.abort(), { once: true });
+      return reader.wait(limit.signal);
+    });
+  } finally {
+    timer?.cancel();
+  }
 }
 
 async function parseStart(

@@ -308,6 +308,13 @@ describe("the change feed", () => {
     expect(await last(replica.query("s", "p"))).toMatch(/^55000 replication slot "s" was advanced past a transaction/);
   });
 
+  it("returns an empty page before a short statement_timeout", async () => {
+    const { ok } = await setUp(SCHEMA);
+    await ok(createSlot("s"));
+    await ok("set statement_timeout = '2s'");
+    expect(await ok("select althing_read_changes('s', '{p}', '0/0', true)")).toContain('"items":[]');
+  });
+
   it("feed/same-slot: a consumer does not continue in a new slot with the same name", async () => {
     const { ok, last, replica } = await setUp(SCHEMA);
     await ok(createSlot("s"));
