@@ -1,10 +1,11 @@
 /** LISTEN and NOTIFY between sessions of two nodes. */
-import { describe, expect, test, vi } from "vitest";
+import { assert, describe, expect, test, vi } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { databaseRange } from "../catalog/catalog-store.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
 import { SqlError } from "../sql-error.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { Notifications } from "./notifications.ts";
 
 async function setUp() {
   const server = new MemoryServer();
@@ -153,6 +154,26 @@ describe("NOTIFY", () => {
     expect(await heard(b)).toEqual(all);
     await a.run("notify old, 'later'");
     expect(await heard(b)).toEqual(["old later"]);
+  });
+
+  test("is delivered once if a slow read outlives the last listener (notify/commit-order)", async () => {
+    const { server, a, b, received: heard } = await setUp();
+    using deliver = vi.spyOn(Notifications.prototype, "deliver");
+    await a.run("listen news; notify other");
+    const [[service], [call]] = [deliver.mock.contexts, deliver.mock.calls];
+    assert(service instanceof Notifications && call !== undefined);
+    await server.cluster.pass(100);
+    await a.run("unlisten news");
+    server.cluster.link.onSend = (request) => (request.type === "read" ? "lost" : undefined);
+    const sent = Promise.all([service.deliver(...call), service.deliver(...call)]); // as after two commits
+    await server.cluster.pass(100);
+    server.cluster.link.onSend = () => undefined;
+    await b.run("notify news, 'unheard'"); // ends the watch of the first tail
+    await server.cluster.pass(100);
+    await a.run("listen news");
+    await b.run("notify news, 'once'");
+    await server.until(sent);
+    expect(await heard(a)).toEqual(["news once"]);
   });
 
   test("has PostgreSQL's limits", async () => {

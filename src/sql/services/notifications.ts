@@ -191,6 +191,9 @@ export class Notifications {
   async #readNow(tail: Tail): Promise<Timestamp | undefined> {
     const { database } = tail;
     const { head, at } = await this.#head(database);
+    // Queued reads may outlive their tail, and a new tail delivers the same notifications (notify/commit-order).
+    const isReplaced = (): boolean => this.#tails.get(database) !== tail;
+    if (isReplaced()) return at;
     const skipTo = (number: number): void => {
       if (number <= tail.position + 1) return;
       for (const { listener } of this.#listeners(database)) {
@@ -209,6 +212,7 @@ export class Notifications {
     try {
       const range = { from: queueKey(database, tail.position + 1), to: queueKey(database, head.last + 1) };
       for await (const page of transaction.statement().scan(range)) {
+        if (isReplaced()) break;
         for (const [key, value] of page) {
           skipTo(Number(binaryView(key.subarray(-8), 8).getBigUint64(0))); // rows may have expired since `at`
           this.#emit(database, ++tail.position, decodeCatalogValue<Queued>(value));
