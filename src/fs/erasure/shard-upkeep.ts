@@ -91,6 +91,12 @@ export class ShardUpkeep {
     return this.#work.unbuilt.size + this.#work.surplus.size;
   }
 
+  /** Whether this node has a copy that it retains until the blob's shards are complete. */
+  get hasSurplusCopy(): boolean {
+    for (const id of this.#work.surplus.keys()) if (tagOfPiece(id) === COPY) return true;
+    return false;
+  }
+
   /**
    * Draining or removing a dead node can change the owners of shards without changing the slot table. Other changes of
    * the members must not count: a removal drains its node, and then requires current audits.

@@ -11,6 +11,9 @@ import type { SessionProgress } from "../contents/blob-nodes.ts";
 import { FIRST_RUN, RUN_BLOBS } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
 import { CopyFetcher } from "../contents/copy-fetcher.ts";
+import { LocalPieces } from "../erasure/local-pieces.ts";
+import { combinePlain } from "../erasure/reed-solomon.ts";
+import { ShardUpkeep } from "../erasure/shard-upkeep.ts";
 import { audit } from "./audit.ts";
 import { FilesReporter } from "./files-report.ts";
 import { Upkeep } from "./upkeep.ts";
@@ -26,6 +29,7 @@ class Site {
   absentDisks = 0;
   upkeep!: Upkeep;
   fetcher!: CopyFetcher;
+  shards: ShardUpkeep | undefined;
 }
 
 let clock: ManualClock;
@@ -123,6 +127,7 @@ function start(self: NodeId, one: Site): void {
     store: async () => one.world.store,
     absentDisks: () => one.absentDisks,
     fetcher: one.fetcher,
+    ...(one.shards && { shards: one.shards }),
     references: async function* () {
       yield named.slice(0, 1);
       await duringScan();
@@ -137,6 +142,42 @@ function start(self: NodeId, one: Site): void {
     blobBytes: 8_000,
     tuning: { checkMs: 1_000, restShare: 0, listMax: 10 },
   });
+}
+
+/** Restarts the node with the policy 2+1 for all files. The owners of copies also own the shards. */
+function restartCoded(self: NodeId, one: Site): void {
+  const layout = { dataShards: 2, parityShards: 1 };
+  const ownerIds = (): readonly NodeId[] => owners.map(nodeId);
+  const piecesOn = (node: NodeId): LocalPieces => site(node).shards?.pieces ?? expect.unreachable();
+  const rows = async function* () {
+    yield { extents: named, isShared: false };
+  };
+  one.upkeep.close();
+  one.shards = new ShardUpkeep({
+    ...{ combine: combinePlain, blobBytes: 8_000, codedBytesMin: 1, fetchedCopies: () => 0, recycle: () => undefined },
+    ports: { clock, observer },
+    pieces: new LocalPieces(clock, async () => one.world.store),
+    nodes: {
+      self,
+      read: (node, id, from, to) => site(node).world.store.read(id, from, to),
+      shardTags: (node) => piecesOn(node).storedTags(),
+      pieces: async (node, blobs) => ({ version, pieces: await piecesOn(node).piecesOf(blobs) }),
+    },
+    placement: {
+      get version() {
+        return version;
+      },
+      ...{ copiesNeeded: 2, allNodes: ids, eligible: [], substitutes: () => [], shardZones: () => [] },
+      ...{ owners: ownerIds, shardOwners: ownerIds, shardNodes: ownerIds },
+    },
+    policies: async () => [{ bucket: "coded", layout }],
+    withBuckets: (work) => work([{ layout, rows }]),
+    readBlob: async function* (id) {
+      yield contentOf(id, BYTES);
+    },
+    put: (shard) => one.world.store.put(shard),
+  });
+  start(self, one);
 }
 
 const untilAudited = (): Promise<void> => clock.advance(2_500);
@@ -317,6 +358,21 @@ describe("FilesReporter", () => {
     lagging.clear();
     for (let i = 0; i < 2; i++) await untilAudited();
     expect([await rejection(1), placesOf(blob(1))]).toEqual(["removable", [2, 3, 4]]);
+  });
+
+  it("blob-upkeep/safe-removal: a node stays while it has the only copy of a blob that is to be encoded", async () => {
+    for (const [self, one] of sites) restartCoded(self, one);
+    for (let i = 0; i < 2; i++) await untilAudited();
+    await put(4, blob(1));
+    name(blob(1)); // committed after the audits of the owners, and before that of node 4
+    site(4).upkeep.noteDiskChange();
+    await untilAudited();
+    expect(placesOf(blob(1))).toEqual([4]);
+    expect(await rejection(4)).toMatch(/still moving its copies/);
+    sessions++;
+    await untilAudited();
+    expect(await rejection(4)).toBe("removable");
+    expect(placesOf(blob(1))).not.toContain(4);
   });
 
   it("blob-upkeep/held-handover: garbage that no backup holds is not moved", async () => {

@@ -226,6 +226,8 @@ export class Upkeep {
     const stats = (await this.#options.store())?.stats;
     const { shards } = this.#options;
     await shards?.pieces.open();
+    // blob-upkeep/safe-removal: a further audit may find more, and the owners of shards may not know a new file yet
+    const hasUnlisted = this.#isDrained && (this.#hasMore || shards?.hasSurplusCopy === true);
     return {
       blobs: stats?.blobs ?? 0,
       shards: shards?.pieces.shardCount ?? 0,
@@ -238,8 +240,7 @@ export class Upkeep {
       // Not the sum: the audit also finds the blobs that this node has released and a backup or a reader retains.
       orphanBytes: Math.max(this.#orphanBytes, this.#options.releasedBytes()),
       garbageBytes: stats === undefined ? 0 : stats.bytes - stats.liveBytes,
-      // blob-upkeep/safe-removal: at least 1 while a further audit may find more
-      surplus: Math.max(this.#surplus.surplus.length, Number(this.#isDrained && this.#hasMore)),
+      surplus: Math.max(this.#surplus.surplus.length, Number(hasUnlisted)),
       auditedVersion: this.#auditedVersion,
       auditedMsAgo: this.#audited === undefined ? -1 : Math.round(clock.monotonicMs() - this.#audited.atMs),
     };
