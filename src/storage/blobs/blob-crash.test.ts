@@ -86,13 +86,13 @@ const PAGE_BYTES = 4_096;
 class FlakyDisk extends CrashDisk {
   /** A quarter of the pages fail with EIO, or are read with a flipped byte. */
   misreads: { readonly fault: Fault; readonly seed: number } | undefined;
-  /** Decides which operations fail with DISK_FULL. On a copy-on-write file system, even a truncation needs space. */
+  /** Decides which operations fail with DISK_FULL. On a copy-on-write file system, even a removal needs space. */
   fullDraws: Prng | undefined;
 
   constructor() {
     super();
     this.before = (operation) => {
-      if (["write", "truncate", "rename"].includes(operation) && this.fullDraws?.chance(0.3) === true)
+      if (["write", "truncate", "rename", "remove"].includes(operation) && this.fullDraws?.chance(0.3) === true)
         throw new AlthingError("DISK_FULL", `Cannot ${operation}: the disk is full`);
     };
   }
@@ -194,7 +194,7 @@ class Model {
         return;
       case "kill":
         world.disk.killProcess();
-        return this.#restart(0);
+        return this.#restart(0, this.disk.fullDraws);
       case "close":
         await Promise.race([world.store.close(), settle()]);
         world.disk.killProcess();
@@ -225,11 +225,11 @@ class Model {
     }
   }
 
-  async #restart(seed: number): Promise<void> {
+  async #restart(seed: number, fullDraws?: Prng): Promise<void> {
     const { world } = this;
     expect(world.failures).toEqual([]);
     this.disk.misreads = undefined;
-    this.disk.fullDraws = undefined;
+    this.disk.fullDraws = fullDraws;
     world.disk.capacityBytes = Number.POSITIVE_INFINITY;
     this.#open = new Set();
     if (seed % 3 === 1) {
@@ -346,6 +346,23 @@ describe("blobs with power failures", () => {
       ),
       { numRuns: runs, endOnFailure: true, seed: Number(process.env["BLOB_SEED"] ?? 20_261_224) },
     );
+  });
+
+  it("starts if a full disk cannot remove an orphaned list, and does not reuse its number", async () => {
+    const world = new BlobWorld(kernels);
+    await world.open();
+    for (const counter of [1, 2, 3]) await world.put(blob(counter), 10_000); // a segment each
+    await world.store.close();
+    const disk = world.disk.boot();
+    for (const segment of [2, 3]) await disk.remove(`blobs/00000000000${segment}.blobs`);
+    world.disk.before = (operation) => {
+      if (operation === "remove") throw new AlthingError("DISK_FULL", "Cannot remove: the disk is full");
+    };
+    await world.open();
+    await world.put(blob(4), 100);
+    world.disk.killProcess();
+    await world.open();
+    expect([1, 2, 4].map((counter) => world.store.isIntact(blob(counter)))).toEqual([true, false, true]);
   });
 
   it("has compacted, met full disks and cut torn tails in these runs", () => {

@@ -38,8 +38,11 @@ export class BlobFiles {
     this.#openMax = openMax;
   }
 
-  /** Returns the segment numbers, ascending. Creates the directory if it is missing, and removes orphaned lists. */
-  async find(): Promise<readonly number[]> {
+  /**
+   * Returns the segment numbers, ascending. Creates the directory if it is missing, and removes orphaned lists.
+   * `highest` includes the lists that a full disk cannot remove: such a list would hide a new segment of its number.
+   */
+  async find(): Promise<{ readonly numbers: readonly number[]; readonly highest: number }> {
     await this.#disk.makeDirectory(this.#directory);
     const parts = this.#directory.split("/");
     for (let depth = parts.length - 1; depth >= 0; depth--) {
@@ -48,14 +51,18 @@ export class BlobFiles {
     const names = await this.#disk.list(this.#directory);
     const numbers = names.filter((name) => name.endsWith(SEGMENT)).map((name) => Number(name.slice(0, NUMBER_DIGITS)));
     const known = new Set([NO_SEGMENT, ...numbers]);
+    let highest = numbers.sort((a, b) => a - b).at(-1) ?? NO_SEGMENT;
     for (const name of names) {
-      if (name.endsWith(LIST) && !known.has(Number(name.slice(0, NUMBER_DIGITS)))) {
-        await this.#disk.remove(`${this.#directory}/${name}`);
-      }
+      const number = Number(name.slice(0, NUMBER_DIGITS));
+      if (!name.endsWith(LIST) || known.has(number)) continue;
+      await this.#disk.remove(`${this.#directory}/${name}`).catch((error: unknown) => {
+        ignoreFull(error);
+        if (number > highest) highest = number;
+      });
     }
     // A killed process may leave names that are visible but not durable
     await this.#disk.syncDirectory(this.#directory);
-    return numbers.sort((a, b) => a - b);
+    return { numbers, highest };
   }
 
   /** Creates an empty segment and syncs its directory entry. Fails with DISK_FULL. */
@@ -94,7 +101,7 @@ export class BlobFiles {
     const list = await this.#disk.open(this.#path(segment, LIST), { create: false });
     if (list !== undefined) {
       await list.close();
-      await this.#disk.remove(this.#path(segment, LIST));
+      await this.#disk.remove(this.#path(segment, LIST)).catch(ignoreFull); // the next startup retries
     }
     await this.#disk.syncDirectory(this.#directory);
     const one = this.#open.get(segment);
@@ -175,6 +182,10 @@ export const isUnreadable = (error: unknown): boolean =>
 
 export function undefinedIfUnreadable(error: unknown): undefined {
   if (!isUnreadable(error)) throw error;
+}
+
+export function ignoreFull(error: unknown): void {
+  if (!hasCode(error, "DISK_FULL")) throw error;
 }
 
 function name(segment: number, suffix: string): string {

@@ -7,11 +7,11 @@
  *     segment 7: blob A, blob B          A was copied and marked. B was copied, but the node stopped before it
  *                                        removed 7, so B's old record is marked now
  */
-import { AlthingError, hasCode } from "../../base/errors.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Ports } from "../../ports/ports.ts";
-import { type BlobFiles, NO_SEGMENT } from "./blob-files.ts";
+import { type BlobFiles, ignoreFull, NO_SEGMENT } from "./blob-files.ts";
 import { SECTOR_BYTES } from "./blob-format.ts";
 import { blobIdText } from "./blob-id.ts";
 import { BlobIndex, type BlobLocation } from "./blob-index.ts";
@@ -43,7 +43,7 @@ export async function recoverBlobs(
   files: BlobFiles,
   segmentBytes: number,
 ): Promise<RecoveredBlobs> {
-  const numbers = await files.find();
+  const { numbers, highest } = await files.find();
   const salt = (await findSalt(ports, files, numbers)) ?? ports.random.below(0x1_0000_0000);
   await persistSalt(ports, files, salt);
   const index = new BlobIndex();
@@ -116,7 +116,7 @@ export async function recoverBlobs(
   }
   return {
     salt,
-    highestSegment: numbers.at(-1) ?? 0,
+    highestSegment: highest,
     active,
     index,
     segments,
@@ -178,10 +178,6 @@ async function persistSalt({ kernels }: Pick<Ports, "kernels">, files: BlobFiles
   if ((await saltInList(kernels, files, NO_SEGMENT)) === salt) return;
   const list = new SegmentList(NO_SEGMENT).finish(kernels, salt, 0);
   await files.writeList(NO_SEGMENT, list).catch(ignoreFull); // the next startup retries
-}
-
-function ignoreFull(error: unknown): void {
-  if (!hasCode(error, "DISK_FULL")) throw error;
 }
 
 function listOf(segment: number, content: SegmentContent): SegmentList {
