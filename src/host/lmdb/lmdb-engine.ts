@@ -17,7 +17,7 @@ import { mkdirSync, statSync } from "node:fs";
 import { rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { SliceMeter } from "../../base/slices.ts";
 import {
@@ -36,7 +36,7 @@ import { type LmdbStore, type LmdbTransaction, openLmdb, READERS_MAX } from "./l
 import { openProbed } from "./lmdb-probe.ts";
 import { LmdbSnapshot, readRange, readValue } from "./lmdb-read.ts";
 import { LmdbReader } from "./lmdb-reader.ts";
-import { verifyLmdb, verifyModeOf } from "./lmdb-verify.ts";
+import { corruptError, verifyLmdb, verifyModeOf } from "./lmdb-verify.ts";
 import { LmdbWriter } from "./lmdb-writer.ts";
 import { ValueFiles } from "./value-files.ts";
 
@@ -144,7 +144,7 @@ export class LmdbEngine implements Engine {
     this.#store = store;
     this.#writer = writer;
     this.#current = store.useReadTransaction();
-    this.#files = new ValueFiles(directory, (key) => this.get(key) !== undefined);
+    this.#files = new ValueFiles(directory, (key) => this.#hasKey(key));
     const { readerModule, readerHeapMbMax } = options;
     this.readersMax = options.readersMax;
     if (readerModule !== undefined) this.startReader = () => this.#startReader(readerModule, readerHeapMbMax);
@@ -182,6 +182,19 @@ export class LmdbEngine implements Engine {
   get(key: Uint8Array): Uint8Array | undefined {
     this.#check();
     return readValue(this.#store, this.#current, key, this.#directory);
+  }
+
+  /**
+   * Throws DATA_CORRUPT if damage may hide the key (value-files/verified-absence). A search that a corrupt key has
+   * misled ends next to that key, or at the edge of a wrong leaf.
+   */
+  #hasKey(key: Uint8Array): boolean {
+    if (this.get(key) !== undefined) return true;
+    const [next] = this.range({ from: key, to: undefined, limit: 1 });
+    const [previous] = this.range({ from: EMPTY_BYTES, to: key, limit: 1, reverse: true });
+    if ((next && compareBytes(next[0], key) <= 0) || (previous && compareBytes(previous[0], key) >= 0))
+      throw corruptError(this.#directory, "a key is not found from the root");
+    return false;
   }
 
   range(range: EngineRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {

@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -51,6 +51,31 @@ test("a file without its transaction is removed (value-files/file-first)", async
   writeFileSync(join(directory, "segments", "0b"), "left by a crash");
   engine = await LmdbEngine.open(directory);
   expect([files(), engine.readPart(A, 99_999, 1)]).toEqual([["0a"], value.subarray(99_999)]);
+});
+
+test.for([0x00, 0xff])("a key that is misread as %i costs no file (value-files/verified-absence)", async (byte) => {
+  const keys = Array.from({ length: 24 }, (_, i) => Buffer.from(`key ${String.fromCharCode(65 + i)}`.padEnd(400, ".")));
+  const short = keys.map((key) => key.subarray(0, 5));
+  await engine.write([...short.map((key) => put(key)), ...keys.map((key) => put(key, 1_000))]); // several leaves
+  await engine.close();
+  const path = join(directory, "data.mdb");
+  const intact = readFileSync(path);
+  let rejected = 0;
+  for (let at = intact.indexOf("key "); at >= 0; at = intact.indexOf("key ", at + 1)) {
+    writeFileSync(path, intact.with(at + 4, byte));
+    await LmdbEngine.open(directory, { verifyBytesMax: 0 }).then(
+      (opened) => opened.close(),
+      (error: unknown) => {
+        expect(error).toEqual(corrupt);
+        rejected++;
+      },
+    );
+    expect(files(), `offset ${at}`).toHaveLength(short.length);
+  }
+  expect(rejected).toBeGreaterThanOrEqual(short.length);
+  writeFileSync(path, intact);
+  engine = await LmdbEngine.open(directory);
+  for (const key of short) expect(engine.readPart(key, 7, 3)).toEqual(value.subarray(7, 10));
 });
 
 test("a file that cannot be written fails its whole batch (value-files/file-first)", async () => {
