@@ -216,6 +216,11 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     return this.#members.list;
   }
 
+  /** True while acknowledged entries are missing here. `status().damaged` also counts other groups' records. */
+  get hasLostEntries(): boolean {
+    return this.#driver.core.status().damaged;
+  }
+
   status(): GroupStatus {
     const status = this.#driver.core.status();
     const { peers, wal } = this.#driver.settings;

@@ -3,7 +3,7 @@
  * replicas/damage-is-local, shared-engine/damage-has-owners). The scenario checks the clients' results, and at its end
  * that all replicas are equal.
  */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { hexOf } from "../../src/base/bytes.ts";
 import { Deferred } from "../../src/base/deferred.ts";
@@ -16,6 +16,7 @@ import { encodeKey } from "../../src/database/database-key.ts";
 import { ignoreOperatingError } from "../../src/group/ignore-operating-error.ts";
 import { EVERY_KEY } from "../../src/keyspace/key-range.ts";
 import { storageIdOf } from "../../src/keyspace/stored-keys.ts";
+import { HostedLog } from "../../src/node/hosted-log.ts";
 import type { ScrubStatus } from "../../src/node/scrub/tablet-scrub.ts";
 import type { TabletGroup, TabletReplica } from "../../src/node/tablets/tablet-replicas.ts";
 import type { Ports } from "../../src/ports/ports.ts";
@@ -240,17 +241,20 @@ describe.for(["raft", "paxos"] as const)("%s, replicas/demoted-first: a tablet w
       }),
   );
 
-  test.for([2, 3])("survives a rebuild on node %i that takes longer than an election timeout", (node) =>
-    playWithTwoVoters(consensus, async (on, client) => {
-      const deleted = new Deferred<void>();
-      await on(node, ({ store, contains }) => {
-        const destroy = store.destroy.bind(store);
-        store.destroy = () => deleted.promise.then(destroy);
-        contains(badChecksum);
-      });
-      await client.sleep(5_000);
-      await on(node, () => deleted.resolve());
-    }),
+  test.for([2, 3].flatMap((node) => [false, true].map((isWalDamaged) => [node, isWalDamaged] as const)))(
+    "survives a rebuild on node %i that takes longer than an election timeout (other groups' records damaged: %s)",
+    ([node, isWalDamaged]) =>
+      playWithTwoVoters(consensus, async (on, client) => {
+        using _ = vi.spyOn(HostedLog.prototype, "isDamaged", "get").mockReturnValue(isWalDamaged);
+        const deleted = new Deferred<void>();
+        await on(node, ({ store, contains }) => {
+          const destroy = store.destroy.bind(store);
+          store.destroy = () => deleted.promise.then(destroy);
+          contains(badChecksum);
+        });
+        await client.sleep(5_000);
+        await on(node, () => deleted.resolve());
+      }),
   );
 
   test("keeps the damaged replica until its demotion is committed", () =>

@@ -456,8 +456,8 @@ export function isOnlyVoter({ members, nodeId }: TabletGroup): boolean {
  * demotion is committed, the other voter may lose it in a crash.
  */
 function isVoteNeeded(group: TabletGroup): boolean {
-  const { configuration, configurationIndex, commit, damaged } = group.status();
-  if (damaged) return false;
+  if (group.hasLostEntries) return false;
+  const { configuration, configurationIndex, commit } = group.status();
   const incoming = incomingVoters(configuration);
   if (configurationIndex > commit && incoming.length === 1 && !incoming.includes(group.nodeId)) return true;
   return [incoming, configuration.outgoing].some((voters) => voters.length === 2 && voters.includes(group.nodeId));
