@@ -36,6 +36,8 @@ type Damage = "checksum" | "silent";
 class DamagedDisks {
   readonly #engines = new Map<number, Engine>();
   readonly #damaged = new Map<string, Damage>();
+  /** The nodes on which every write to the engine fails. */
+  readonly full = new Set<number>();
 
   readonly engines = (ports: Ports, node: number): EngineOpener => {
     const opener = memoryEngineOpener(ports);
@@ -45,7 +47,10 @@ class DamagedDisks {
       this.#engines.set(node, engine);
       return {
         ...this.#reader(node, engine),
-        write: (writes) => engine.write(writes),
+        write: async (writes) => {
+          if (this.full.has(node)) throw new AlthingError("DISK_FULL", "Cannot write: the disk is full");
+          await engine.write(writes);
+        },
         snapshot: () => {
           const snapshot = engine.snapshot();
           return { ...this.#reader(node, snapshot), close: () => snapshot.close() };
@@ -205,6 +210,20 @@ test.for([2, 3])("a tablet with two voters survives a corrupt row on node 2 whil
     expect(await rebuilt(client)).toEqual(["", "checksum,1", ""]);
   }),
 );
+
+test("a node starts on a full disk with the rows of a destroyed replica, and rebuilds it when there is space", () => {
+  const story = async (client: Client, disks: DamagedDisks): Promise<void> => {
+    const open = (): Promise<number> => call(client, 3, async ({ keyspace }) => [...keyspace.replicas].length);
+    disks.full.add(3);
+    await call(client, 3, async ({ keyspace }) => [...keyspace.replicas][1]?.contains(badChecksum));
+    await client.sleep(12_000 - client.nowMs);
+    expect(await open()).toBe(2);
+    disks.full.clear();
+    await client.sleep(3_000);
+    expect([await open(), await scrub(client)]).toMatchObject([3, clean]);
+  };
+  return play("raft", story, { faults: [{ type: "crash", atMs: 6_000, node: 3, mode: "power", downMs: 300 }] });
+});
 
 type OnReplica = (node: number, work: (replica: TabletReplica) => unknown) => Promise<void>;
 
