@@ -95,6 +95,8 @@ export function s3Page(): string {
     "- An unsigned GET of `/metrics`, `/health`, `/version`, `/livez` or `/readyz` without S3 parameters addresses the node,",
     "  not a bucket. `/metrics/` addresses the bucket.",
     "- Every part of a multipart upload except the last must be at least 5 MiB.",
+    "- Continue ListObjectVersions with `NextVersionIdMarker`, which is not always a version id. The marker `null`",
+    "  repeats the newer versions of its key if that version was deleted or replaced meanwhile.",
     "- A client that sends or reads nothing for 60 s is disconnected. Uploads have no overall timeout.",
     "",
     "## Not implemented",

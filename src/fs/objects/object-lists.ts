@@ -5,7 +5,7 @@
 import { comparePaths, pathAfter } from "../namespace/name-order.ts";
 import type { NameTree } from "../namespace/name-tree.ts";
 import type { RowReader } from "../namespace/transaction-rows.ts";
-import { listTree, type TreeListOptions } from "../namespace/tree-list.ts";
+import { listTree, type TreeListEntry, type TreeListOptions } from "../namespace/tree-list.ts";
 import type { BucketRow } from "./bucket-table.ts";
 import { afterVersion } from "./object-keys.ts";
 import { decodeObject, decodeObjectValue, infoOf } from "./object-row.ts";
@@ -101,12 +101,15 @@ export async function listVersions(
   const [lastVersion, lastGroup] = [versions.at(-1), groups.at(-1)];
   const isGroupLast =
     lastGroup !== undefined && (lastVersion === undefined || comparePaths(lastGroup, lastVersion.key) > 0);
-  const last = isGroupLast ? { key: lastGroup, versionId: undefined } : lastVersion;
-  return {
-    versions,
-    prefixes: groups,
-    next: last === undefined ? undefined : { key: last.key, versionId: last.versionId },
-  };
+  const lastFile = files.at(-1);
+  const last = isGroupLast ? { key: lastGroup, versionId: undefined } : lastFile && markerOf(lastFile);
+  return { versions, prefixes: groups, next: last };
+}
+
+/** The id `null` has no number. Without one, a page would repeat the newer versions once that version is gone. */
+function markerOf({ path, value, suffix }: TreeListEntry): VersionPage["next"] {
+  const { versionId, number } = decodeObjectValue(value);
+  return { key: path, versionId: versionId ?? (suffix.length === 0 ? null : `${number.toString(36)}-null`) };
 }
 
 type Start = Pick<TreeListOptions, "from" | "everything">;

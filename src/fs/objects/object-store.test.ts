@@ -149,6 +149,23 @@ test("versions/one-null: a new version `null` replaces the old one, also if that
   await expect(world.text("a", null)).rejects.toMatchObject(rejection("no-such-version"));
 });
 
+test.each(["deleted", "replaced"])("a listing continues after a null version that was %s meanwhile", async (how) => {
+  const world = await worldWith();
+  const { store } = world;
+  const putWith = async (versioning: "enabled" | "suspended") => {
+    await world.until(store.changeBucket("photos", (settings) => ({ ...settings, versioning })));
+    return (await world.until(world.put("a", versioning))).versionId;
+  };
+  const oldest = await putWith("enabled");
+  await putWith("suspended");
+  const newest = await putWith("enabled");
+  const first = await world.until(store.listVersions({ bucket: "photos", limit: 2 }));
+  if (how === "deleted") await world.until(store.delete(world.nameOf("a"), { versionId: null }));
+  else await putWith("suspended");
+  const second = await world.until(store.listVersions({ bucket: "photos", limit: 9, from: first.next }));
+  expect([...first.versions, ...second.versions].map(({ versionId }) => versionId)).toEqual([newest, null, oldest]);
+});
+
 describe("reads", () => {
   const SECOND = 1_000;
   test.each<[string, (modifiedMs: number) => ReadConditions, ObjectStoreErrorReason | undefined]>([
