@@ -68,7 +68,7 @@ export async function setWebhook(
 ): Promise<void> {
   const token = options.bearerFile === undefined ? undefined : await readToken(options.bearerFile);
   const client = await apiClient(context, options);
-  await client.post("events/set-webhook", { name, url, token }, nothing, { idempotent: true });
+  await client.post("events/set-webhook", { name, url, token }, nothing, {}); // subscription/no-retry
   context.output.record({ name, arn: arnOf(name) });
   context.output.line(arnOf(name));
 }

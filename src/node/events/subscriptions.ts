@@ -5,6 +5,8 @@
  * subscription/from-now-on. Once `subscribe` or `setNotifications` has resolved, every change that commits is reported.
  * subscription/stable-log. Declaring a subscription again keeps its log, so a deployment loses no event. An older
  *     version of the saga does not revert what a newer one has declared.
+ * subscription/no-retry. A change of notifications or of a webhook is not retried if its outcome is unknown. It may
+ *     have committed, and the retry would undo a change that another caller has made since.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
@@ -193,7 +195,7 @@ export class Subscriptions {
     bucketId?: string,
   ): Promise<void> {
     const { logs } = this.#options;
-    await this.#change(async (tx) => {
+    await this.#changeOnce(async (tx) => {
       if (bucketId !== undefined) await subscribersOf(tx, bucket, bucketId); // pinned-bucket/same-bucket
       const kept = new Map<string, WebhookSubscription>();
       for (const row of await notificationsOf(tx, bucket)) {
@@ -235,7 +237,7 @@ export class Subscriptions {
 
   /** Events that are waiting go to the new URL. */
   async setWebhook(webhook: Webhook): Promise<void> {
-    await this.#change(async (open) => {
+    await this.#changeOnce(async (open) => {
       const tx = open.withValues(webhookRows);
       const others = (await rowsBelow<Webhook>(tx, WEBHOOKS)).filter(({ name }) => name !== webhook.name);
       if (others.length >= WEBHOOKS_MAX) throw tooMany(`add the webhook ${webhook.name}`, "the cluster", WEBHOOKS_MAX);
@@ -247,7 +249,7 @@ export class Subscriptions {
   async removeWebhook(name: string): Promise<void> {
     const action = `Cannot remove the webhook ${name}`;
     if ((await this.webhook(name)) === undefined) throw new AlthingError("NOT_FOUND", `${action}: it does not exist`);
-    await this.#change(async (tx) => {
+    await this.#changeOnce(async (tx) => {
       const all = await rowsBelow<Subscription>(tx, SUBSCRIPTIONS);
       const user = all.find((row) => row.type === "webhook" && row.notification.webhook === name)?.name;
       if (user !== undefined)
@@ -283,8 +285,13 @@ export class Subscriptions {
     });
   }
 
-  async #change<R>(work: (tx: Transaction) => Promise<R>): Promise<R> {
-    const result = await retryIdempotent(() => this.#db.transaction(work));
+  #change<R>(work: (tx: Transaction) => Promise<R>): Promise<R> {
+    return retryIdempotent(() => this.#changeOnce(work));
+  }
+
+  /** subscription/no-retry */
+  async #changeOnce<R>(work: (tx: Transaction) => Promise<R>): Promise<R> {
+    const result = await this.#db.transaction(work);
     const changes = [{ name: CHANGED_ENTRY, bytes: Uint8Array.of(1) }];
     await this.#options.directory.update({ expect: [], changes }).catch((error: unknown) => {
       if (!(error instanceof AlthingError)) throw error; // the entry is only a hint
