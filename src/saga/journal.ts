@@ -224,7 +224,10 @@ export interface Journal {
    * ended. An end with `beat` is a crash, which `release` counts for each run; one without is a graceful shutdown.
    */
   end(worker: string, beat?: number): Promise<boolean>;
-  /** Releases up to `limit` runs of an ended worker. Resolves with true if it has deleted the worker with the last. */
+  /**
+   * Releases up to `limit` runs of an ended worker, and deletes the worker with the last. Resolves with true if nothing
+   * is left to release. That includes a live worker: a repeated `join` can revive one that was deleted.
+   */
   release(worker: string, limit: number): Promise<boolean>;
   /**
    * Assigns to the worker those runs that are still unowned. Thousands of histories could exhaust memory, so one call

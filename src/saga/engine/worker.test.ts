@@ -188,3 +188,27 @@ it("does not claim more runs than it has slots for after the response to a claim
   await rig.until(Promise.all(runs.map((run) => run.result())));
   expect(counts).toEqual([1, 1, 1]);
 });
+
+it.each(journalKinds)("stops releasing a worker that a repeated join has revived, on the %s journal", async (kind) => {
+  const rig = new SagaRig(kind);
+  let releases = 0;
+  const opened = Promise.withResolvers<Journal>();
+  await rig.engine([work], {}, (journal) => {
+    opened.resolve(journal);
+    const release = journal.release.bind(journal);
+    journal.release = async (worker, limit) => {
+      if (++releases === 1) {
+        await release(worker, limit); // another worker was faster
+        await journal.join(worker);
+      }
+      await sleep(rig.clock, 10);
+      return await release(worker, limit);
+    };
+    return journal;
+  });
+  const shared = await opened.promise;
+  await rig.until(shared.join("late").then(() => shared.end("late", 0)));
+  while (releases === 0) await rig.clock.advance(5);
+  await rig.clock.advance(1_000);
+  expect(releases).toBe(1);
+});

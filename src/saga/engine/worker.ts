@@ -233,7 +233,7 @@ export class Worker implements RunHost {
     const { journal } = this.#ports;
     await journal.end(this.id);
     await this.#suspensions.checkAllOf(this.id);
-    for (let isDeleted = false; !isDeleted; ) isDeleted = await journal.release(this.id, this.#sizes.moved);
+    for (let isDone = false; !isDone; ) isDone = await journal.release(this.id, this.#sizes.moved);
   }
 
   /** Whether the run is in memory. Its end, or that it leaves, will be reported. */
@@ -506,8 +506,8 @@ export class Worker implements RunHost {
   /** Each released page can be claimed immediately, while the next one is being released. */
   async #release(worker: string): Promise<void> {
     await this.#suspensions.checkAllOf(worker); // saga-suspend/cancel-resumes: before the worker is deleted
-    for (let isDeleted = false; !isDeleted && !this.#isStopped; ) {
-      isDeleted = await this.#ports.journal.release(worker, this.#sizes.moved);
+    for (let isDone = false; !isDone && !this.#isStopped; ) {
+      isDone = await this.#ports.journal.release(worker, this.#sizes.moved);
       this.wake();
     }
   }

@@ -276,7 +276,7 @@ export class DatabaseJournal implements Journal {
 
   async release(worker: string, limit: number): Promise<boolean> {
     const fence = await this.#db.get(key("dispatch", "worker", worker));
-    if (fence === LIVE) return false; // saga-journal/stable-owner. From now on it gets no further runs
+    if (fence === LIVE) return true; // saga-journal/stable-owner. From now on it gets no further runs
     const top = Math.min(limit, MOVE_CONCURRENCY * MOVE_BATCH);
     const owned = await scanned(this.#db, { prefix: key("owned", worker), limit: top, pageRows: top });
     if (owned.length > 0) {

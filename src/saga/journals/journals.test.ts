@@ -293,7 +293,8 @@ describe.each(journalKinds)("the %s journal", (kind) => {
   it("saga-journal/fenced: rejects whatever a worker does that was ended", async () => {
     const { rig, journal } = await open("one", "two");
     await rig.until(journal.write("one", [started("r")]));
-    expect(await rig.until(journal.release("one", 10))).toBe(false); // saga-journal/stable-owner
+    expect(await rig.until(journal.release("one", 10))).toBe(true);
+    expect(await rig.until(journal.views(["r"]))).toMatchObject([{ owner: "one" }]); // saga-journal/stable-owner
     expect(await rig.until(journal.end("one"))).toBe(true);
     for (const work of [
       () => journal.write("one", [started("late")]),

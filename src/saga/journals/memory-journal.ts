@@ -113,7 +113,7 @@ export class MemoryJournal implements Journal {
 
   async release(worker: string, limit: number): Promise<boolean> {
     await Promise.resolve();
-    if (this.#workers.get(worker)?.isEnded === false) return false;
+    if (this.#workers.get(worker)?.isEnded === false) return true;
     const owned = [...this.#runs.values()].filter(({ state }) => state.owner === worker).slice(0, limit);
     for (const run of owned) run.state = released(run.state, this.#workers.get(worker)?.hasCrashed === true);
     if (owned.length === limit) return false;

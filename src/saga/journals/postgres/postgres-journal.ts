@@ -140,7 +140,7 @@ export class PostgresJournal implements Journal {
 
   async release(worker: string, limit: number): Promise<boolean> {
     const [row] = await this.#link.query(sql.release, [worker, limit]);
-    if (row?.["is_live"] === true) return false; // saga-journal/stable-owner
+    if (row?.["is_live"] === true) return true; // saga-journal/stable-owner
     const released = Number(row?.["released"]);
     if (released > 0) this.#notify(WORK);
     return released < limit;
