@@ -21,10 +21,13 @@ export interface SqlErrorFields {
   readonly column?: string | undefined;
   readonly dataType?: string | undefined;
   readonly constraint?: string | undefined;
-  /** The PostgreSQL function that reports this error. Set only where clients check it, as postgres.js 3 does. */
+  /** The PostgreSQL function that reports this error. Set only where it is checked, as by postgres.js 3. */
   readonly routine?: string | undefined;
   readonly cause?: unknown;
 }
+
+/** The `routine` of an error from RAISE, which can have any SQLSTATE. */
+export const RAISE_ROUTINE = "exec_stmt_raise";
 
 /** Conflicts, lock and statement timeouts, and a lack of nodes, connections or space: the statement had no effect. */
 const SAFE = /^(?:40001|40P01|55P03|57014|57P03|53100|53300|53400)$/;

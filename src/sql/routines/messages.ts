@@ -5,7 +5,7 @@
 import { sendNotice } from "../execution/notices.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { mapInOrder } from "../query/run/operator.ts";
-import { SqlError } from "../sql-error.ts";
+import { RAISE_ROUTINE, SqlError } from "../sql-error.ts";
 import { isSqlState, statesOfCondition } from "../syntax/plpgsql/conditions.ts";
 import type { Statement } from "../syntax/plpgsql/tree.ts";
 import { boolType, int8Type } from "../values/number-types.ts";
@@ -68,7 +68,16 @@ function raise(
   const message = given.get("message") ?? code ?? sqlState;
   const [detail, hint, column, constraint, dataType, table, schema] = fieldNames.map((name) => given.get(name));
   if (level === "exception")
-    throw new SqlError(sqlState, message, { detail, hint, column, constraint, dataType, table, schema });
+    throw new SqlError(sqlState, message, {
+      detail,
+      hint,
+      column,
+      constraint,
+      dataType,
+      table,
+      schema,
+      routine: RAISE_ROUTINE,
+    });
   const severity = level.toUpperCase() as SqlNotice["severity"]; // the parser accepts no others
   const { session } = frame.stack;
   sendNotice(session, { severity, sqlState, message, detail, hint, where: frame.callStack() });

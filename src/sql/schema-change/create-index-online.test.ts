@@ -77,6 +77,15 @@ describe("CREATE INDEX CONCURRENTLY", () => {
     expect(await a.run("create index concurrently i on t ((6 / n))")).toEqual(["CREATE INDEX"]);
   });
 
+  test.each(["53000", "57014", "08006", "40001"])("backfill/failed-index: a function raises %s", async (state) => {
+    const { a } = await setUp({ backfillBatchRows: 2 });
+    await a.run(`create table t (n int); insert into t values (1), (2), (0), (3);
+      create function f(n int) returns int immutable language plpgsql
+      as $$ begin if n = 0 then raise sqlstate '${state}'; end if; return n; end $$`);
+    expect((await a.run("create index concurrently i on t (f(n))")).join()).toMatch(`${state} `);
+    expect(await a.run("delete from t where n = 0")).toEqual(["DELETE 1"]);
+  });
+
   test.each(["create index", "create index concurrently"])("%s needs the same privileges at any size", async (sql) => {
     const { a } = await setUp({ backfillBatchRows: 2 });
     await a.run(`create function f(n int) returns int immutable language plpgsql as 'begin return n; end';

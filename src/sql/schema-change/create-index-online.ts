@@ -28,7 +28,7 @@ import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes
 import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
-import { SqlError } from "../sql-error.ts";
+import { RAISE_ROUTINE, SqlError } from "../sql-error.ts";
 import { newestChunks } from "../storage/large-values.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -37,8 +37,10 @@ import { duplicateInIndex } from "./stored-rows.ts";
 export const BACKFILL_BATCH_ROWS = 500;
 /** A batch of a GIN index ends early if its rows have more entries than this on average. */
 const ENTRIES_PER_ROW = 4;
-/** The SQLSTATEs of errors that do not depend on the rows: connections, conflicts, resources and cancels. */
-const INTERRUPTIONS = /^(08|40|53|55P03|57|58|XX001)/;
+
+/** Whether the error does not depend on the rows: connections, conflicts, resources and cancels. */
+const isInterruption = ({ sqlState, fields }: SqlError): boolean =>
+  /^(08|40|53|55P03|57|58|XX001)/.test(sqlState) && fields.routine !== RAISE_ROUTINE;
 
 /** Where the next batch begins. A rewritten table has a new storage, so its backfill restarts. */
 interface BackfillPosition {
@@ -77,7 +79,7 @@ async function fillOnline(session: SessionContext, statement: ParsedStatement, i
     }
   } catch (error) {
     const failure = limitErrorOf(error) ?? error;
-    if (failure instanceof SqlError && !INTERRUPTIONS.test(failure.sqlState)) {
+    if (failure instanceof SqlError && !isInterruption(failure)) {
       await runner.runDdlSeparately(statement, (ddl) => withdrawIndex(ddl.change, index)); // backfill/failed-index
     }
     throw error;
