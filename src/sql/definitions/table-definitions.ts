@@ -15,8 +15,7 @@ import {
   type Table,
 } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
-import { parseStored } from "../query/bind/stored-expressions.ts";
-import { tagOf } from "../syntax/node-tag.ts";
+import { asKeyPart } from "../query/bind/stored-expressions.ts";
 import { expressionText } from "./expression-text.ts";
 import type { DefinitionOptions } from "./printer.ts";
 import { collationName, fullName, operatorClassName, relationName, stringLiteral } from "./sql-names.ts";
@@ -71,10 +70,7 @@ export function partValue(
   { column, expression }: Pick<IndexPart, "column" | "expression">,
 ): string {
   if (expression === undefined) return columnNames(table, [column ?? 0]);
-  const text = expressionText(options, expression, { table });
-  const { node } = parseStored(expression.sql);
-  const isNullIf = "A_Expr" in node && node.A_Expr.kind === "AEXPR_NULLIF";
-  return isNullIf || ["FuncCall", "CoalesceExpr", "MinMaxExpr"].includes(tagOf(node)) ? text : `(${text})`;
+  return asKeyPart(expression, expressionText(options, expression, { table }));
 }
 
 function partText(options: DefinitionOptions, table: Table, part: IndexPart): string {

@@ -16,7 +16,9 @@
  */
 
 import { keyName } from "../../txn/key-name.ts";
-import type { Index, Oid, Table } from "../catalog/relation.ts";
+import { type Index, type IndexPart, namesOfColumns, type Oid, type Table } from "../catalog/relation.ts";
+import { quoteIdentifier } from "../functions/quote.ts";
+import { asKeyPart } from "../query/bind/stored-expressions.ts";
 import { SqlError, type SqlErrorFields } from "../sql-error.ts";
 import type { SortContext } from "../storage/external-sort.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -262,14 +264,19 @@ function isSameKey(
   });
 }
 
+/** `"Id", lower(b), (c + 1)` */
+export const keyNames = (table: Table, key: readonly Pick<IndexPart, "column" | "expression">[]): string =>
+  key
+    .map(({ column = 0, expression }) =>
+      expression === undefined ? quoteIdentifier(namesOfColumns(table, [column]).join()) : asKeyPart(expression),
+    )
+    .join(", ");
+
 /** `(a, lower(b))=(1, x)` */
 function keyText(table: Table, index: Index, values: readonly SqlValue[], environment: SqlEnvironment): string {
-  const names = index.key.map(
-    (part) => table.columns.find(({ number }) => number === part.column)?.name ?? part.expression?.sql ?? "",
-  );
   const strings = values.map((value, i) => {
     const type = environment.types.byOid(index.key[i]?.type ?? 0);
     return value === null || type === undefined ? "null" : type.textOf(value, environment);
   });
-  return `(${names.join(", ")})=(${strings.join(", ")})`;
+  return `(${keyNames(table, index.key)})=(${strings.join(", ")})`;
 }

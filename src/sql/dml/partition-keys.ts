@@ -8,7 +8,7 @@ import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { tableFields } from "./change-work.ts";
+import { keyNames, tableFields } from "./change-work.ts";
 
 type Evaluate<T> = (row: SqlRow, execution: Execution) => MaybePromise<T>;
 
@@ -45,14 +45,12 @@ export class PartitionKey {
       const found = this.#map.find(values, environment);
       if (found !== undefined) return found;
       const table = this.#table;
-      const names = table.partitioning?.key.map(
-        ({ column = 0, expression }) => expression?.sql ?? namesOfColumns(table, [column]).join(),
-      );
+      const names = keyNames(table, table.partitioning?.key ?? []);
       const texts = values.map((value, i) =>
         value === null ? "null" : this.#map.keyTypes[i]?.textOf(value, environment).slice(0, 64),
       );
       throw new SqlError("23514", `no partition of relation "${table.name}" found for row`, {
-        detail: `Partition key of the failing row contains (${names?.join(", ") ?? ""}) = (${texts.join(", ")}).`,
+        detail: `Partition key of the failing row contains (${names}) = (${texts.join(", ")}).`,
         ...tableFields(table, environment.types),
       });
     });

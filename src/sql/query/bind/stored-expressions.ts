@@ -2,7 +2,7 @@
 import type { Node } from "@pgsql/types";
 import type { StoredExpression } from "../../catalog/relation.ts";
 import { SqlError } from "../../sql-error.ts";
-import { as } from "../../syntax/node-tag.ts";
+import { as, tagOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
@@ -32,6 +32,13 @@ export function parseStored(sql: string): { readonly node: Node; readonly text: 
   const node = as(select?.targetList?.[0], "ResTarget")?.val;
   if (node === undefined) throw new SqlError("XX000", `the catalog has no expression in "${sql}"`);
   return { node, text };
+}
+
+/** Parenthesizes `text`, the text of `stored`, unless a list of keys accepts it as a function call. */
+export function asKeyPart(stored: StoredExpression, text: string = stored.sql): string {
+  const { node } = parseStored(stored.sql);
+  const isNullIf = "A_Expr" in node && node.A_Expr.kind === "AEXPR_NULLIF";
+  return isNullIf || ["FuncCall", "CoalesceExpr", "MinMaxExpr"].includes(tagOf(node)) ? text : `(${text})`;
 }
 
 export function tableScope(name: string, variables: readonly Variable[]): NameScope {
