@@ -9,7 +9,7 @@ import type { CatalogObject, Oid, StoredExpression } from "../catalog/relation.t
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { hasState, notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { hasPart } from "../values/domain-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -61,6 +61,18 @@ export const withExactText = (environment: SqlEnvironment): SqlEnvironment => ({
   settings: { ...environment.settings, dateStyle: "ISO", intervalStyle: "postgres", extraFloatDigits: 1 },
 });
 
+/** Input rejects an offset of 16 hours or more, which a session can have. Fails with 22009 for a `timetz` with one. */
+function parsableText({ type, value }: Pick<Literal, "type" | "value">, environment: SqlEnvironment): string {
+  const text = type.textOf(value, environment);
+  try {
+    type.parse(text, -1, environment);
+    return text;
+  } catch (error) {
+    if (!hasState(error, "22009") || environment.settings.timeZone === "UTC") throw error;
+    return parsableText({ type, value }, { ...environment, settings: { ...environment.settings, timeZone: "UTC" } });
+  }
+}
+
 /** Rewrites date and time literals in explicit form, in the expressions added or retyped since `before`. */
 export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const context = ddl.plan;
@@ -74,7 +86,7 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
     if (type.name === "regrole") throw new SqlError("0A000", "constant of the type regrole cannot be used here");
     // With the IntervalStyle sql_standard, a leading minus applies to all fields.
     const hasSign = text.includes("-") && hasPart(type, ({ category }) => category === "T");
-    return hasSign || hasPart(type, dependsOnSettings) ? type.textOf(value, iso) : undefined;
+    return hasSign || hasPart(type, dependsOnSettings) ? parsableText({ type, value }, iso) : undefined;
   };
   for (const object of [...context.catalog.objects()]) {
     const old = before.objectOf(object.oid);

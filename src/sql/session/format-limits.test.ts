@@ -60,6 +60,13 @@ test.each([
     "update p set a = 2",
     /^55000 cannot update/,
   ],
+  [
+    "create table u (i int)",
+    `with recursive r (n, x, i) as (select 1, row(1), 0
+      union all select n + 1, row('abc'::text), (x).f1 from r where n < 3) insert into u select i from r`,
+    /^42703 /,
+  ],
+  ["set time zone 17", "create table t (a timetz default '12:00')", /^22009 /],
   ["create temp table t ()", "alter schema pg_temp rename to lasting", /^0A000 /],
 ])("after %s, %s is rejected", async (schema, change, expected) => {
   const session = await new MemoryServer().connect();
@@ -75,4 +82,14 @@ test("a column definition list and an aggregate's initial state let no invalid v
   expect(await session.run("select negative(1)")).toEqual([expect.stringMatching(/^23514 /)]);
   const unnested = "select v from unnest(array[row('abc'::varchar)]) as (v varchar(2))";
   expect(await session.run(unnested)).toEqual([expect.stringMatching(/^22001 /)]);
+});
+
+test("a default can be read although the offset of its session's time zone is not valid input", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`set time zone 17; create table t (a timestamptz default '2020-01-01',
+    b timestamptz[] default '{2020-01-01}', c interval default '-9223372036854775808 microseconds')`);
+  await session.run("set time zone utc");
+  expect(await session.run("insert into t default values returning *")).toEqual([
+    '2019-12-31 07:00:00+00|{"2019-12-31 07:00:00+00"}|-2562047788:00:54.775808',
+  ]);
 });

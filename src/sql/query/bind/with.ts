@@ -7,8 +7,10 @@ import { notSupported, type SqlError } from "../../sql-error.ts";
 import { as, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { hasIcuOrder } from "../../values/collation.ts";
 import type { Cte, QueryNode, Variable, WithChange } from "../bound/bound-tree.ts";
+import { variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding, BoundQuery } from "./binding.ts";
+import { argumentType } from "./coercion.ts";
 import { type CteEntry, NameScope } from "./scope.ts";
 import { addedColumns, selectingPrevious, withAdded } from "./search-cycle.ts";
 import { expressionsOf, matchColumns, withTypes } from "./set-operations.ts";
@@ -133,7 +135,11 @@ function bindRecursive(binding: Binding, outer: NameScope, node: CommonTableExpr
   const added = addedColumns(binding, node, ownNames);
   const start = added.length === 0 ? own : withAdded(binding, own, added);
   const names = [...ownNames, ...added.map((column) => column.name)];
-  const work: Cte = { name, variables: start.columns, query: undefined, isRecursive: true, isMaterialized: true };
+  // An anonymous record loses its fields, because those of the recursive term may have other types.
+  const variables = start.columns.map((column, i) =>
+    i < ownNames.length ? { ...column, type: argumentType(binding, variableOf(column)) } : column,
+  );
+  const work: Cte = { name, variables, query: undefined, isRecursive: true, isMaterialized: true };
   const entry: CteEntry = { ...entryOf(work, names), isWorkTable: true, hiddenCount: added.length };
   scope.ctes = new Map([...scope.ctes, [name, entry]]);
   const term = added.length === 0 ? select.rarg : selectingPrevious(binding, node, select, added);
