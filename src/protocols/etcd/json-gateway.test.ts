@@ -1,14 +1,18 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { ByteBudget } from "../../base/byte-budget.ts";
+import { markExclusive } from "../../base/exclusive-memory.ts";
+import { EtcdError } from "../../coordination/etcd-error.ts";
 import { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from "../../coordination/messages.ts";
 import { BackgroundLane } from "../../ports/background-lane.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import type { ReaderLane } from "../../storage/engine/reader-lane.ts";
 import type { StreamCall, StreamHandler } from "../grpc/method.ts";
 import { OK } from "../grpc/status.ts";
+import { statusOf } from "./etcd-status.ts";
 import { JsonGateway, type JsonGatewayRoute } from "./json-gateway.ts";
 
 test("a large response counts as unread while it waits to be converted", async () => {
@@ -43,6 +47,43 @@ test("a large response counts as unread while it waits to be converted", async (
     expect([unread.used, unread.isExhausted]).toEqual([answer.length, true]);
     while (turns.length > 0) turns.shift()?.();
     expect(await (await response).json()).toMatchObject({ count: "20" });
+    await expect.poll(() => unread.used, { timeout: 20_000 }).toBe(0);
+  } finally {
+    server.closeAllConnections();
+    server.close();
+  }
+});
+
+test.each([
+  [false, { count: "20" }],
+  [true, { code: statusOf(new EtcdError("READER_LOST")).code }],
+])("a range is converted without the reader thread, unless that has taken its bytes: %s", async (isTaken, expected) => {
+  const kvs = Array.from({ length: 20 }, () => ({ key: Uint8Array.of(1), value: new Uint8Array(100_000) }));
+  const answer = new Uint8Array(RangeResponse.encode({ kvs, count: kvs.length }));
+  markExclusive(answer);
+  const read = vi.fn<ReaderLane["read"]>(() => {
+    if (isTaken) structuredClone(answer, { transfer: [answer.buffer] });
+    return Promise.resolve({ type: "fallback" });
+  });
+  const handle = (_: Uint8Array, call: { reply(message: Uint8Array): void }): void => call.reply(answer);
+  const route = { method: { type: "unary", handle }, request: RangeRequest, response: RangeResponse };
+  const unread = new ByteBudget(10_000_000);
+  const gateway = new JsonGateway({
+    routes: new Map([["/kv/range", route as unknown as JsonGatewayRoute]]),
+    bodyBytesMax: 1_000,
+    budget: new ByteBudget(1_000),
+    unread,
+    observer: noopObserver,
+    lane: new BackgroundLane(new ManualClock()),
+    readers: { read } as unknown as ReaderLane, // nothing else is used
+  });
+  const server = createServer((request, response) => gateway.serve(request.url ?? "", request, response));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  try {
+    const { port } = server.address() as AddressInfo;
+    const response = await fetch(`http://127.0.0.1:${port}/v3/kv/range`, { method: "POST", body: "{}" });
+    expect(await response.json()).toMatchObject(expected);
+    expect(read).toHaveBeenCalledOnce();
     await expect.poll(() => unread.used, { timeout: 20_000 }).toBe(0);
   } finally {
     server.closeAllConnections();
