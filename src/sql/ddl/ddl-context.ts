@@ -1,7 +1,7 @@
 /** The context of a DDL statement. */
 
 import type { Node, RangeVar, RoleSpec, TypeName } from "@pgsql/types";
-import { Authority } from "../catalog/authority.ts";
+import type { Authority } from "../catalog/authority.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
 import type {
@@ -272,11 +272,10 @@ export class DdlContext {
     return schema;
   }
 
-  /** For a new name in this schema. Fails with 42501. `user`: a new owner. */
-  requireCreate(oid: Oid, user: string = this.authority.user): void {
+  /** For a new name in this schema. Fails with 42501. `authority`: for example that of a new owner. */
+  requireCreate(oid: Oid, authority: Authority = this.authority): void {
     const schema = this.change.catalog.schemaOf(oid);
-    if (schema === undefined || isTemporary(schema) || this.authority.ownsAll) return;
-    (user === this.authority.user ? this.authority : new Authority(this.authority.scope, user)).require(schema, "C");
+    if (schema !== undefined && !isTemporary(schema) && !this.authority.ownsAll) authority.require(schema, "C");
   }
 
   schemaName(oid: Oid): string {

@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, CreateStatistics() in src/backend/commands/statscmds.c, for the messages.
  */
 import type { AlterStatsStmt, CreateStatsStmt, Node } from "@pgsql/types";
+import { Authority } from "../catalog/authority.ts";
 import { type ExtendedStatistics, namesOfColumns, type Oid, type Table } from "../catalog/relation.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
@@ -103,7 +104,7 @@ function put(ddl: DdlContext, changed: ExtendedStatistics): void {
   if (old?.schema !== schema || old.name !== name) ddl.requireCreate(schema);
   if (old?.owner !== changed.owner && !ddl.authority.ownsAll) {
     ddl.authority.requireMember(changed.owner);
-    ddl.requireCreate(schema, changed.owner);
+    ddl.requireCreate(schema, new Authority(ddl.authority.scope, changed.owner));
   }
   const extendedStatistics = table?.extendedStatistics?.map((it) => (it.oid === oid ? changed : it)) ?? [];
   if (table !== undefined) ddl.change.put({ ...table, extendedStatistics });

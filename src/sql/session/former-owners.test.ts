@@ -189,6 +189,19 @@ test("a statement that waits for a lock does not continue as the new role", asyn
   expect(await memory.until(running)).toEqual(['42704 role "boss" was concurrently dropped']);
 });
 
+test("CREATE in the schema public follows a new owner of the database in open sessions", async () => {
+  const { memory, admin } = await setUp();
+  await succeeds(admin, "create role ann; create role bob");
+  await succeeds(admin, "create database one owner ann");
+  const [ann, bob] = [await memory.connect(memory.server, "one"), await memory.connect(memory.server, "one")];
+  await succeeds(ann, "set session authorization ann");
+  await succeeds(bob, "set session authorization bob");
+  await succeeds(admin, "alter database one owner to bob");
+  const create = "create function f() returns int language sql as 'select 1'";
+  expect(await ann.run(create)).toEqual(["42501 permission denied for schema public"]);
+  await succeeds(bob, create);
+});
+
 describe("a session that has assumed a former role", () => {
   async function replaced(script = "select") {
     const { admin, eve } = await setUp();

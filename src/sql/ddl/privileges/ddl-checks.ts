@@ -94,7 +94,7 @@ function checkNew(ddl: DdlContext, object: CatalogObject, database: SqlDatabase)
   } else if (object.kind === "schema") {
     authority.require(ownedDatabase(database), "C");
     authority.requireMember(object.owner);
-  } else if (object.kind !== "extension") ddl.requireCreate(object.schema);
+  } else if (object.kind !== "extension") ddl.requireCreate(object.schema, authority);
   else if (!authority.has(ownedDatabase(database), "C")) {
     throw new SqlError("42501", `permission denied to create extension "${object.name}"`, {
       hint: "Must have CREATE privilege on current database to create this extension.",
@@ -166,7 +166,7 @@ async function checkNewOwner(ddl: DdlContext, object: CatalogObject): Promise<vo
   const creator = object.kind === "schema" ? authority : new Authority(authority.scope, object.owner);
   if (object.kind === "schema" || object.kind === "publication")
     creator.require(ownedDatabase(await currentDatabase(ddl)), "C");
-  else ddl.requireCreate(object.schema, object.owner);
+  else ddl.requireCreate(object.schema, creator);
 }
 
 /** CREATE OR REPLACE keeps the privileges. */
