@@ -36,7 +36,7 @@ import { type LmdbStore, type LmdbTransaction, openLmdb, READERS_MAX } from "./l
 import { openProbed } from "./lmdb-probe.ts";
 import { LmdbSnapshot, readRange, readValue } from "./lmdb-read.ts";
 import { LmdbReader } from "./lmdb-reader.ts";
-import { corruptError, verifyLmdb, verifyModeOf } from "./lmdb-verify.ts";
+import { verifyLmdb, verifyModeOf } from "./lmdb-verify.ts";
 import { LmdbWriter } from "./lmdb-writer.ts";
 import { ValueFiles } from "./value-files.ts";
 
@@ -144,7 +144,7 @@ export class LmdbEngine implements Engine {
     this.#store = store;
     this.#writer = writer;
     this.#current = store.useReadTransaction();
-    this.#files = new ValueFiles(directory, (key) => this.#hasKey(key));
+    this.#files = new ValueFiles(directory, (key) => this.#mayHaveKey(key));
     const { readerModule, readerHeapMbMax } = options;
     this.readersMax = options.readersMax;
     if (readerModule !== undefined) this.startReader = () => this.#startReader(readerModule, readerHeapMbMax);
@@ -185,16 +185,20 @@ export class LmdbEngine implements Engine {
   }
 
   /**
-   * Throws DATA_CORRUPT if damage may hide the key (value-files/verified-absence). A search that a corrupt key has
-   * misled ends next to that key, or at the edge of a wrong leaf.
+   * Also true if damage may hide the key (value-files/verified-absence). A search that a corrupt key has misled ends
+   * next to that key, or at the edge of a wrong leaf.
    */
-  #hasKey(key: Uint8Array): boolean {
+  #mayHaveKey(key: Uint8Array): boolean {
     if (this.get(key) !== undefined) return true;
-    const [next] = this.range({ from: key, to: undefined, limit: 1 });
-    const [previous] = this.range({ from: EMPTY_BYTES, to: key, limit: 1, reverse: true });
-    if ((next && compareBytes(next[0], key) <= 0) || (previous && compareBytes(previous[0], key) >= 0))
-      throw corruptError(this.#directory, "a key is not found from the root");
-    return false;
+    try {
+      const [next] = this.range({ from: key, to: undefined, limit: 1 });
+      const [previous] = this.range({ from: EMPTY_BYTES, to: Uint8Array.of(...key, 0), limit: 1, reverse: true });
+      if (next !== undefined && compareBytes(next[0], key) <= 0) return true;
+      return previous !== undefined && compareBytes(previous[0], key) >= 0;
+    } catch (error) {
+      if (!hasCode(error, "DATA_CORRUPT")) throw error;
+      return true;
+    }
   }
 
   range(range: EngineRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {

@@ -58,6 +58,6 @@ function asCorruptError(directory: string, error: unknown): AlthingError {
   return failure.code === "DATA_CORRUPT" ? failure : corruptError(directory, failure.message);
 }
 
-export function corruptError(directory: string, reason: string): AlthingError {
+function corruptError(directory: string, reason: string): AlthingError {
   return new AlthingError("DATA_CORRUPT", `Cannot read from ${directory}: ${reason}`, { details: { directory } });
 }

@@ -60,19 +60,15 @@ test.for([0x00, 0xff])("a key that is misread as %i costs no file (value-files/v
   await engine.close();
   const path = join(directory, "data.mdb");
   const intact = readFileSync(path);
-  let rejected = 0;
+  let hidden = 0;
   for (let at = intact.indexOf("key "); at >= 0; at = intact.indexOf("key ", at + 1)) {
     writeFileSync(path, intact.with(at + 4, byte));
-    await LmdbEngine.open(directory, { verifyBytesMax: 0 }).then(
-      (opened) => opened.close(),
-      (error: unknown) => {
-        expect(error).toEqual(corrupt);
-        rejected++;
-      },
-    );
+    const opened = await LmdbEngine.open(directory, { verifyBytesMax: 0 });
+    if (short.some((key) => opened.get(key) === undefined)) hidden++;
+    await opened.close();
     expect(files(), `offset ${at}`).toHaveLength(short.length);
   }
-  expect(rejected).toBeGreaterThanOrEqual(short.length);
+  expect(hidden).toBeGreaterThanOrEqual(short.length);
   writeFileSync(path, intact);
   engine = await LmdbEngine.open(directory);
   for (const key of short) expect(engine.readPart(key, 7, 3)).toEqual(value.subarray(7, 10));

@@ -5,7 +5,7 @@
  * value-files/file-first. A file is durable before the transaction that records it commits, and is removed only after
  *     the transaction that deletes it. A crash in between leaves a file without a key, which the next start removes.
  * value-files/verified-absence. A corrupt key looks like a missing one, and a large tree is not verified at the start.
- *     So a file is removed only if the keys before and after its own are intact. Otherwise the start fails.
+ *     So a file is removed only if the keys before and after its own are intact.
  */
 
 import { closeSync, openSync, readdirSync, readSync, rmSync, statSync } from "node:fs";
