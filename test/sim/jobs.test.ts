@@ -2,7 +2,7 @@
  * Jobs of a cluster whose nodes die at every write of a master and of a worker, or stand still there for longer than their lease.
  * `ALTHING_LONG=1` tries 2,000 seeds.
  */
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { AlthingError } from "../../src/base/errors.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { WorkStore } from "../../src/mapreduce/cluster/work-store.ts";
@@ -453,4 +453,25 @@ it("a cancelled job leaves nothing, and is remembered for a while", async () => 
   expect(await cluster.until(jobStore.purge(nowMs - 3_600_000))).toBe(false);
   expect(await cluster.until(jobStore.purge(nowMs + 1))).toBe(true);
   expect((await cluster.until(jobStore.list(9))).map(({ header }) => header.id)).toEqual(["b"]);
+});
+
+it("workers do not end each other after an outage of the store", async () => {
+  const world = new JobNodes(1);
+  const { cluster } = world;
+  const store = new WorkStore(cluster.db);
+  const workers = async (): Promise<readonly string[]> =>
+    (await cluster.until(store.poll())).workers.map(({ id }) => id);
+  for (const node of ["1", "2"]) world.start(node);
+  await cluster.pass(500);
+  const before = await workers();
+  const down = new AlthingError("UNREACHABLE", "Cannot reach the store");
+  using beat = vi.spyOn(WorkStore.prototype, "heartbeat").mockRejectedValue(down);
+  await cluster.pass(150); // the last heartbeats are observed
+  using poll = vi.spyOn(WorkStore.prototype, "poll").mockRejectedValue(down);
+  await cluster.pass(2_000);
+  poll.mockRestore();
+  await cluster.pass(150);
+  beat.mockRestore();
+  await cluster.pass(1_000);
+  expect([before.length, await workers()]).toEqual([2, before]);
 });

@@ -115,6 +115,7 @@ export class JobWorker {
   /** The total slots of all workers. */
   #slots = 0;
   #busyMs = 0;
+  #polledMs = 0;
   #purgeMs = 0;
 
   constructor(ports: WorkerPorts, settings: WorkerSettings) {
@@ -193,9 +194,13 @@ export class JobWorker {
     for (const [job, detail] of broken) await this.#abort(job, detail);
     for (const row of stray) await this.#ports.jobStore.removeInvalid(row);
     const open = this.#ports.authorize === undefined ? found : await this.#authorized(found);
-    if (open.length > 0) this.#busyMs = this.#ports.clock.monotonicMs();
+    const [nowMs, { leaseMs }] = [this.#ports.clock.monotonicMs(), this.#settings.timings];
+    if (open.length > 0) this.#busyMs = nowMs;
+    // After a long gap the store may have been unavailable, so that no worker could send a heartbeat.
+    if (nowMs - this.#polledMs >= leaseMs / 2) this.#expiry.grantGrace(leaseMs);
+    this.#polledMs = nowMs;
     this.#expiry.retain(workers);
-    const overdue = workers.filter((worker) => this.#expiry.isOverdue(worker, this.#settings.timings.leaseMs));
+    const overdue = workers.filter((worker) => this.#expiry.isOverdue(worker, leaseMs));
     for (const { id, beat } of overdue) if (id !== this.#id) await workStore.end(id, beat);
     this.#slots = workers.reduce((sum, { slots }) => sum + slots, 0);
     const live = new Set(workers.map(({ id }) => id));
