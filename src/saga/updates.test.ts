@@ -45,6 +45,8 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     const run = await rig.until((await rig.engine([], {}, revocable)).start(order, 0));
     isRevoked = true;
     await expect(rig.until(run.result({ timeoutMs: 10_000 }))).rejects.toMatchObject({ code: "TIMEOUT" });
+    await rig.clock.advance(60_000); // an old denial does not shorten the next wait
+    await expect(rig.until(run.result({ timeoutMs: 10_000 }))).rejects.toMatchObject({ code: "TIMEOUT" });
     await expect(rig.until(run.result())).rejects.toBe(error);
     await expect(rig.until(streamOf(run))).rejects.toBe(error);
   });

@@ -60,7 +60,8 @@ export class Results {
   /** Saga versions that were already reported as unserved. */
   readonly #unserved = new Set<string>();
   #timer: { readonly dueMs: number; readonly timer: Timer } | undefined;
-  #deniedSinceMs: number | undefined;
+  /** The first and the last of consecutive denied polls. */
+  #denied: { readonly sinceMs: number; readonly lastMs: number } | undefined;
   #isPolling = false;
   /** Set by `close`. */
   #closedError: Error | undefined;
@@ -168,13 +169,15 @@ export class Results {
     for (let due = this.#due(); due.length > 0; due = this.#due()) {
       try {
         await this.#poll(due);
-        this.#deniedSinceMs = undefined;
+        this.#denied = undefined;
       } catch (error) {
         this.#emit({ type: "journal-failed", operation: "poll", error });
         if (!hasCode(error, "UNAUTHENTICATED") && !hasCode(error, "ACCESS_DENIED")) continue;
         const nowMs = this.#ports.clock.monotonicMs();
-        this.#deniedSinceMs ??= nowMs;
-        if (nowMs - this.#deniedSinceMs < DENIED_MS) continue;
+        // The credentials may have been accepted again while nothing was awaited.
+        const { sinceMs } = this.#denied && nowMs - this.#denied.lastMs < DENIED_MS ? this.#denied : { sinceMs: nowMs };
+        this.#denied = { sinceMs, lastMs: nowMs };
+        if (nowMs - sinceMs < DENIED_MS) continue;
         for (const awaited of due.filter((it) => this.#awaited.get(it.run) === it)) {
           awaited.end.reject(error);
           this.#remove(awaited.run);
