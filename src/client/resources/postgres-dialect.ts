@@ -28,8 +28,11 @@ import {
 
 /** A wrong user or password, a missing database, schema or permission, or a table with other columns. */
 const MISCONFIGURED: readonly unknown[] = ["28000", "28P01", "3D000", "3F000", "42501", "42703"];
-/** The pool's own default may be serializable, which would fail on a witness that commits meanwhile. */
-const BEGIN_OWN = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 500";
+/**
+ * The pool's own default may be serializable, which would fail on a witness that commits meanwhile. A short
+ * `statement_timeout` would hide the lock timeout, by which a blocking session is recognized.
+ */
+const BEGIN_OWN = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 500; SET LOCAL statement_timeout = 0";
 /** COMMIT runs the query of a new holdable cursor, which may write. PREPARE TRANSACTION rejects such a cursor. */
 const IS_READ_ONLY = `SELECT pg_current_xact_id_if_assigned() IS NULL
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE is_holdable AND creation_time >= now())`;

@@ -200,6 +200,7 @@ class FeedConnection {
     const request = { text: `SELECT pg_catalog.${call}`, parameters: values.map(parameterText), isBackground: true };
     return withDeadline(ports.clock, ACTION, { timeoutMs, signal }, async (deadline) => {
       const { rows } = await service.run({ ...request, session: await session }, deadline);
+      this.#context.hasConnected = true;
       return rows[0]?.[0] ?? "";
     });
   }
