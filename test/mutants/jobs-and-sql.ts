@@ -73,8 +73,8 @@ export const jobSqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/api/session-buckets.ts",
-        find: '    await this.#check(["s3:GetObject", path]);\n    let unchecked',
-        replace: "    let unchecked",
+        find: 'await this.#check(["s3:GetObject", path]);\n    let unchecked',
+        replace: "this.#files;\n    let unchecked",
       },
     ],
     why: "a pattern reads the files that a bucket policy denies",

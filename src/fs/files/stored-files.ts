@@ -13,7 +13,6 @@ import type { EncryptionKey } from "../encryption/encrypted-contents.ts";
 import { copyFile, keyForPath, keyForUpload, withKey } from "../encryption/encrypted-writes.ts";
 import {
   type AppendOptions,
-  type BucketIdentity,
   type NewObject,
   type ObjectAttributes,
   type ObjectInfo,
@@ -22,7 +21,7 @@ import {
   type QuotaLimits,
   type ReadConditions,
 } from "../objects/object-store.ts";
-import { pinBucket } from "../objects/pinned-bucket.ts";
+import { type PinnedBucket, pinBucket } from "../objects/pinned-bucket.ts";
 import { checkAttributes } from "./attribute-checks.ts";
 import { erasureOf } from "./bucket-erasure.ts";
 import { bucketAndPrefix, fileName } from "./file-path.ts";
@@ -89,8 +88,8 @@ export class StoredFiles implements FileService {
     this.#handlers = handlersOf(store, kernels, pageFiles);
   }
 
-  /** The service for one request (pinned-bucket/same-bucket). */
-  pinnedTo(buckets: readonly BucketIdentity[]): StoredFiles {
+  /** The service for one request (`pinned-bucket.ts`). */
+  pinnedTo(buckets: readonly PinnedBucket[]): StoredFiles {
     if (buckets.length === 0) return this;
     return new StoredFiles(buckets.reduce(pinBucket, this.#store), this.#kernels, this.#pageFiles);
   }

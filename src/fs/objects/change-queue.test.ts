@@ -12,6 +12,7 @@ function rig() {
   const clock = new ManualClock();
   const sizes: number[] = [];
   const queue = new ChangeQueue({
+    verify: () => Promise.resolve(),
     clock,
     database: {
       speculative: () => ({ forget: () => undefined }),

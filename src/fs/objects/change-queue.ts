@@ -93,12 +93,18 @@ export interface Needs {
   readonly keys?: readonly Tuple[];
 }
 
+/** Runs the `checks` of these objects. */
+export type Verify = (rows: TransactionRows, objects: readonly ObjectName[]) => Promise<void>;
+
+export const hasChecks = ({ objects }: Needs): boolean => objects.some(({ checks }) => checks !== undefined);
+
 export interface ChangeQueueOptions {
   readonly database: Database<Uint8Array>;
   readonly clock: Clock;
   readonly names: NameTree;
   /** Prefetches the rows that the changes need, in few calls. */
   readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<void>;
+  readonly verify: Verify;
   /** Fails if one of these sessions has ended, and prevents them from ending before the commit. */
   readonly requireSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
   readonly contents: Pick<ContentStore, "release" | "requestAudit" | "erasure">;
@@ -234,14 +240,14 @@ export class ChangeQueue {
     work: QueuedChange,
     changes: readonly Change<unknown>[],
   ): Promise<readonly Outcome[]> {
-    const { names, load, requireSessions, pending } = this.#options;
+    const { names, load, requireSessions } = this.#options;
     await load(work.rows, changes); // fs-write/guessed-reads: the first read may guess the most
     const sessions = sessionsOf(changes);
     if (sessions.length > 0) await requireSessions(tx, sessions);
     const outcomes: Outcome[] = [];
     for (const change of changes) {
       if (change.needsPruning === true && work.emptied.length > 0) await names.prune(work.rows, work.emptied.splice(0));
-      outcomes.push(await attempt(work, change, pending));
+      outcomes.push(await attempt(work, change, this.#options));
     }
     if (work.emptied.length > 0) await names.prune(work.rows, work.emptied);
     work.rows.flush();
@@ -253,7 +259,7 @@ export class ChangeQueue {
 async function attempt(
   work: QueuedChange,
   change: Change<unknown>,
-  pending: ChangeQueueOptions["pending"],
+  { pending, verify }: ChangeQueueOptions,
 ): Promise<Outcome> {
   const rollBack = work.savepoint();
   const bucket = change.bucket ?? change.objects.at(-1)?.bucket;
@@ -262,6 +268,7 @@ async function attempt(
   work.origin = change.origin;
   work.unreported = undefined;
   try {
+    if (hasChecks(change)) await verify(work.rows, change.objects);
     const result = await change.run(work); // first, because its errors are final and a retry would not help
     if (bucket !== undefined && change.contents?.some(isInBlobs) === true)
       await pending.check(work.rows, bucket, change.contents);

@@ -14,7 +14,7 @@ import {
   type CopySource,
   type ObjectName,
   ObjectStoreError,
-  type Origin,
+  type RenameOptions,
   type WriteResult,
 } from "./object-store.ts";
 import { type FoundObject, type NewVersion, resultOf, type Target, targetIn } from "./object-versions.ts";
@@ -100,18 +100,13 @@ export function newVersionOf(row: ObjectRow): NewVersion {
 export async function rename(
   parts: StoreParts,
   bucket: string,
-  {
-    from,
-    to,
-    replace = false,
-    origin,
-  }: Origin & { readonly from: string; readonly to: string; readonly replace?: boolean },
+  { from, to, replace = false, origin, checks }: RenameOptions & { readonly from: string; readonly to: string },
 ): Promise<void> {
   const { changes, versions } = parts;
   checkObjectKey(from);
   checkObjectKey(to);
-  const source = { bucket, key: from };
-  const target = { bucket, key: to };
+  const source = { bucket, key: from, checks: checks?.get(from) };
+  const target = { bucket, key: to, checks: checks?.get(to) };
   if (from.endsWith("/") || to.endsWith("/")) {
     await changes.alone({ objects: [], origin, run: (work) => moveFolder(parts, work, bucket, { from, to }) });
     return;

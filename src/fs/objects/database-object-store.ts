@@ -26,7 +26,7 @@ import { countedIn } from "./bucket-counts.ts";
 import { checkKeyOf, checkObjectKey } from "./bucket-names.ts";
 import type { RestoredBuckets } from "./bucket-restore.ts";
 import { type BucketRow, BucketTable, bucketIn, decodeBucket } from "./bucket-table.ts";
-import { ChangeQueue, type Needs } from "./change-queue.ts";
+import { ChangeQueue, type Needs, type Verify } from "./change-queue.ts";
 import { checkRead, checkWrite } from "./conditions.ts";
 import { copy, rename } from "./copies.ts";
 import { FolderQuotas } from "./folder-quotas.ts";
@@ -62,6 +62,7 @@ import {
 import { ObjectVersions, reportedId, rowsOf, targetIn } from "./object-versions.ts";
 import { owning } from "./owned-content.ts";
 import { PendingSpace } from "./pending-space.ts";
+import { runChecks } from "./pinned-bucket.ts";
 import { prefetchRelated } from "./prefetch-related.ts";
 import { type LoadedObjects, ReadQueue } from "./read-queue.ts";
 import { SharedBlobs } from "./shared-blobs.ts";
@@ -207,6 +208,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     });
     this.#node = node;
     this.#pending = new PendingSpace({ database, contents, clock, observer, tasks, node });
+    const verify: Verify = (rows, objects) => runChecks(versions, rows, objects);
     this.#parts = {
       database,
       contents,
@@ -226,12 +228,13 @@ class DatabaseObjectStore implements OpenObjectStore {
         contents,
         pending: this.#pending,
         removeGarbage,
+        verify,
         load: async (rows, needs) => {
           await this.#load(rows, needs, { counts: true });
           await prefetchRelated(rows, needs, { quotas, names });
         },
       }),
-      reads: new ReadQueue({ database, clock, load: (rows, needs) => this.#load(rows, needs) }),
+      reads: new ReadQueue({ database, clock, verify, load: (rows, needs) => this.#load(rows, needs) }),
       newId,
       blobBytes,
       partBytesMin: tuning.partBytesMin ?? PART_BYTES_MIN,

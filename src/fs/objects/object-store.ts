@@ -49,7 +49,8 @@ export type ObjectStoreErrorReason =
   | "invalid-bucket-state"
   | "invalid-retention"
   | "time-unknown"
-  | "read-only";
+  | "read-only"
+  | "access-denied";
 
 /** The error code that applications see for each reason. `protocols/s3` maps the reasons to S3's codes. */
 export const errorCodes: {
@@ -88,6 +89,8 @@ export const errorCodes: {
   "time-unknown": "GROUP_NO_LEADER",
   /** The path leads into a snapshot. */
   "read-only": "ACCESS_DENIED",
+  /** The ACL or the tags that allowed a request have changed before it was executed. */
+  "access-denied": "ACCESS_DENIED",
 };
 
 export class ObjectStoreError extends AlthingError {
@@ -98,6 +101,14 @@ export class ObjectStoreError extends AlthingError {
     super(errorCodes[reason], text, { details: { ...details, reason } });
     this.reason = reason;
   }
+}
+
+/** Whether the error says that an object or version does not exist. */
+export function isMissing(error: unknown): boolean {
+  return (
+    error instanceof ObjectStoreError &&
+    ["no-such-object", "no-such-version", "is-delete-marker"].includes(error.reason)
+  );
 }
 
 // ---------------------------------------------------------------- buckets
@@ -211,6 +222,20 @@ export interface ObjectName {
   /** pinned-bucket/same-bucket: a bucket with another id counts as missing. */
   readonly bucketId?: string | undefined;
   readonly key: string;
+  /** They run first in the transaction that reads or changes the object. */
+  readonly checks?: readonly ObjectCheck[] | undefined;
+}
+
+export interface ObjectCheck {
+  readonly versionId?: string | null | undefined;
+  /** Fails with `ObjectStoreError`. Undefined: there is no such object. Encrypted digests are still sealed. */
+  readonly verify: (info: ObjectInfo | undefined) => void;
+}
+
+export interface RenameOptions extends Origin {
+  readonly replace?: boolean;
+  /** `ObjectName.checks`, by key. */
+  readonly checks?: ReadonlyMap<string, readonly ObjectCheck[]> | undefined;
 }
 
 export interface ObjectAttributes {
@@ -485,7 +510,7 @@ export interface ObjectStore {
   // extensions to S3, for the native API
 
   /** Moves an object, or a folder (names end in `/`) with all its objects and versions, in one transaction. */
-  rename(bucket: string, from: string, to: string, options?: Origin & { readonly replace?: boolean }): Promise<void>;
+  rename(bucket: string, from: string, to: string, options?: RenameOptions): Promise<void>;
   /**
    * Appends bytes to an object, which is created if it is missing. Any number of writers may append concurrently; each
    * append is atomic and applied once. `token`: a retry with the same token changes nothing and returns the first

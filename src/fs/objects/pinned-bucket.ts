@@ -3,16 +3,51 @@
  *
  * pinned-bucket/same-bucket. The request uses the objects and changes the settings of that bucket only. If the bucket
  *     is deleted and created again meanwhile, it fails with `no-such-bucket`. The transaction that commits checks this.
+ * pinned-bucket/object-checked. If the ACL or the tags of an object have decided, the transaction that reads or changes
+ *     the object repeats the decision on what it finds.
  *
  * Without pinned-bucket/same-bucket: an anonymous client begins an upload into a public bucket and sends its body
  * slowly. The bucket is replaced by a private one, and the upload overwrites one of its objects.
+ * Without pinned-bucket/object-checked: a client is admitted to copy a public object. The owner replaces it with a
+ * private one, and that one is copied.
  */
-import type { BucketIdentity, ObjectName, ObjectStore } from "./object-store.ts";
+import type { TransactionRows } from "../namespace/transaction-rows.ts";
+import { infoOf } from "./object-row.ts";
+import { type BucketIdentity, isMissing, type ObjectCheck, type ObjectName, type ObjectStore } from "./object-store.ts";
+import type { ObjectVersions } from "./object-versions.ts";
+import { sourceIn } from "./snapshots.ts";
+
+export interface PinnedBucket extends BucketIdentity {
+  /** pinned-bucket/object-checked, by key. */
+  readonly checks?: ReadonlyMap<string, readonly ObjectCheck[]> | undefined;
+}
+
+/** Runs `ObjectName.checks` on the rows of a transaction. */
+export async function runChecks(
+  versions: ObjectVersions,
+  rows: TransactionRows,
+  objects: readonly ObjectName[],
+): Promise<void> {
+  for (const name of objects) {
+    for (const { versionId, verify } of name.checks ?? []) {
+      const row = await sourceIn(rows, name)
+        .then((source) => versions.get(rows, source, versionId))
+        .catch((error: unknown) => {
+          if (isMissing(error)) return undefined;
+          throw error;
+        });
+      verify(row && infoOf(name.key, row));
+    }
+  }
+}
 
 /** Other buckets are not affected. A multipart upload is already bound to the bucket in which it has started. */
-export function pinBucket(store: ObjectStore, { name: bucket, id }: BucketIdentity): ObjectStore {
-  const pin = <Name extends ObjectName>(name: Name): Name =>
-    name.bucket === bucket ? { ...name, bucketId: id } : name;
+export function pinBucket(store: ObjectStore, { name: bucket, id, checks }: PinnedBucket): ObjectStore {
+  const pin = <Name extends ObjectName>(name: Name): Name => {
+    if (name.bucket !== bucket) return name;
+    const added = checks?.get(name.key);
+    return { ...name, bucketId: id, ...(added && { checks: [...added, ...(name.checks ?? [])] }) };
+  };
   return {
     contents: store.contents,
     encryption: store.encryption,
@@ -33,6 +68,8 @@ export function pinBucket(store: ObjectStore, { name: bucket, id }: BucketIdenti
     completeUpload: (upload, parts, options) => store.completeUpload(pin(upload), parts, options),
     abortUpload: (upload) => store.abortUpload(pin(upload)),
     listParts: (upload, options) => store.listParts(pin(upload), options),
+    rename: (name, from, to, options) =>
+      store.rename(name, from, to, name === bucket ? { ...options, checks } : options),
 
     // These start as soon as they are authorized, so a client cannot delay them.
     createBucket: (name, options) => store.createBucket(name, options),
@@ -42,7 +79,6 @@ export function pinBucket(store: ObjectStore, { name: bucket, id }: BucketIdenti
     list: (request) => store.list(request),
     listVersions: (request) => store.listVersions(request),
     listUploads: (request) => store.listUploads(request),
-    rename: (...request) => store.rename(...request),
     changeFolderQuota: (...request) => store.changeFolderQuota(...request),
     folderQuotas: (...request) => store.folderQuotas(...request),
     usage: (...request) => store.usage(...request),

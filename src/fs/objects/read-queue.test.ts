@@ -10,6 +10,7 @@ function rig() {
   const clock = new ManualClock();
   const snapshots: { readonly reads: number; readonly end: Deferred<void> }[] = [];
   const queue = new ReadQueue({
+    verify: () => Promise.resolve(),
     clock,
     database: { snapshot: (work: (reader: unknown) => unknown) => work({}) } as unknown as Database<Uint8Array>,
     load: async (_, needs) => {
@@ -118,6 +119,7 @@ test("fs-read/shared-snapshots: reads that have their result keep no others wait
 test("fs-read/bisect-failure: a read that the database rejects fails alone", async () => {
   const clock = new ManualClock();
   const queue = new ReadQueue({
+    verify: () => Promise.resolve(),
     clock,
     database: { snapshot: (work: (reader: unknown) => unknown) => work({}) } as unknown as Database<Uint8Array>,
     load: async (_, needs) => {
@@ -141,6 +143,7 @@ test("fs-read/folder-lanes: a read waits only for a moment for the rows of other
   const elected = new Deferred<void>();
   const sizes: number[] = [];
   const queue = new ReadQueue({
+    verify: () => Promise.resolve(),
     clock,
     database: { snapshot: (work: (reader: unknown) => unknown) => work({}) } as unknown as Database<Uint8Array>,
     load: async (_, needs) => {

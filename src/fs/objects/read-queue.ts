@@ -29,7 +29,7 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import { EncryptionError } from "../encryption/encryption-error.ts";
 import { nameOf, TransactionRows } from "../namespace/transaction-rows.ts";
 import { BatchDelay } from "./batch-delay.ts";
-import { isRequestError, type Needs } from "./change-queue.ts";
+import { hasChecks, isRequestError, type Needs, type Verify } from "./change-queue.ts";
 import { type ObjectName, ObjectStoreError } from "./object-store.ts";
 
 /** The rows of objects that were found while loading. One that is missing here may still exist. */
@@ -43,6 +43,7 @@ export interface ReadQueueOptions {
   readonly database: Database<Uint8Array>;
   readonly clock: Clock;
   readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<LoadedObjects | undefined>;
+  readonly verify: Verify;
 }
 
 /** Maximum number of reads per snapshot, because they share their fate. */
@@ -210,6 +211,7 @@ class Lane {
         const settle = async (waiting: Waiting): Promise<void> => {
           if (waiting.isSettled) return;
           try {
+            if (hasChecks(waiting.read)) await this.#options.verify(rows, waiting.read.objects);
             const result = waiting.read.run(rows, loaded);
             waiting.resolve(result instanceof Promise ? await result : result);
           } catch (error) {

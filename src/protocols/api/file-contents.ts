@@ -85,7 +85,7 @@ export class FileContents {
     }
     const version = url.query.get("version") ?? undefined;
     const versionId = version === "null" ? null : version;
-    await this.#guard.checkTransfer(response, ["s3:GetObject", path, { versionId }]);
+    const { admitting } = await this.#guard.checkTransfer(response, ["s3:GetObject", path, { versionId }]);
     // Only Set-Cookie is a list
     const conditions = readConditions(headers as Readonly<Record<string, string | undefined>>);
     const versionRequest: VersionRequest = {
@@ -94,7 +94,7 @@ export class FileContents {
       ...(versionId === undefined ? {} : { version: versionId }),
     };
     try {
-      await this.#read(method, versionRequest, headers, response);
+      await this.#read(this.#files.pinnedTo(admitting), method, versionRequest, headers, response);
     } catch (error) {
       if (!(error instanceof ObjectStoreError) || error.reason !== "not-modified") throw error;
       response.writeHead(304, { etag: `"${String(error.details["etag"])}"` }).end();
@@ -102,6 +102,7 @@ export class FileContents {
   }
 
   async #read(
+    files: StoredFiles,
     method: string,
     versionRequest: VersionRequest,
     headers: IncomingMessage["headers"],
@@ -109,23 +110,17 @@ export class FileContents {
   ): Promise<void> {
     const range = rangeOf(headers.range);
     const ifRange = headers["if-range"]?.toString();
-    if (range === undefined)
-      return await this.#send(method, await this.#files.open(versionRequest), undefined, response);
+    if (range === undefined) return await this.#send(method, await files.open(versionRequest), undefined, response);
     if (range.type === "range" && ifRange === undefined) {
       const { from, to } = range;
-      return await this.#send(method, await this.#files.open({ ...versionRequest, from, to }), range, response);
+      return await this.#send(method, await files.open({ ...versionRequest, from, to }), range, response);
     }
     // The range depends on the file, so the second call must find the same one.
-    const { file, bytes } = await this.#files.open({ ...versionRequest, to: 0 });
+    const { file, bytes } = await files.open({ ...versionRequest, to: 0 });
     await bytes[Symbol.asyncIterator]().return?.();
     const given = range.type === "last" ? { from: Math.max(0, file.size - range.count) } : range;
     const part = isFresh(ifRange, file) ? given : undefined;
-    await this.#send(
-      method,
-      await this.#files.open({ ...versionRequest, ...part, ifMatch: file.etag }),
-      part,
-      response,
-    );
+    await this.#send(method, await files.open({ ...versionRequest, ...part, ifMatch: file.etag }), part, response);
   }
 
   /** file-http/backpressure, file-http/abort-on-failure */

@@ -14,7 +14,8 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
-import type { BucketIdentity, ObjectStore } from "../../fs/objects/object-store.ts";
+import type { ObjectStore } from "../../fs/objects/object-store.ts";
+import type { PinnedBucket } from "../../fs/objects/pinned-bucket.ts";
 import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { securityOf } from "../connection-security.ts";
 import type { HttpAccess, Requirement } from "../http/http-access.ts";
@@ -25,6 +26,7 @@ import {
   isAllowedInTurn,
   isBucketVisible,
   type Listing,
+  type ObjectChecks,
   type RequestContext,
   testsTags,
 } from "../s3/permission.ts";
@@ -111,9 +113,9 @@ export const accessesOf: Accesses = {
   "abort-upload": ({ path }) => [["s3:AbortMultipartUpload", path]],
 };
 
-/** The buckets whose policy or ACL allows what the caller's own permissions do not (pinned-bucket/same-bucket). */
-type Admitting = readonly BucketIdentity[];
-type OnAdmitted = (bucket: BucketIdentity) => void;
+/** The buckets in which a policy, an ACL or an object has decided, and not only the caller's own permissions. */
+type Admitting = readonly PinnedBucket[];
+type OnAdmitted = (bucket: PinnedBucket) => void;
 
 export class FileGuard {
   readonly objects: ObjectStore;
@@ -151,7 +153,7 @@ export class FileGuard {
 
   /** file-guard/authorize-first. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
   async check(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<Admitting> {
-    const admitting = new Map<string, BucketIdentity>();
+    const admitting = new Map<string, PinnedBucket>();
     const deny = await this.#denialOf(request, principal, accesses, (bucket) => admitting.set(bucket.id, bucket));
     if (deny !== undefined) throw deny();
     return [...admitting.values()];
@@ -261,6 +263,7 @@ export async function fileDenial(
   if (hasAllFiles(authorizer, principal)) return undefined;
   const context: RequestContext = { ...sender(), caller: s3CallerOf(authorizer, principal), nowMs: Date.now() };
   const decide = accesses.length > FEW_ACCESSES ? isAllowedInTurn : isAllowed; // s3-access/bounded-work
+  const checksByBucket = new Map<string, ObjectChecks>();
   for (const [action, path, { isPrefix, versionId, ifVersioned, ifTagsMatter, delimiter, maxKeys } = {}] of accesses) {
     const { bucket, key } = bucketAndPrefix("use", path);
     const { on, permission } = s3Actions[action];
@@ -278,8 +281,11 @@ export async function fileDenial(
       listing,
       isOfUpload: ifTagsMatter === true,
     };
-    if (await decide(objects, context, access, settings)) {
-      if (found !== undefined && !hasOwnPermission(context.caller, access)) onAdmitted?.(found);
+    const checks: ObjectChecks = checksByBucket.get(bucket) ?? new Map();
+    checksByBucket.set(bucket, checks);
+    if (await decide(objects, context, access, settings, checks)) {
+      if (found !== undefined && (checks.size > 0 || !hasOwnPermission(context.caller, access)))
+        onAdmitted?.({ name: bucket, id: found.id, checks });
       continue;
     }
     const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: access.key }];

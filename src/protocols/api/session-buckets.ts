@@ -35,19 +35,26 @@ export class SessionBuckets implements SqlBuckets {
     this.#client = client;
   }
 
-  /** bucket-sql/as-caller. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
-  async #check(needed: FileAccess): Promise<void> {
+  /**
+   * Returns the service for this access (bucket-sql/as-caller). Fails with ACCESS_DENIED, and with NOT_FOUND if there
+   * is no such bucket.
+   */
+  async #check(needed: FileAccess): Promise<StoredFiles> {
     const { permissions, connection } = this.#client;
-    if (permissions === undefined) return; // an application in the node's own process
+    if (permissions === undefined) return this.#files; // an application in the node's own process
     const { principal } = permissions;
     const sender = () => ({ address: principal.address, isSecure: connection?.tls !== undefined, headers: {} });
-    const deny = await fileDenial(this.#access, this.#objects, principal, sender, [needed]);
+    let files = this.#files;
+    const deny = await fileDenial(this.#access, this.#objects, principal, sender, [needed], (bucket) => {
+      files = files.pinnedTo([bucket]);
+    });
     if (deny !== undefined) throw deny();
+    return files;
   }
 
   async stat(path: string): Promise<BucketFile> {
-    await this.#check(["s3:GetObject", path]);
-    const { size, etag } = await this.#files.call("stat", { path });
+    const files = await this.#check(["s3:GetObject", path]);
+    const { size, etag } = await files.call("stat", { path });
     return { path, size, etag };
   }
 
@@ -83,9 +90,9 @@ export class SessionBuckets implements SqlBuckets {
   }
 
   async *#bytes({ path, etag }: BucketFile, from: number, to: number): AsyncGenerator<Uint8Array, void, undefined> {
-    await this.#check(["s3:GetObject", path]);
+    const files = await this.#check(["s3:GetObject", path]);
     let unchecked = 0;
-    for await (const chunk of (await this.#files.open({ path, from, to, ifMatch: etag })).bytes) {
+    for await (const chunk of (await files.open({ path, from, to, ifMatch: etag })).bytes) {
       // A revocation ends a long read.
       if ((unchecked += chunk.length) > RECHECK_BYTES) {
         await this.#check(["s3:GetObject", path]);
@@ -96,12 +103,12 @@ export class SessionBuckets implements SqlBuckets {
   }
 
   async write(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    const check = (): Promise<void> => this.#check(["s3:PutObject", path]);
+    const check = (): Promise<StoredFiles> => this.#check(["s3:PutObject", path]);
     async function* checked(): AsyncGenerator<Uint8Array, void, undefined> {
       yield* chunks;
       await check(); // the query may have run for hours
     }
-    await check();
-    await this.#files.receive({ type: "file", path }, checked());
+    const files = await check();
+    await files.receive({ type: "file", path }, checked());
   }
 }

@@ -1,6 +1,7 @@
 /** DeleteObjects: up to 1,000 keys in one request, each with its own result. */
 
 import { ByteBudget } from "../../base/byte-budget.ts";
+import type { ObjectName } from "../../fs/objects/object-store.ts";
 import { S3Error as Failure, type S3Error, s3Errors } from "../aws/s3-error.ts";
 import { childOf, childrenOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
 import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
@@ -21,8 +22,8 @@ const FREE_BYTES = 128 * 1024;
 
 export interface DeleteRules {
   readonly bypassGovernance: boolean;
-  /** Fails with AccessDenied. */
-  readonly authorize: (key: string, versionId: string | null | undefined) => Promise<void>;
+  /** Fails with AccessDenied. Returns the checks for the deletion (pinned-bucket/object-checked). */
+  readonly authorize: (key: string, versionId: string | null | undefined) => Promise<ObjectName["checks"]>;
   readonly failureOf: (error: unknown, hasVersion: boolean) => S3Error;
 }
 
@@ -74,13 +75,13 @@ async function deleteOne(
   const versionId = version === "" ? undefined : version === "null" ? null : version;
   const etag = textOf(object, "ETag");
   try {
-    await authorize(key, versionId);
+    const checks = await authorize(key, versionId);
     const conditions = {
       ...(etag === undefined ? {} : { ifMatch: bareEtag(etag) }),
       ...exactConditions(textOf(object, "Size"), textOf(object, "LastModifiedTime")),
     };
     const options = versionId === undefined ? { conditions } : { versionId, conditions, bypassGovernance };
-    const result = await store.delete({ bucket, key }, options);
+    const result = await store.delete({ bucket, key, checks }, options);
     if (isQuiet) return "" as Xml;
     const isNewMarker = result.isDeleteMarker && versionId === undefined;
     return element(

@@ -34,6 +34,7 @@ const codeOfReason: { readonly [Reason in ObjectStoreErrorReason]: S3ErrorCode }
   "invalid-retention": "InvalidRetentionPeriod",
   "time-unknown": "ServiceUnavailable",
   "read-only": "AccessDenied",
+  "access-denied": "AccessDenied",
 };
 
 /**
@@ -123,12 +124,4 @@ function storeError({ reason, details, message }: ObjectStoreError, hasVersion: 
     if (hasVersion) return new S3Error("MethodNotAllowed", undefined, { ...headers, allow: "DELETE" });
   }
   return new S3Error(codeOfReason[reason], ownMessages.has(reason) ? message : undefined, headers);
-}
-
-/** Whether the error says that an object or version does not exist, which a caller who may not list must not learn. */
-export function isMissing(error: unknown): boolean {
-  return (
-    error instanceof ObjectStoreError &&
-    ["no-such-object", "no-such-version", "is-delete-marker"].includes(error.reason)
-  );
 }

@@ -5,13 +5,13 @@
 import type { S3Action } from "../../access/policy/actions.ts";
 import { parseDate } from "../../access/policy/policy-conditions.ts";
 import { requireObjectLock } from "../../fs/objects/object-lock.ts";
-import type { BucketSettings } from "../../fs/objects/object-store.ts";
+import type { BucketSettings, ObjectInfo } from "../../fs/objects/object-store.ts";
 import type { BucketLock, Retention, RetentionMode, VersionLock } from "../../fs/objects/retention.ts";
 import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
 import { childOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
 import { element, field, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 import { receiveText } from "./body.ts";
-import { isAllowed } from "./permission.ts";
+import { decisionOf, decisionOn } from "./permission.ts";
 import { type S3Context, type S3Request, type S3Response, versionOf, versionText, xmlResponse } from "./s3-request.ts";
 
 const XML_BYTES_MAX = 4 * 1024;
@@ -89,22 +89,22 @@ export function bypassesGovernance({ headers }: S3Request, settings: BucketSetti
 }
 
 /** The headers of GetObject. Each needs its own permission, and is omitted without it. */
-export async function lockHeaders(
-  { store }: S3Context,
+export function lockHeaders(
   request: S3Request,
-  { retention, legalHold }: VersionLock,
+  info: ObjectInfo,
   settings: BucketSettings | undefined,
-): Promise<Readonly<Record<string, string>>> {
+): Readonly<Record<string, string>> {
+  const { retention, legalHold } = info.lock ?? {};
   const { bucket, key, query } = request;
-  const may = async (action: S3Action): Promise<boolean> =>
-    await isAllowed(store, request, { action, bucket, key, ...versionOf(query) }, settings);
+  const may = (action: S3Action): boolean =>
+    decisionOn(decisionOf(request, { action, bucket, key, ...versionOf(query) }, settings), info);
   return {
     ...(retention !== undefined &&
-      (await may("s3:GetObjectRetention")) && {
+      may("s3:GetObjectRetention") && {
         [MODE_HEADER]: retention.mode.toUpperCase(),
         [UNTIL_HEADER]: xmlTime(retention.untilMs),
       }),
-    ...(legalHold !== undefined && (await may("s3:GetObjectLegalHold")) && { [HOLD_HEADER]: legalHold ? "ON" : "OFF" }),
+    ...(legalHold !== undefined && may("s3:GetObjectLegalHold") && { [HOLD_HEADER]: legalHold ? "ON" : "OFF" }),
   };
 }
 

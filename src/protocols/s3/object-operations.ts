@@ -114,7 +114,7 @@ export async function getObject(
   if (info.encryption !== undefined) Object.assign(out, encryptionHeaders(true, headers));
   out["content-security-policy"] = SANDBOX;
   out["x-content-type-options"] = "nosniff";
-  if (info.lock !== undefined) Object.assign(out, await lockHeaders(context, request, info.lock, settings));
+  if (info.lock !== undefined) Object.assign(out, lockHeaders(request, info, settings));
   const expiration = expirationOf(info, settings);
   if (expiration !== undefined && !query.has("versionId")) out["x-amz-expiration"] = expiration;
   out["content-length"] = String(to - from);

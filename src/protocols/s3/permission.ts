@@ -19,18 +19,25 @@
  */
 
 import { setImmediate } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { type BucketPolicy, type PolicyRequest, parsePolicy } from "../../access/policy/policy.ts";
 import type { ConditionContext, ConditionKey } from "../../access/policy/policy-conditions.ts";
 import { withinMatchLimit } from "../../access/policy/wildcards.ts";
 import { DAY_MS } from "../../fs/objects/lifecycle-rules.ts";
-import type { BucketSettings, ObjectInfo, ObjectStore } from "../../fs/objects/object-store.ts";
+import {
+  type BucketSettings,
+  isMissing,
+  type ObjectCheck,
+  type ObjectInfo,
+  type ObjectStore,
+  ObjectStoreError,
+} from "../../fs/objects/object-store.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
 import { areAclsDisabled, isBlocked } from "./access-settings.ts";
 import { aclGrants } from "./acl.ts";
-import { isMissing } from "./failure.ts";
 import type { DeclaredValues, S3Caller } from "./s3-request.ts";
 
 /** The caller of a request, and how it was sent. */
@@ -62,15 +69,45 @@ export interface Listing {
   readonly maxKeys?: string | undefined;
 }
 
+/** pinned-bucket/object-checked, by key. */
+export type ObjectChecks = Map<string, readonly ObjectCheck[]>;
+
 /**
- * `settings` is undefined if the bucket does not exist yet. Returns a promise only if the object must be read.
+ * `settings` is undefined if the bucket does not exist yet. Returns a promise only if the object must be read. The
+ * check that repeats such a decision is added to `checks`.
  */
 export function isAllowed(
   store: Pick<ObjectStore, "get">,
   context: RequestContext,
   access: Access,
   settings: BucketSettings | undefined,
+  checks?: ObjectChecks,
 ): boolean | Promise<boolean> {
+  const decision = decisionOf(context, access, settings);
+  if (typeof decision === "boolean") return decision;
+  // The objects below a prefix may have any tags, so a `Deny` may apply to one of them.
+  if (access.isPrefix === true) return false;
+  const { key, versionId } = access;
+  return infoOf(store, access).then((seen) => {
+    if (!decision(seen)) return false;
+    const { acl, tags } = seen ?? {};
+    const verify: ObjectCheck["verify"] = (info) => {
+      if ((info?.acl === acl && isDeepStrictEqual(info?.tags, tags)) || decision(info)) return;
+      const why = "it has changed, and its ACL or tags no longer allow the request; nothing was changed";
+      throw new ObjectStoreError("access-denied", `Cannot use ${key}: ${why}`);
+    };
+    checks?.set(key, [...(checks.get(key) ?? []), { versionId, verify }]);
+    return true;
+  });
+}
+
+/** A function: the decision depends on the object, which is undefined if it does not exist. */
+type Decision = boolean | ((info: ObjectInfo | undefined) => boolean);
+
+export const decisionOn = (decision: Decision, info: ObjectInfo | undefined): boolean =>
+  typeof decision === "boolean" ? decision : decision(info);
+
+export function decisionOf(context: RequestContext, access: Access, settings: BucketSettings | undefined): Decision {
   const { caller } = context;
   const { principal, access: authorizer } = caller;
   if (!isWithinSession(context, access, settings)) return false;
@@ -85,7 +122,7 @@ export function isAllowed(
   const text = settings?.documents["policy"];
   const policy = text === undefined ? undefined : policyOf(text, bucket);
   const user = caller.type === "user" ? principal.user : undefined;
-  const decide = (tags: Tags): boolean | Promise<boolean> => {
+  const decide = (tags: Tags): Decision => {
     if (policy !== undefined) {
       const ignoresPublic = policy.isPublic && isBlocked(settings, "RestrictPublicBuckets");
       const verdictOn = (one: Access): Verdict => evaluate(policy, context, one, { tags, ignoresPublic });
@@ -104,12 +141,11 @@ export function isAllowed(
     const grantee = { user, ignoresPublic: isBlocked(settings, "IgnorePublicAcls") }; // s3-public/ignored-when-used
     if (of === "bucket") return aclGrants(settings?.documents["acl"], needed, grantee);
     if (pathsOutsideSnapshots(key).length > 0) return false; // an ACL in a snapshot could not be revoked
-    return access.isPrefix !== true && infoOf(store, access).then((info) => aclGrants(info?.acl, needed, grantee));
+    return (info) => aclGrants(info?.acl, needed, grantee);
   };
   if (policy?.keys.has("s3:existingobjecttag/KEY") !== true || s3Actions[action].on !== "object")
     return decide(undefined);
-  // The objects below a prefix may have any tags, so a `Deny` may apply to one of them.
-  return access.isPrefix !== true && infoOf(store, access).then((info) => decide(info?.tags));
+  return (info) => decisionOn(decide(info?.tags), info);
 }
 
 /** Records the denial, and returns its error. */

@@ -26,7 +26,7 @@
 
 import type { Authenticator } from "../../access/authenticator.ts";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
-import type { BucketIdentity, BucketInfo, BucketSettings } from "../../fs/objects/object-store.ts";
+import { type BucketIdentity, type BucketInfo, type BucketSettings, isMissing } from "../../fs/objects/object-store.ts";
 import { pinBucket } from "../../fs/objects/pinned-bucket.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { whenCaughtUp } from "../aws/key-authentication.ts";
@@ -42,7 +42,7 @@ import { copySourceOf } from "./copy-operations.ts";
 import { corsHeaders, readCors } from "./cors.ts";
 import { type DeleteRules, deleteObjects } from "./delete-operation.ts";
 import { inheritsEncryption, withUploadEncryption } from "./encryption.ts";
-import { isMissing, s3Failure } from "./failure.ts";
+import { s3Failure } from "./failure.ts";
 import { FormBody } from "./form-body.ts";
 import { bypassesGovernance } from "./lock-operations.ts";
 import { operationOf, type S3Operation } from "./operations.ts";
@@ -53,6 +53,7 @@ import {
   isAllowed,
   isAllowedInTurn,
   isWithinSession,
+  type ObjectChecks,
   testsDeclaredValues,
 } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
@@ -212,12 +213,13 @@ export class S3Service {
       ? await withUploadEncryption(this.#options, request)
       : request;
     const accesses = accessesOf(operation, request, settings);
+    const checks: ObjectChecks = new Map();
     for (const access of accesses) {
-      const authorizing = this.#authorize(judged, access, settings);
+      const authorizing = this.#authorize(judged, access, settings, checks);
       if (authorizing !== undefined)
         await authorizing.catch((error: unknown) => this.#explainDenial(request, access, settings, error));
     }
-    let context = pinned(this.#options, request.caller, accesses, bucket);
+    let context = pinned(this.#options, request.caller, accesses, bucket, checks);
     if (operation.header === "x-amz-copy-source") context = await this.#authorizeSource(context, request);
     if (creations.includes(operation.name)) request = this.#withAcl(request, bucket);
     const run = (): Promise<S3Response> =>
@@ -241,8 +243,13 @@ export class S3Service {
   }
 
   /** s3/authorize-before-body. Fails with AccessDenied. Undefined: allowed, and nothing had to be read for it. */
-  #authorize(request: S3Request, access: Access, settings: BucketSettings | undefined): Promise<void> | undefined {
-    const verdict = isAllowed(this.#options.store, request, access, settings);
+  #authorize(
+    request: S3Request,
+    access: Access,
+    settings: BucketSettings | undefined,
+    checks: ObjectChecks,
+  ): Promise<void> | undefined {
+    const verdict = isAllowed(this.#options.store, request, access, settings, checks);
     if (verdict === true) return undefined;
     return Promise.resolve(verdict).then((isGranted) => {
       if (!isGranted) throw denied(request.caller, access.action);
@@ -273,8 +280,9 @@ export class S3Service {
     const source = await this.#options.store.bucket(bucket);
     checkOwner(source, request.headers["x-amz-source-expected-bucket-owner"]);
     const access: Access = { action: "s3:GetObject", bucket, key, versionId };
-    await this.#authorize(request, access, source.settings);
-    return pinned(context, request.caller, [access], source);
+    const checks: ObjectChecks = new Map();
+    await this.#authorize(request, access, source.settings, checks);
+    return pinned(context, request.caller, [access], source, checks);
   }
 
   /** Whether the caller could find the name of this request by listing. */
@@ -309,8 +317,9 @@ export class S3Service {
     const settings = bucket?.settings;
     const declared = await this.#withDeclaredValues(form, operation);
     const accesses = accessesOf(operation, form, settings);
-    for (const access of accesses) await this.#authorize(declared, access, settings);
-    const context = pinned(this.#options, form.caller, accesses, bucket);
+    const checks: ObjectChecks = new Map();
+    for (const access of accesses) await this.#authorize(declared, access, settings, checks);
+    const context = pinned(this.#options, form.caller, accesses, bucket, checks);
     const upload = this.#withAcl(form, bucket);
     const { body } = revocableRequest({ ...form, body: file }, "write");
     return audited(operation, form, settings, () => postObject(context, upload, { file: body, fields }, settings));
@@ -328,10 +337,13 @@ export class S3Service {
     const rules: DeleteRules = {
       bypassGovernance,
       authorize: async (key, versionId) => {
+        const checks: ObjectChecks = new Map();
         for (const one of actions) {
           const access = { action: one, bucket, key, versionId };
-          if (!(await isAllowedInTurn(this.#options.store, request, access, settings))) throw denied(caller, one);
+          if (!(await isAllowedInTurn(this.#options.store, request, access, settings, checks)))
+            throw denied(caller, one);
         }
+        return checks.get(key);
       },
       failureOf: (error, hasVersion) => this.#failureOf(error, `/${bucket}?delete`, hasVersion),
     };
@@ -345,18 +357,20 @@ export class S3Service {
 
 type Bucket = BucketInfo & BucketIdentity & { readonly settings: BucketSettings };
 
-/** pinned-bucket/same-bucket, unless the caller would have these accesses to any bucket with this name. */
+/** Pins the bucket, unless the caller would have these accesses to any bucket and object with these names. */
 function pinned(
   context: S3Context,
   caller: S3Caller,
   accesses: readonly Access[],
   bucket: Bucket | undefined,
+  checks?: ObjectChecks,
 ): S3Context {
-  if (bucket === undefined || accesses.every((access) => hasOwnPermission(caller, access))) return context;
+  if (bucket === undefined) return context;
+  if ((checks?.size ?? 0) === 0 && accesses.every((access) => hasOwnPermission(caller, access))) return context;
   const { store, subscriptions } = context;
   return {
     ...context,
-    store: pinBucket(store, bucket),
+    store: pinBucket(store, { name: bucket.name, id: bucket.id, checks }),
     subscriptions: subscriptions && {
       notifications: (name) => subscriptions.notifications(name),
       setNotifications: (name, all, user) => subscriptions.setNotifications(name, all, user, bucket.id),
