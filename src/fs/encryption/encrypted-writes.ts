@@ -10,7 +10,9 @@ import type { ObjectRow } from "../objects/object-row.ts";
 import {
   type ChecksumAlgorithm,
   type CopyOptions,
+  type CopySource,
   type NewObject,
+  type ObjectInfo,
   type ObjectName,
   type ObjectStore,
   ObjectStoreError,
@@ -22,7 +24,7 @@ import { startSum } from "../objects/part-checksums.ts";
 import { ofCopy } from "../objects/posix-fields.ts";
 import { type EncryptedContents, type EncryptionKey, MANAGED } from "./encrypted-contents.ts";
 import { needsCustomerKey } from "./encryption-error.ts";
-import { isCustomerMark } from "./object-encryption.ts";
+import { type DigestSeal, isCustomerMark } from "./object-encryption.ts";
 
 /**
  * The key for bytes that the file API writes to a path: they are encrypted if the bucket has default encryption, or if
@@ -108,6 +110,23 @@ export async function reencrypt(
   }
 }
 
+/**
+ * The target of a copy whose source was read as `read`. A copy onto its source fails with `precondition-failed` if that
+ * has changed since, because it would undo the change. `seal` is that of the source.
+ */
+export function copyTarget(source: CopySource, target: ObjectName, read: ObjectInfo, seal?: DigestSeal): ObjectName {
+  if (source.bucket !== target.bucket || source.key !== target.key) return target;
+  const attributesIn = ({ encryption, headers, metadata, tags }: ObjectInfo): string =>
+    JSON.stringify([encryption, headers, metadata, tags]);
+  const verify = (now: ObjectInfo | undefined): void => {
+    const isSame = now !== undefined && attributesIn(now) === attributesIn(read);
+    if (isSame && (seal?.openText(now.etag) ?? now.etag) === read.etag) return;
+    const why = "it has changed during the copy; nothing was changed; retry";
+    throw new ObjectStoreError("precondition-failed", `Cannot copy ${source.key} onto itself: ${why}`);
+  };
+  return { ...target, checks: [{ versionId: source.versionId, verify }] };
+}
+
 /** Copies an object whose bytes cannot be shared, because the copy has another key. */
 export async function copyReencrypted(
   { store, kernels }: { readonly store: ObjectStore; readonly kernels: Kernels },
@@ -139,7 +158,8 @@ export async function copyFile(
     return await store.copy(exact, target, { ...options, replace: { ...attributes, encryption } });
   }
   const keys = { source: undefined, target: MANAGED };
-  return await copyReencrypted(parts, found, { ...target, ...attributes, ...options }, keys);
+  const checked = copyTarget(source, target, found.info);
+  return await copyReencrypted(parts, found, { ...checked, ...attributes, ...options }, keys);
 }
 
 /** The fields of a `NewObject` whose content was written with this key. */

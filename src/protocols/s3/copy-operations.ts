@@ -3,7 +3,8 @@
  * itself with new metadata, and `s3cmd sync` copies between buckets on the server.
  * Source  "CopyObject" and "UploadPartCopy" of the Amazon S3 API reference.
  */
-import { copyReencrypted } from "../../fs/encryption/encrypted-writes.ts";
+import { isDeepStrictEqual } from "node:util";
+import { copyReencrypted, copyTarget } from "../../fs/encryption/encrypted-writes.ts";
 import type {
   BucketSettings,
   Checksum,
@@ -107,9 +108,10 @@ export async function copyObject(
         ...(given.acl === undefined ? {} : { acl: given.acl }), // S3 never copies it
       };
       if (!replacesTags && !isSelf) await checkCopiedTags(context, request, settings, replace.tags);
+      const name = copyTarget(source, { bucket, key }, found.info, found.seal);
       const mark = found.info.encryption;
       if (!encryption.matches(mark, keys.target)) {
-        const target = { bucket, key, lock, ...replace, ...writeConditions(headers) };
+        const target = { ...name, lock, ...replace, ...writeConditions(headers) };
         const written = await copyReencrypted(context, found, target, keys, algorithm);
         return { found, result: written, checksum: written.checksum };
       }
@@ -122,7 +124,7 @@ export async function copyObject(
         ...writeConditions(headers),
         ...(checksum && { checksum: { ...checksum, value: found.seal.sealText(checksum.value) } }),
       };
-      const result = await context.store.copy(exact, { bucket, key }, options);
+      const result = await context.store.copy(exact, name, options);
       return { found, result, checksum: checksum ?? found.info.checksum };
     },
   );
@@ -173,9 +175,9 @@ async function withSource<Result>(
       const isRetryable =
         error instanceof ObjectStoreError && error.reason === "precondition-failed" && attempt < ATTEMPTS_MAX;
       if (!isRetryable) throw error;
-      const { etag } = found.info;
+      const { info } = found;
       found = await read();
-      if (found.info.etag === etag) throw error; // it was a condition on the target
+      if (isDeepStrictEqual(found.info, info)) throw error; // it was a condition on the target
     }
   }
 }

@@ -1,7 +1,9 @@
 /** Requests whose object is replaced while they run. */
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
+import { copyFile } from "../../fs/encryption/encrypted-writes.ts";
 import { ObjectStoreError } from "../../fs/objects/object-store.ts";
 import { pinBucket } from "../../fs/objects/pinned-bucket.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
 import { type RawCall, rawCall, S3Rig } from "../testing/s3-rig.ts";
 import { FORM_HEADERS, formBody } from "../testing/s3-samples.ts";
 
@@ -12,6 +14,7 @@ let count = 0;
 
 beforeAll(async () => {
   rig = await S3Rig.open();
+  rig.contents.held = []; // like a real node, which keeps replaced blobs for their readers
   await rig.addUser({ name: "bo", isAdmin: false, permissions: [] });
   const { token } = await rig.users.createToken("bo", {
     description: "",
@@ -138,4 +141,39 @@ test.each(["a", "b"])("pinned-bucket/object-checked: a rename from a to b runs t
   const store = pinBucket(rig.store, { ...(await rig.store.bucket(bucket)), checks: new Map([[key, [{ verify }]]]) });
   await expect(store.rename(bucket, "a", "b")).rejects.toMatchObject({ code: "ACCESS_DENIED" });
   expect(await asAdmin("GET", `/${bucket}/a`)).toBe("private");
+});
+
+describe("a copy of an object onto itself", () => {
+  const encrypt = { "x-amz-server-side-encryption": "AES256" };
+
+  test.each([
+    ["encrypts it", {}, encrypt],
+    ["decrypts it", encrypt, { "x-amz-metadata-directive": "REPLACE" }],
+    ["replaces its metadata", {}, { "x-amz-metadata-directive": "REPLACE" }],
+  ])("that %s undoes no concurrent change", async (_, created, headers) => {
+    const bucket = await newBucket();
+    const path = `/${bucket}/a`;
+    const copyDuring = async (change: () => Promise<unknown>): Promise<number | undefined> => {
+      await asAdmin("PUT", path, "old", created);
+      afterRead(change);
+      const all = { ...headers, "x-amz-copy-source": path };
+      return (await rawCall(rig.endpoint, { key: rig.admin, method: "PUT", path, headers: all })).status;
+    };
+    expect(await copyDuring(() => asAdmin("PUT", path, "new", created))).toBe(200);
+    expect(await asAdmin("GET", path)).toBe("new");
+    expect(await copyDuring(() => asAdmin("PUT", `${path}?tagging`, TAGS))).toBe(200);
+    expect(await asAdmin("GET", `${path}?tagging`)).toContain("<Key>open</Key>");
+    expect(await copyDuring(() => asAdmin("DELETE", path))).toBe(404);
+  });
+
+  test("through the file API fails instead of undoing a concurrent write", async () => {
+    const name = { bucket: await newBucket(), key: "a" };
+    const path = `/${name.bucket}/a`;
+    await asAdmin("PUT", path, "old");
+    await rig.store.changeBucket(name.bucket, (settings) => ({ ...settings, isEncrypted: true }));
+    afterRead(() => asAdmin("PUT", path, "new"));
+    const copied = copyFile({ store: rig.store, kernels: nodeKernels }, name, name, {});
+    await expect(copied).rejects.toMatchObject({ code: "CHECK_FAILED" });
+    expect(await asAdmin("GET", path)).toBe("new");
+  });
 });
