@@ -406,9 +406,11 @@ class DatabaseObjectStore implements OpenObjectStore {
   async setAttributes(
     name: ObjectName,
     { tags, acl }: Parameters<ObjectStore["setAttributes"]>[1],
-    { versionId, conditions = {} }: Parameters<ObjectStore["setAttributes"]>[2] = {},
+    { versionId, conditions: given }: Parameters<ObjectStore["setAttributes"]>[2] = {},
   ): Promise<{ readonly versionId: string | null | undefined }> {
     checkObjectKey(name.key);
+    const decoding = this.encryption.decoding(given);
+    const conditions = (decoding instanceof Promise ? await decoding : decoding) ?? {};
     const change = { ...(tags !== undefined && { tags }), ...(acl !== undefined && { acl }) };
     return await this.#parts.changes.submit({
       objects: [name],

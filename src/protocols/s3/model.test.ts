@@ -1,7 +1,7 @@
 /**
  * Random requests against S3 and against flat maps in memory, results equal: bodies cut anywhere, ranges, conditions,
- * copies, uploads in parts, listings in pages. The database and the contents are in memory; parts, blobs and pages are
- * tiny.
+ * copies, ACLs, uploads in parts, listings in pages. The database and the contents are in memory; parts, blobs and
+ * pages are tiny. The bucket has default encryption in one run.
  */
 
 import { createHash } from "node:crypto";
@@ -51,6 +51,8 @@ type Step =
       readonly isHead: boolean;
     }
   | { readonly type: "delete"; readonly key: string }
+  | { readonly type: "acl"; readonly key: string; readonly isPublic: boolean }
+  | { readonly type: "conditions"; readonly key: string }
   | { readonly type: "delete-many"; readonly keys: readonly string[] }
   | { readonly type: "copy"; readonly from: string; readonly to: string }
   | { readonly type: "parts"; readonly key: string; readonly parts: readonly string[] }
@@ -85,6 +87,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     }),
   },
   { weight: 1, arbitrary: fc.record({ type: fc.constant("delete" as const), key }) },
+  { weight: 2, arbitrary: fc.record({ type: fc.constant("acl" as const), key, isPublic: fc.boolean() }) },
+  { weight: 2, arbitrary: fc.record({ type: fc.constant("conditions" as const), key }) },
   {
     weight: 1,
     arbitrary: fc.record({
@@ -125,7 +129,7 @@ interface Result {
 }
 
 class Rig {
-  readonly #world = new ObjectWorld();
+  readonly #world = new ObjectWorld({ masterKeys: () => Promise.resolve([new Uint8Array(32).fill(7)]) });
   readonly #service = new S3Service({
     store: this.#world.store,
     kernels: nodeKernels,
@@ -210,6 +214,15 @@ class Model {
         }
         return;
       }
+      case "acl": {
+        const headers = { "x-amz-acl": one.isPublic ? "public-read" : "private" };
+        const { code } = await rig.send("PUT", `/photos/${one.key}`, { query: "acl", headers });
+        expect(code).toBe(this.objects.has(one.key) ? undefined : "NoSuchKey");
+        const { text } = await rig.send("GET", `/photos/${one.key}`, { query: "acl" });
+        return expect(text.includes("AllUsers")).toBe(one.isPublic && code === undefined);
+      }
+      case "conditions":
+        return this.#conditions(rig, one.key);
       case "parts":
         return this.#parts(rig, one);
       case "list":
@@ -233,6 +246,22 @@ class Model {
       this.objects.set(name, utf8(text));
       this.#etags.set(name, given["etag"] ?? "");
     }
+  }
+
+  /** Each kind of request compares with the ETag that clients have. */
+  async #conditions(rig: Rig, name: string): Promise<void> {
+    if (!this.objects.has(name)) return;
+    const [path, etag] = [`/photos/${name}`, this.#etags.get(name) ?? ""];
+    const statusOf = async (method: string, headers: Record<string, string>, to = path): Promise<number> =>
+      (await rig.send(method, to, { headers })).status;
+    const copy = { "x-amz-copy-source": `/photos/${encodeURIComponent(name)}` };
+    const inPlace = { ...copy, "x-amz-metadata-directive": "REPLACE", "x-amz-copy-source-if-match": etag };
+    expect(await statusOf("GET", { "if-none-match": etag })).toBe(304);
+    expect(await statusOf("DELETE", { "if-match": "other" })).toBe(412);
+    expect(await statusOf("PUT", { ...inPlace, "if-match": "other" })).toBe(412);
+    expect(await statusOf("PUT", { ...inPlace, "if-match": etag })).toBe(200);
+    expect(await statusOf("PUT", copy, "/photos/copy")).toBe(200);
+    expect(await statusOf("DELETE", { "if-match": etag }, "/photos/copy")).toBe(204);
   }
 
   async #get(rig: Rig, { key: name, range, isHead }: Extract<Step, { type: "get" }>): Promise<void> {
@@ -314,14 +343,23 @@ function sliceOf(
   return bytes.length === 0 ? undefined : { bytes, isPart: true };
 }
 
-test("random requests have the results of the model", async () => {
-  await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 40, size: "max" }), async (steps) => {
-      const rig = new Rig();
-      const model = new Model();
-      await rig.send("PUT", "/photos");
-      for (const one of steps) await model.check(rig, one);
-    }),
-    { numRuns: process.env["ALTHING_LONG"] === "1" ? 500 : 40 },
-  );
-}, 600_000);
+const ENCRYPTION =
+  "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
+
+test.each(["none", "SSE-S3"])(
+  "random requests have the results of the model (encryption: %s)",
+  async (encryption) => {
+    await fc.assert(
+      fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 40, size: "max" }), async (steps) => {
+        const rig = new Rig();
+        const model = new Model();
+        await rig.send("PUT", "/photos");
+        if (encryption !== "none")
+          expect((await rig.send("PUT", "/photos", { query: "encryption", body: ENCRYPTION })).status).toBe(200);
+        for (const one of steps) await model.check(rig, one);
+      }),
+      { numRuns: process.env["ALTHING_LONG"] === "1" ? 500 : 40 },
+    );
+  },
+  600_000,
+);
