@@ -31,7 +31,10 @@ const seconds = (ms: number): number => Math.floor(ms / 1_000);
 const isNewer = (ms: number, thanMs: number | undefined): boolean =>
   thanMs !== undefined && seconds(ms) > seconds(thanMs);
 
-/** Fails with `precondition-failed`, and with `no-such-object` if there is nothing that could match. */
+/**
+ * Fails with `precondition-failed`, and with `no-such-object` if there is nothing that could match. The error has no
+ * ETag, because a writer may lack the permission to read.
+ */
 export function checkWrite(conditions: WriteConditions, newest: ObjectRow | undefined, key: string): void {
   const { ifMatch, ifNoneMatch, ifUnmodifiedSinceMs, ifByteCount, ifModifiedAtMs } = conditions;
   if ((ifMatch ?? ifNoneMatch ?? ifUnmodifiedSinceMs ?? ifByteCount ?? ifModifiedAtMs) === undefined) return;
@@ -40,7 +43,7 @@ export function checkWrite(conditions: WriteConditions, newest: ObjectRow | unde
       ? undefined
       : { ...newest, etag: comparedEtag(conditions, newest.etag, key) };
   if (ifNoneMatch !== undefined && object !== undefined) {
-    throw new ObjectStoreError("precondition-failed", `Cannot write ${key}: it exists`, { etag: object.etag });
+    throw new ObjectStoreError("precondition-failed", `Cannot write ${key}: it exists`);
   }
   if (object === undefined) {
     if ((ifMatch ?? ifByteCount ?? ifModifiedAtMs) !== undefined)
@@ -50,6 +53,6 @@ export function checkWrite(conditions: WriteConditions, newest: ObjectRow | unde
     (ifByteCount !== undefined && ifByteCount !== byteCountOf(object.content)) ||
     (ifModifiedAtMs !== undefined && seconds(ifModifiedAtMs) !== seconds(object.modifiedMs))
   ) {
-    throw new ObjectStoreError("precondition-failed", `Cannot write ${key}: it has changed`, { etag: object.etag });
+    throw new ObjectStoreError("precondition-failed", `Cannot write ${key}: it has changed`);
   }
 }

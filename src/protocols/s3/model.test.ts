@@ -239,7 +239,8 @@ class Model {
           ? { "if-match": this.#etags.get(name) ?? "x" }
           : {};
     const { code, headers: given } = await rig.send("PUT", `/photos/${name}`, { body: text, cuts, headers });
-    if (condition === "new" && old !== undefined) expect(code).toBe("PreconditionFailed");
+    if (condition === "new" && old !== undefined)
+      expect([code, given["etag"]]).toEqual(["PreconditionFailed", undefined]);
     else if (condition === "same" && old === undefined) expect(code).toBe("NoSuchKey");
     else {
       expect(given["etag"]).toBe(`"${md5(utf8(text))}"`);
@@ -257,7 +258,8 @@ class Model {
     const copy = { "x-amz-copy-source": `/photos/${encodeURIComponent(name)}` };
     const inPlace = { ...copy, "x-amz-metadata-directive": "REPLACE", "x-amz-copy-source-if-match": etag };
     expect(await statusOf("GET", { "if-none-match": etag })).toBe(304);
-    expect(await statusOf("DELETE", { "if-match": "other" })).toBe(412);
+    const failed = await rig.send("DELETE", path, { headers: { "if-match": "other" } });
+    expect([failed.status, failed.headers["etag"]]).toEqual([412, undefined]);
     expect(await statusOf("PUT", { ...inPlace, "if-match": "other" })).toBe(412);
     expect(await statusOf("PUT", { ...inPlace, "if-match": etag })).toBe(200);
     expect(await statusOf("PUT", copy, "/photos/copy")).toBe(200);
