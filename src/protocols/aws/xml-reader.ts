@@ -124,8 +124,12 @@ export function childrenOf(parent: XmlElement, name: string): readonly XmlElemen
   return parent.children.filter((child) => child.name === name);
 }
 
+/** Fails with MalformedXML if there are several, because the others would be ignored. */
 export function childOf(parent: XmlElement | undefined, name: string): XmlElement | undefined {
-  return parent?.children.find((child) => child.name === name);
+  if (parent === undefined) return undefined;
+  const [child, second] = childrenOf(parent, name);
+  if (second === undefined) return child;
+  throw new S3Error("MalformedXML", `${parent.name} may have only one ${name}; nothing was changed`);
 }
 
 /** Fails with NotImplemented if the element has a child that is not in `names`, and that would be ignored. */

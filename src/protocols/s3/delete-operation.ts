@@ -14,6 +14,7 @@ const KEYS_MAX = 1_000;
 const XML_BYTES_MAX = 6 * 1024 * 1024;
 /** The number of concurrent deletes. */
 const CONCURRENCY = 16;
+const OBJECT_ELEMENTS = ["Key", "VersionId", "ETag", "Size", "LastModifiedTime"];
 
 /** Each key is authorized after the body is read, so anyone can send a body to a bucket that has a policy. */
 const anonymousBodies = new ByteBudget(4 * XML_BYTES_MAX);
@@ -50,7 +51,10 @@ async function deleteListed(context: S3Context, request: S3Request, rules: Delet
   const root = await readXml(await receiveText(context.kernels, request, XML_BYTES_MAX), "Delete");
   const objects = childrenOf(root, "Object");
   if (objects.length === 0 || objects.length > KEYS_MAX) throw new Failure("MalformedXML");
-  for (const object of objects) onlyChildren(object, ["Key", "VersionId", "ETag", "Size", "LastModifiedTime"]);
+  for (const object of objects) {
+    onlyChildren(object, OBJECT_ELEMENTS);
+    for (const name of OBJECT_ELEMENTS) childOf(object, name); // rejects a repeated one before anything is deleted
+  }
   const isQuiet = textOf(root, "Quiet") === "true";
   const results: Xml[] = [];
   let next = 0;

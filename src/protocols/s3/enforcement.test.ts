@@ -575,6 +575,13 @@ describe("a form", () => {
   });
 });
 
+test("DeleteObjects deletes nothing if an entry repeats an element", async () => {
+  await send({ method: "PUT", path: "/photos/kept", body: "kept" });
+  const body = "<Delete><Object><Key>kept</Key></Object><Object><Key>x</Key><Key>y</Key></Object></Delete>";
+  expect((await send({ method: "POST", path: "/photos?delete", body })).code).toBe("MalformedXML");
+  expect((await send({ method: "GET", path: "/photos/kept" })).text).toBe("kept");
+});
+
 describe("lifecycle rules", () => {
   const expire = "<Expiration><Days>1</Days></Expiration>";
   const tag = (value: string): string => `<Tag><Key>k</Key><Value>${value}</Value></Tag>`;
@@ -584,6 +591,9 @@ describe("lifecycle rules", () => {
     `<Prefix>tmp/</Prefix><Filter></Filter>${expire}`,
     `<Filter><Prefix>tmp/</Prefix><And>${tag("a")}</And></Filter>${expire}`,
     `<Filter><And>${tag("a")}${tag("b")}</And></Filter>${expire}`,
+    `<Filter><And><Prefix>tmp/</Prefix></And><And>${tag("a")}</And></Filter>${expire}`,
+    `<Filter><Tag><Key>k</Key><Value>a</Value><Key>l</Key><Value>b</Value></Tag></Filter>${expire}`,
+    "<Expiration><Days>1</Days><Days>100</Days></Expiration>",
     `<Filter>${tag("a")}</Filter><AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload>`,
     "<NoncurrentVersionExpiration><NewerNoncurrentVersions>1</NewerNoncurrentVersions></NoncurrentVersionExpiration>",
     "<Expiration><Hours>1</Hours></Expiration>",

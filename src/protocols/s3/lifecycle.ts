@@ -36,7 +36,7 @@ export async function readLifecycle(text: string): Promise<readonly LifecycleRul
 function readRule(rule: XmlElement, index: number): LifecycleRule {
   const status = requiredText(rule, "Status");
   if (status !== "Enabled" && status !== "Disabled") throw new S3Error("MalformedXML");
-  const transition = ["Transition", "NoncurrentVersionTransition"].find((name) => childOf(rule, name) !== undefined);
+  const transition = ["Transition", "NoncurrentVersionTransition"].find((name) => childrenOf(rule, name).length > 0);
   if (transition !== undefined)
     throw new S3Error("NotImplemented", `${transition} is not supported: there is one storage class`);
   const expiration = childOf(rule, "Expiration");

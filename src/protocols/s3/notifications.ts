@@ -93,7 +93,6 @@ function filterOf(xml: XmlElement): Pick<Notification, "prefix" | "suffix"> {
   const key = childOf(filter, "S3Key");
   onlyChildren(filter, ["S3Key"]);
   onlyChildren(key, ["FilterRule"]);
-  if (childrenOf(xml, "Filter").length > 1 || (filter?.children.length ?? 0) > 1) throw new S3Error("MalformedXML");
   const rules = new Map<string, string>();
   for (const rule of key?.children ?? []) {
     const [name, value] = [requiredText(rule, "Name").toLowerCase(), childOf(rule, "Value")?.text ?? ""];
