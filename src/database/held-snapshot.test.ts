@@ -9,6 +9,7 @@ import type { Database } from "./database.ts";
 import { decodeKey } from "./database-key.ts";
 import {
   type HeldSnapshot,
+  HOLD_GRACE_MS,
   HOLD_TTL_MS,
   holdRows,
   newSnapshot,
@@ -68,6 +69,8 @@ test("held-snapshot/versions-retained, held-snapshot/expires: a hold counts whil
   expect(await oldest()).toBe(first.at);
   const holding = renewHold(db, { clock: link.clock, random }, second);
   await cluster.pass(HOLD_TTL_MS + 1_000);
+  expect(await oldest(), "held-snapshot/survives-outage").toBe(first.at);
+  await cluster.pass(HOLD_GRACE_MS);
   expect(await oldest()).toBe(second.at);
   await cluster.pass(10 * HOLD_TTL_MS);
   expect(await oldest()).toBe(second.at);
@@ -98,8 +101,10 @@ test("held-snapshot/versions-retained: a hold counts if its holder comes back ju
   };
   const holds = new SnapshotHolds(late, { clock: link.clock, observer: new FakeObserver() });
   expect(await cluster.until(holds.oldest())).toBe(at);
-  await cluster.pass(2 * HOLD_TTL_MS);
-  expect(await cluster.until(holds.oldest())).toBe(at);
+  for (const ms of [HOLD_TTL_MS, HOLD_GRACE_MS]) {
+    await cluster.pass(ms);
+    expect(await cluster.until(holds.oldest())).toBe(at);
+  }
 });
 
 test("rowsAt() asks for few rows at a time if they are long", async () => {
@@ -151,6 +156,8 @@ test("held-snapshot/invalid-row: invalid rows are reported and removed, and the 
   await cluster.until(holds.oldest());
   expect(observer.of("row-invalid").length).toBeGreaterThan(values.length / 2);
   await cluster.pass(HOLD_TTL_MS); // some of the rows are valid holds that no process renews
+  await cluster.until(holds.oldest());
+  await cluster.pass(HOLD_GRACE_MS);
   expect(await cluster.until(holds.oldest())).toBe(held.at);
   expect(await cluster.collect(db.scan({ prefix: ["althing history"] }))).toHaveLength(2); // a session, its heartbeat
   await cluster.until(holding.end());

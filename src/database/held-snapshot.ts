@@ -9,6 +9,8 @@
  *     reads the holds before each round, and does not pass the oldest.
  * held-snapshot/expires. The hold of a dead process expires after `HOLD_TTL_MS`, even if a full disk prevents the
  *     deletion of its rows.
+ * held-snapshot/survives-outage. A hold never ends at the first check that finds it overdue or nearly so, but only
+ *     `HOLD_GRACE_MS` later. An outage may have ended just before that check, and the holder needs time to notice.
  * held-snapshot/rows-or-error. A reader gets the rows of its snapshot or an error, and never newer rows.
  * held-snapshot/invalid-row. An invalid row holds nothing, and is deleted.
  *
@@ -43,8 +45,8 @@ export interface HeldSnapshot {
   readonly at: Timestamp;
 }
 
-/** Longer than most outages of a cluster. */
 export const HOLD_TTL_MS: number = 4 * 60_000;
+export const HOLD_GRACE_MS = 90_000;
 export const SNAPSHOT_HOLDS = ["althing history"] as const;
 const HEARTBEAT_MS = 30_000;
 const PAGE_ROWS_MAX = 1_000;
@@ -132,6 +134,7 @@ export class SnapshotHolds {
       await this.#rows.deleteInvalid(key).catch(endedIfDiskFull);
     }
     this.#tracker.retain(sessions);
+    this.#tracker.grantGrace(HOLD_GRACE_MS); // held-snapshot/survives-outage
     let oldest: Timestamp | undefined;
     for (const hold of sessions) {
       const isOverdue = this.#tracker.isOverdue(hold, HOLD_TTL_MS);

@@ -247,10 +247,11 @@ export class Liveness<Data extends object> {
     return false;
   }
 
-  /** Returns the live sessions. Ends those that are overdue, and deletes invalid rows. */
-  async list(): Promise<readonly SessionState<Data>[]> {
+  /** Returns the live sessions. Ends those that are overdue, and deletes invalid rows. `graceMs`: see `grantGrace`. */
+  async list(graceMs?: number): Promise<readonly SessionState<Data>[]> {
     const { sessions, invalid } = await this.#rows.scan();
     for (const key of invalid) await this.#rows.deleteInvalid(key);
+    if (graceMs !== undefined) this.#tracker.grantGrace(graceMs);
     const live: SessionState<Data>[] = [];
     for (const session of sessions) if (!(await this.#expire(session))) live.push(session);
     this.#tracker.retain(sessions);

@@ -1,6 +1,7 @@
 /** The background tasks of the file system with interruptions, with concurrent calls, and with invalid rows. */
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { HOLD_GRACE_MS } from "../../database/held-snapshot.ts";
 import { garbageKeys, garbageValues } from "../../database/testing/garbage-rows.ts";
 import { byteValues } from "../../database/value-codec.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
@@ -120,6 +121,8 @@ test("blob-hold/expires, blob-session/ends-earlier: invalid holds expire, and in
   const holds = new Holds(db, { clock: link.clock, random });
   expect(await world.until(holds.ids())).not.toEqual([]);
   await world.cluster.pass(HOLD_TTL_MS);
+  await world.until(holds.ids());
+  await world.cluster.pass(HOLD_GRACE_MS);
   expect(await world.until(holds.ids())).toEqual([]);
   const session = await world.until(beginSession(db, random, { node: 1, except: undefined }));
   expect(await world.until(liveSessions(db, (node) => node === 1))).toEqual(new Map([[session, 1]]));

@@ -1,5 +1,6 @@
 /** Holds of several processes over a database in memory. */
 import { beforeEach, describe, expect, it } from "vitest";
+import { HOLD_GRACE_MS } from "../../database/held-snapshot.ts";
 import { Liveness } from "../../database/liveness.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
@@ -45,6 +46,8 @@ describe("Holds", () => {
     await cluster.pass(HOLD_TTL_MS / 2);
     expect(await cluster.until(two.ids())).not.toEqual([]);
     await cluster.pass(HOLD_TTL_MS);
+    expect(await cluster.until(two.ids())).not.toEqual([]); // an outage may have just ended
+    await cluster.pass(HOLD_GRACE_MS);
     expect(await cluster.until(two.ids())).toEqual([]);
   });
 
@@ -52,7 +55,9 @@ describe("Holds", () => {
     const hold = await cluster.until(one.open({}));
     hold.abandon();
     await cluster.until(two.ids());
-    await cluster.pass(2 * HOLD_TTL_MS);
+    await cluster.pass(HOLD_TTL_MS);
+    await cluster.until(two.ids());
+    await cluster.pass(HOLD_GRACE_MS);
     let isFull = true;
     cluster.link.onSend = ({ type }) =>
       isFull && type === "one-phase-commit" ? { type: "unavailable", why: LEADER_DISK_FULL } : undefined;

@@ -17,6 +17,7 @@
  */
 import { hasCode } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
+import { HOLD_GRACE_MS } from "../../database/held-snapshot.ts";
 import { Liveness, type LivenessPorts } from "../../database/liveness.ts";
 import { SessionRows } from "../../database/session-rows.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
@@ -46,7 +47,8 @@ export class Holds {
 
   /** blob-hold/retains-blobs. Call it after the last reference to a blob is removed. Fails as transactions do. */
   async ids(): Promise<readonly string[]> {
-    const holds = await this.#sessions.list().catch(async (error: unknown) => {
+    // After an outage, the holder needs time to renew its hold, as in held-snapshot/survives-outage.
+    const holds = await this.#sessions.list(HOLD_GRACE_MS).catch(async (error: unknown) => {
       if (!hasCode(error, "DISK_FULL")) throw error;
       return (await this.#rows.scan()).sessions; // blob-hold/expires. An error would stop audits, and so all repair.
     });
