@@ -36,7 +36,8 @@ export async function keyForPath(
   write: "replace" | "change",
 ): Promise<EncryptionKey | undefined> {
   const byDefault = (await store.bucket(name.bucket)).settings.isEncrypted === true ? MANAGED : undefined;
-  // Without a key file the lookup would only cost time: encryption/marked-means-encrypted rejects a change.
+  // Most clusters have no key file, and skip the lookup. The transaction then rejects plaintext for an encrypted file
+  // (encryption/marked-means-encrypted, encryption/stays-encrypted).
   if (byDefault !== undefined || !store.encryption.keyring.hasKeyFile) return byDefault;
   const found = await store.get(name).catch((error: unknown) => {
     if (hasCode(error, "NOT_FOUND")) return undefined;
@@ -146,7 +147,7 @@ export async function copyFile(
   parts: { readonly store: ObjectStore; readonly kernels: Kernels },
   source: ObjectName,
   target: ObjectName,
-  options: Pick<CopyOptions, "conditions" | "origin">,
+  options: Pick<CopyOptions, "conditions" | "origin" | "keepsEncryption">,
 ): Promise<WriteResult> {
   const { store } = parts;
   if ((await keyForPath(store, target, "replace")) === undefined) return await store.copy(source, target, options);

@@ -177,6 +177,33 @@ describe("the file API", () => {
     await expect(world.write("append", "log", "plain text", world.node())).rejects.toThrow("it is encrypted");
     expect(await world.read("log")).toBe(TEXT);
   });
+
+  test("encryption/stays-encrypted: a node without a key file cannot replace a file with plaintext", async () => {
+    const world = await World.with([A]);
+    await world.putEncrypted("a");
+    await world.write("file", "plain", "ab");
+    const store = world.open({ contents: world.contents, masterKeys: undefined });
+    const files = new StoredFiles(store, nodeKernels);
+    const [path, bytes] = ["photos/a", utf8("ab")];
+    const md5 = digestOf(nodeKernels, bytes);
+    const writes = {
+      write: () => files.write({ type: "file", path }, bytes, md5),
+      copy: () => files.call("copy", { from: "photos/plain", to: path }),
+      upload: async () => {
+        const { upload } = await files.call("start-upload", { path });
+        const { etag } = await files.write({ type: "part", path, upload, part: 1 }, bytes, md5);
+        await files.call("complete-upload", { path, upload, parts: [{ part: 1, etag }] });
+      },
+    };
+    for (const [name, write] of Object.entries(writes))
+      await expect(world.until<unknown>(write()), name).rejects.toThrow("it is encrypted, and the new bytes are not");
+    expect(await world.read("a")).toBe(TEXT);
+    await world.putEncrypted("c", { type: "customer", key: CUSTOMER });
+    await world.write("file", "c", "ab", store);
+    await world.until(store.delete(world.nameOf("a")));
+    await world.until(writes.write());
+    expect([await world.read("a"), await world.read("c")]).toEqual(["ab", "ab"]);
+  });
 });
 
 describe("inodes", () => {

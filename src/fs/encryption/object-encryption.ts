@@ -4,6 +4,8 @@
  *
  * encryption/marked-means-encrypted. All bytes of an object with a mark are encrypted with that kind of key. The
  *     transaction that changes its content checks this.
+ * encryption/stays-encrypted. The file API does not replace an object that has SSE-S3 with plaintext. The transaction
+ *     checks this, because a node without a key file does not look up the object before it writes.
  * encryption/sealed-digests. Rows have the ETag and the checksums of an encrypted object only in encrypted form. A
  *     plain MD5 would confirm a guess of the content, and a CRC-32 gives away four bytes.
  * encryption/customer-key-not-stored. Of a customer's key only a salted HMAC is stored, to recognize a wrong one.
@@ -234,8 +236,16 @@ export function checkEncrypted(mark: string | undefined, content: Content, key: 
       ? content.bytes.length === 0
       : content.extents.every((it) => (it.cipher === undefined ? !isPlaintext(it) : hasCustomerKey(it) === isCustomer));
   if (isRight) return;
-  if (isCustomer) throw needsCustomerKey(key);
+  throw isCustomer ? needsCustomerKey(key) : plaintextRejected(key);
+}
+
+/** encryption/stays-encrypted. Fails with CONFLICT. */
+export function checkStaysEncrypted(old: Marked | undefined, next: Marked, key: string): void {
+  if (old?.encryption === MANAGED_MARK && next.encryption === undefined) throw plaintextRejected(key);
+}
+
+function plaintextRejected(key: string): EncryptionError {
   const why =
     "it is encrypted, and the new bytes are not; nothing was changed; retry on a node that has the master key";
-  throw new EncryptionError("CONFLICT", `Cannot write ${key}: ${why}`);
+  return new EncryptionError("CONFLICT", `Cannot write ${key}: ${why}`);
 }

@@ -125,9 +125,10 @@ export class StagedFiles {
     const extents = all.flatMap(({ content }) => (content.type === "blobs" ? content.extents : []));
     const byteCount = all.reduce((sum, part) => sum + part.byteCount, 0);
     const content: Content = all.length === 1 ? last.content : { type: "blobs", byteCount, extents };
-    const conditions = await this.#store.encryption.decoding(conditionsOf(options).conditions);
+    const { conditions: given, keepsEncryption } = conditionsOf(options);
+    const conditions = await this.#store.encryption.decoding(given);
     const object: NewObject = {
-      ...{ ...fileName("write", path), ...attributesOf(options), content, etag },
+      ...{ ...fileName("write", path), ...attributesOf(options), content, etag, keepsEncryption },
       ...{ ...withKey(this.#store, encryption), ...(conditions && { conditions }) },
     };
     return (await this.#store.encryption.sealOf(encryption)).seal(object); // encryption/sealed-digests

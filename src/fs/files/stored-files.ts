@@ -20,6 +20,7 @@ import {
   ObjectStoreError,
   type QuotaLimits,
   type ReadConditions,
+  type Replacement,
 } from "../objects/object-store.ts";
 import { type PinnedBucket, pinBucket } from "../objects/pinned-bucket.ts";
 import { checkAttributes } from "./attribute-checks.ts";
@@ -445,11 +446,12 @@ export function attributesOf(attributes: FileAttributes): ObjectAttributes {
   return { headers: contentType === undefined ? {} : { "content-type": contentType }, metadata, tags: {} };
 }
 
-export function conditionsOf(request: WriteChecks & Traced): Pick<NewObject, "conditions" | "origin"> {
+export function conditionsOf(request: WriteChecks & Traced): Pick<NewObject, "conditions" | keyof Replacement> {
   const { ifMatch, createNew, origin } = request;
-  if (ifMatch === undefined && createNew !== true) return origin === undefined ? {} : { origin };
+  if (ifMatch === undefined && createNew !== true) return { origin, keepsEncryption: true };
   return {
     origin,
+    keepsEncryption: true,
     conditions: {
       ...(ifMatch === undefined ? {} : { ifMatch }),
       ...(createNew === true ? { ifNoneMatch: "*" as const } : {}),

@@ -27,7 +27,7 @@ export async function copy(
   { changes, versions, clock }: StoreParts,
   source: CopySource,
   target: ObjectName,
-  { replace, conditions, checksum, lock, origin }: CopyOptions,
+  { replace, conditions, checksum, lock, origin, keepsEncryption }: CopyOptions,
 ): Promise<WriteResult> {
   checkObjectKey(target.key);
   return await changes.submit({
@@ -58,7 +58,7 @@ export async function copy(
         attributes: replace ?? attributes,
         ...(checksum !== undefined && { checksum }),
       };
-      return resultOf(to.bucket, await versions.add(work, to, version, conditions));
+      return resultOf(to.bucket, await versions.add(work, to, version, conditions, { keepsEncryption }));
     },
   });
 }

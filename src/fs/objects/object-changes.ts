@@ -38,7 +38,7 @@ export function putChange(
       const version = partSizes === undefined ? whole : { ...whole, partSizes };
       const { posix } = object;
       const added = posix === undefined ? version : await versions.links.restored(work, target, { ...version, posix });
-      return resultOf(target.bucket, await versions.add(work, target, added, conditions));
+      return resultOf(target.bucket, await versions.add(work, target, added, conditions, object));
     },
   };
 }

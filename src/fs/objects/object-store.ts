@@ -306,7 +306,12 @@ export interface Origin {
   readonly origin?: string | undefined;
 }
 
-export interface NewObject extends ObjectName, ObjectAttributes, Origin {
+export interface Replacement extends Origin {
+  /** encryption/stays-encrypted. Set by the file API. In S3 each request chooses its encryption. */
+  readonly keepsEncryption?: boolean | undefined;
+}
+
+export interface NewObject extends ObjectName, ObjectAttributes, Replacement {
   /** Only for a restore, and for a copy with another key. */
   readonly posix?: PosixFields | undefined;
   readonly content: Content;
@@ -482,7 +487,7 @@ export interface ObjectStore {
   completeUpload(
     upload: UploadName,
     parts: readonly ChosenPart[],
-    options?: Origin & { readonly conditions?: WriteConditions; readonly checksum?: Checksum },
+    options?: Replacement & { readonly conditions?: WriteConditions; readonly checksum?: Checksum },
   ): Promise<WriteResult & Pick<ObjectInfo, "checksum" | "encryption">>;
   abortUpload(upload: UploadName): Promise<void>;
   listUploads(request: {
@@ -548,7 +553,7 @@ export interface AppendOptions extends Origin {
   readonly authorizeLink?: ((key: string) => Promise<void>) | undefined;
 }
 
-export interface CopyOptions extends Origin {
+export interface CopyOptions extends Replacement {
   /** The lock of the source is never copied. */
   readonly lock?: VersionLock | undefined;
   /** The copy shares the bytes, so `encryption` must be that of the source. */

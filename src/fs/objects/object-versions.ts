@@ -20,7 +20,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { checkEncrypted } from "../encryption/object-encryption.ts";
+import { checkEncrypted, checkStaysEncrypted } from "../encryption/object-encryption.ts";
 import type { NameTree, TreeLocation } from "../namespace/name-tree.ts";
 import { allRows, type RowReader } from "../namespace/transaction-rows.ts";
 import { retainRow, SnapshotRows, snapshotsWith } from "../namespace/tree-snapshots.ts";
@@ -40,6 +40,7 @@ import {
   type ObjectAttributes,
   type ObjectName,
   ObjectStoreError,
+  type Replacement,
   type WriteConditions,
   type WriteResult,
 } from "./object-store.ts";
@@ -124,11 +125,13 @@ export class ObjectVersions {
     { bucket, key }: Target,
     version: NewVersion,
     conditions: WriteConditions = {},
+    { keepsEncryption }: Replacement = {},
   ): Promise<ObjectRow> {
     const location = await this.#names.findOrCreate(work.rows, bucket.id, key, bucket.snapshotNumber);
     const stored = await work.rows.get(location.key);
     const newest = stored === undefined ? undefined : decodeObject(stored);
     checkWrite(conditions, newest, key);
+    if (keepsEncryption === true) checkStaysEncrypted(newest?.attributes, version.attributes, key);
     return await this.#add(work, { bucket, key }, { location, newest }, version, false);
   }
 

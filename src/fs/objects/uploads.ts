@@ -273,8 +273,9 @@ export class Uploads {
   async complete(
     upload: UploadName,
     chosen: readonly ChosenPart[],
-    { conditions: given, checksum: declared, origin }: NonNullable<Parameters<ObjectStore["completeUpload"]>[2]> = {},
+    options: NonNullable<Parameters<ObjectStore["completeUpload"]>[2]> = {},
   ): ReturnType<ObjectStore["completeUpload"]> {
+    const { conditions: given, checksum: declared, origin } = options;
     const { changes, versions, clock, kernels, encryption } = this.#parts;
     const conditions = await encryption.decoding(given);
     return await changes.alone({
@@ -316,7 +317,7 @@ export class Uploads {
           modifiedMs: clock.wallMs(),
           uploadId: upload.uploadId,
         };
-        const row = await versions.add(work, target, version, conditions);
+        const row = await versions.add(work, target, version, conditions, options);
         await this.#end(work, upload.uploadId, header, { bucket: upload.bucket, unused });
         return seal.open({ ...resultOf(target.bucket, row), ...checksumIn(row) });
       },
