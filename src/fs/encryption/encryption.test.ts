@@ -234,6 +234,28 @@ describe("inodes", () => {
       expect(written.filter((bytes) => bytes.includes("secret"))).toEqual([]);
     }));
 
+  test("encryption/sealed-digests: every response has the ETag that conditions compare with", () =>
+    inEncryptedWorld(async (world) => {
+      const { paths, store } = world;
+      const files = new StoredFiles(store, nodeKernels);
+      await setDefault(world, true);
+      const md5 = digestOf(nodeKernels, utf8(TEXT));
+      const { etag } = await files.write({ type: "file", path: "photos/f" }, utf8(TEXT), md5);
+      const file = await paths.ref("f");
+      const found = [
+        await paths.call("resolve", { path: "f" }),
+        await paths.call("lookup", await paths.entry("f")),
+        await paths.call("getattr", { file }),
+        await paths.call("setattr", { file, mode: 0o600 }),
+        await world.inodes.read({ bucket: "photos", file, from: 0, to: 0 }),
+        ...(await paths.call("readdir", { directory: await paths.ref(""), limit: 9 })).entries,
+        await paths.link("f", "g"),
+      ];
+      expect(found.map(({ attributes }) => attributes.etag)).toEqual(Array(7).fill(etag));
+      expect(await paths.write(file, [0, ""])).toMatchObject({ previousEtag: etag, attributes: { etag } });
+      expect(await paths.write(file, [0, "x"])).toMatchObject({ previousEtag: etag });
+    }));
+
   test("extent-steps/bounded-step: a file with many extents is loaded and decrypted in steps", async () => {
     const world = new InodeWorld({ blobBytes: 4_096 }, () => Promise.resolve([A]));
     const { paths, store } = world;

@@ -26,7 +26,7 @@ const SEALED = "~";
 
 export const isCustomerMark = (mark: string | undefined): boolean => mark !== undefined && mark !== MANAGED_MARK;
 
-const isSealed = (text: string): boolean => text.startsWith(SEALED);
+export const isSealed = (text: string): boolean => text.startsWith(SEALED);
 
 export interface Digested {
   readonly etag: string;
@@ -181,12 +181,16 @@ export class ObjectEncryption {
   }
 
   /** Decrypts ETags. A node without the master key leaves them opaque, so that it can still list and delete. */
-  async withEtags<T extends Digested>(objects: readonly T[]): Promise<readonly T[]> {
-    if (!objects.some(({ etag }) => isSealed(etag))) return objects;
-    const seal = await this.#managedSeal().catch((error: unknown) => {
+  etagSeal(): Promise<DigestSeal> {
+    return this.#managedSeal().catch((error: unknown) => {
       if (hasCode(error, "CONFIG_INVALID")) return this.#none;
       throw error;
     });
+  }
+
+  async withEtags<T extends Digested>(objects: readonly T[]): Promise<readonly T[]> {
+    if (!objects.some(({ etag }) => isSealed(etag))) return objects;
+    const seal = await this.etagSeal();
     return objects.map((object) => ({ ...object, etag: seal.openText(object.etag) }));
   }
 

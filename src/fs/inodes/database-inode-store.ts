@@ -7,7 +7,7 @@ import type { StoreParts } from "../objects/store-parts.ts";
 import { changeAttributes, posixOf, xattrsAfter } from "./attribute-changes.ts";
 import { Compactor } from "./compactor.ts";
 import { type ContentChange, FileContents } from "./file-contents.ts";
-import { foundOf } from "./inode-attributes.ts";
+import { foundOf, hasSealedEtag, withEtags } from "./inode-attributes.ts";
 import type { Inode } from "./inode-finder.ts";
 import {
   type Capacity,
@@ -88,7 +88,8 @@ class DatabaseInodeStore implements InodeStore {
     request: InodeCalls[Name]["request"],
     options: InodeOptions = {},
   ): Promise<InodeCalls[Name]["response"]> {
-    return await this.#handlers[name](request, options);
+    const response = await this.#handlers[name](request, options);
+    return hasSealedEtag(response) ? await withEtags(this.#parts.encryption, response) : response;
   }
 
   async write(request: InodeWrite, bytes: Uint8Array, options: InodeOptions = {}): ReturnType<InodeStore["write"]> {
@@ -102,7 +103,8 @@ class DatabaseInodeStore implements InodeStore {
     const byteCount = ranges.reduce((sum, range) => sum + range.byteCount, 0);
     check(byteCount === bytes.length, "write", `its ranges have ${byteCount} bytes, and ${bytes.length} were sent`);
     checkRef(request.file);
-    return await this.#contents.change(request, { ranges, bytes }, options);
+    const written = await this.#contents.change(request, { ranges, bytes }, options);
+    return hasSealedEtag(written) ? await withEtags(this.#parts.encryption, written) : written;
   }
 
   async read({ bucket, file, from, to }: InodeRead, options: InodeOptions = {}): ReturnType<InodeStore["read"]> {
@@ -112,7 +114,9 @@ class DatabaseInodeStore implements InodeStore {
       const content = await contentIn(view, this.#pages, inode, { from, to });
       await this.#parts.contents.checkKeys(content);
       const byteCount = content.type === "inline" ? content.bytes.length : content.byteCount;
-      return { ...foundOf(inode), bytes: this.#parts.contents.read(content, 0, byteCount) };
+      const stored = foundOf(inode);
+      const found = hasSealedEtag(stored) ? await withEtags(this.#parts.encryption, stored) : stored;
+      return { ...found, bytes: this.#parts.contents.read(content, 0, byteCount) };
     });
   }
 

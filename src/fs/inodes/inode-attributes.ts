@@ -1,4 +1,5 @@
 /** What `stat` reports for the rows of a file or a directory. */
+import { isSealed, type ObjectEncryption } from "../encryption/object-encryption.ts";
 import type { ObjectRow } from "../objects/object-row.ts";
 import { type PosixFields, timeOf } from "../objects/posix-fields.ts";
 import { byteCountOf, storedBytesOf } from "../objects/stored-content.ts";
@@ -49,4 +50,35 @@ export function foundOf(found: Inode): Found {
   }
   const own = common(found.posix ?? {}, found.marker?.modifiedMs ?? target.bucket.createdMs);
   return { path, attributes: { inode, type: "directory", size: 0, storedBytes: 0, links: 1, ...own, etag: "" } };
+}
+
+/** The fields of a response that have ETags. */
+interface Etags {
+  readonly attributes?: InodeAttributes;
+  readonly entries?: readonly { readonly attributes: InodeAttributes }[];
+  readonly previousEtag?: string;
+}
+
+export function hasSealedEtag(response: object): boolean {
+  const { attributes, entries = [], previousEtag = "" }: Etags = response;
+  return isSealed(attributes?.etag ?? "") || isSealed(previousEtag) || entries.some(hasSealedEtag);
+}
+
+/**
+ * encryption/sealed-digests. Decrypts all ETags of a response, because a mount compares them with each other. Call it
+ * after the transaction, which stores its response for a replay.
+ */
+export async function withEtags<Response extends object>(
+  encryption: ObjectEncryption,
+  response: Response,
+): Promise<Response> {
+  const { attributes, entries, previousEtag }: Etags = response;
+  const seal = await encryption.etagSeal();
+  const opened = (stored: InodeAttributes): InodeAttributes => ({ ...stored, etag: seal.openText(stored.etag) });
+  return {
+    ...response,
+    ...(attributes && { attributes: opened(attributes) }),
+    ...(entries && { entries: entries.map((entry) => ({ ...entry, attributes: opened(entry.attributes) })) }),
+    ...(previousEtag !== undefined && { previousEtag: seal.openText(previousEtag) }),
+  };
 }
