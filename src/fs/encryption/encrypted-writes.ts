@@ -142,6 +142,9 @@ export async function copyReencrypted(
   return { ...result, ...(written.checksum && { checksum: written.checksum }) };
 }
 
+/** A copy starts again if its source changes in a way that it cannot follow. */
+const COPY_ATTEMPTS_MAX = 5;
+
 /** A copy for the file API. It keeps the encryption of its source, and gains it if its path requires that. */
 export async function copyFile(
   parts: { readonly store: ObjectStore; readonly kernels: Kernels },
@@ -151,16 +154,28 @@ export async function copyFile(
 ): Promise<WriteResult> {
   const { store } = parts;
   if ((await keyForPath(store, target, "replace")) === undefined) return await store.copy(source, target, options);
-  const found = await store.get(source);
-  const { headers, metadata, tags, encryption } = found.info;
-  const attributes = { headers, metadata, tags };
-  if (encryption !== undefined) {
-    const exact = { ...source, conditions: { ifMatch: [found.info.etag] } };
-    return await store.copy(exact, target, { ...options, replace: { ...attributes, encryption } });
+  let found = await store.get(source);
+  for (let attempt = 1; ; attempt++) {
+    const { headers, metadata, tags, encryption } = found.info;
+    try {
+      if (encryption !== undefined)
+        return await store.copy({ ...source, checks: [{ verify: requireEncrypted }] }, target, options);
+      const copy = { ...copyTarget(source, target, found.info), headers, metadata, tags, ...options };
+      return await copyReencrypted(parts, found, copy, { source: undefined, target: MANAGED });
+    } catch (error) {
+      if (!hasCode(error, "CHECK_FAILED") || attempt === COPY_ATTEMPTS_MAX) throw error;
+      const before = JSON.stringify(found.info);
+      found = await store.get(source);
+      if (JSON.stringify(found.info) === before) throw error; // it was a condition of the caller
+    }
   }
-  const keys = { source: undefined, target: MANAGED };
-  const checked = copyTarget(source, target, found.info);
-  return await copyReencrypted(parts, found, { ...checked, ...attributes, ...options }, keys);
+}
+
+/** A copy may share the bytes of any encrypted version, so an append to its source does not disturb it. */
+function requireEncrypted(source: ObjectInfo | undefined): void {
+  if (source === undefined || source.encryption !== undefined) return;
+  const why = "it was replaced during the copy; nothing was changed; retry";
+  throw new ObjectStoreError("precondition-failed", `Cannot copy ${source.key}: ${why}`);
 }
 
 /** The fields of a `NewObject` whose content was written with this key. */

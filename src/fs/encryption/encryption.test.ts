@@ -171,6 +171,56 @@ describe("the file API", () => {
     expect([await world.read("old"), await world.state("old")]).toEqual(["abcd", [false, [true, true]]]);
   });
 
+  describe("a copy during other changes", () => {
+    /** Runs `change` after each of the first `count` reads of the store. */
+    async function copyDuring(world: World, to: string, change: (i: number) => Promise<unknown>, count = 1, more = {}) {
+      const store = world.node(A);
+      const get = store.get.bind(store);
+      let reads = 0;
+      store.get = async (...request) => {
+        const found = await get(...request);
+        if (reads++ < count) await change(reads);
+        return found;
+      };
+      const request = { from: "photos/log", to: `photos/${to}`, ...more };
+      return await world.until(new StoredFiles(store, nodeKernels).call("copy", request));
+    }
+    const write = ({ files }: World, type: "file" | "append", text: string): Promise<unknown> =>
+      files.write({ type, path: "photos/log", token: text }, utf8(text), digestOf(nodeKernels, utf8(text)));
+    async function withLog(isLogEncrypted: boolean): Promise<World> {
+      const world = await World.with([A]);
+      world.contents.held = []; // like a real node, which keeps replaced blobs for their readers
+      await (isLogEncrypted ? world.putEncrypted("log") : world.write("file", "log", TEXT));
+      await world.until(world.store.changeBucket("photos", (settings) => ({ ...settings, isEncrypted: true })));
+      return world;
+    }
+
+    test("succeeds however often its encrypted source grows", async () => {
+      const world = await withLog(true);
+      await copyDuring(world, "copy", (i) => write(world, "append", `${i}`), Infinity);
+      expect(await world.read("copy")).toBe(await world.read("log"));
+    });
+
+    test("encrypts a source that was replaced with plaintext", async () => {
+      const world = await withLog(true);
+      const plain = { headers: {}, metadata: {}, tags: {}, content: world.contents.store(utf8("ab")), etag: "plain" };
+      await copyDuring(world, "copy", () => world.store.put({ ...world.nameOf("log"), ...plain }));
+      expect([await world.read("copy"), await world.state("copy")]).toEqual(["ab", [true, [true]]]);
+    });
+
+    test("that encrypts a file in place undoes no append or deletion, and keeps its caller's condition", async () => {
+      const world = await withLog(false);
+      const ifMatch = (await world.until(world.files.call("stat", { path: "photos/log" }))).etag;
+      const conditional = copyDuring(world, "log", () => write(world, "append", "1"), 1, { ifMatch });
+      await expect(conditional).rejects.toMatchObject({ code: "CHECK_FAILED" });
+      await copyDuring(world, "log", () => write(world, "append", "2"));
+      expect([await world.read("log"), (await world.state("log"))[0]]).toEqual([`${TEXT}12`, true]);
+      const other = await withLog(false);
+      const deleted = copyDuring(other, "log", () => other.store.delete(other.nameOf("log")));
+      await expect(deleted).rejects.toMatchObject({ code: "NOT_FOUND" });
+    });
+  });
+
   test("encryption/marked-means-encrypted: a node without a key file cannot append plaintext", async () => {
     const world = await World.with([A]);
     await world.putEncrypted("log");

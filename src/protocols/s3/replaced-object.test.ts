@@ -166,14 +166,14 @@ describe("a copy of an object onto itself", () => {
     expect(await copyDuring(() => asAdmin("DELETE", path))).toBe(404);
   });
 
-  test("through the file API fails instead of undoing a concurrent write", async () => {
+  test("through the file API starts again instead of undoing a concurrent write", async () => {
     const name = { bucket: await newBucket(), key: "a" };
     const path = `/${name.bucket}/a`;
     await asAdmin("PUT", path, "old");
     await rig.store.changeBucket(name.bucket, (settings) => ({ ...settings, isEncrypted: true }));
     afterRead(() => asAdmin("PUT", path, "new"));
-    const copied = copyFile({ store: rig.store, kernels: nodeKernels }, name, name, {});
-    await expect(copied).rejects.toMatchObject({ code: "CHECK_FAILED" });
+    await copyFile({ store: rig.store, kernels: nodeKernels }, name, name, {});
+    expect((await rig.store.get(name)).info.encryption).toBe("managed");
     expect(await asAdmin("GET", path)).toBe("new");
   });
 });
