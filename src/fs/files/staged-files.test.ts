@@ -15,7 +15,7 @@ import { digestOf } from "./upload.ts";
 const TUNING = { blobBytes: 4 };
 
 /** A transaction at READ COMMITTED, as SQL has. */
-function begin({ cluster, store }: InodeWorld) {
+function begin({ cluster, store }: Pick<InodeWorld, "cluster" | "store">) {
   const calls = new TransactionCalls(cluster.gateway, { level: "read-committed", run: 1, readOnly: false });
   const host: HostTransaction = {
     limits: calls.limits,
@@ -73,6 +73,19 @@ describe("StagedFiles", () => {
       expect((await world.store.get(world.nameOf("größe/a"))).info).toMatchObject({ partSizes: [2, 5] });
       expect(await world.store.usage("photos")).toEqual({ bytes: 7, objects: 1 });
     }, TUNING));
+
+  test("encryption/stays-encrypted: a node without a key file cannot replace an encrypted file", async () => {
+    const world = new InodeWorld(TUNING, () => Promise.resolve([new Uint8Array(32)]));
+    const store = world.open({ contents: world.contents, masterKeys: undefined });
+    const replace = async (): Promise<void> => {
+      await world.put("a", "", { encryption: "managed" });
+      const host = begin({ cluster: world.cluster, store });
+      await host.put("a", "plain");
+      await host.commit();
+    };
+    await world.bucket();
+    await expect(world.until(replace())).rejects.toThrow("it is encrypted, and the new bytes are not");
+  });
 
   test("joined-txn/locked-reads, joined-txn/ordered-locks: concurrent hosts share new folders, counters and keys", () =>
     inWorld(async (world) => {
