@@ -69,12 +69,16 @@ export async function addClaim(
 }
 
 /** Writes the row even if the claim is absent, so that its insert with an unknown outcome cannot commit later. */
-export async function removeClaim(transaction: SqlTransaction, { row, claim }: StoredClaim): Promise<void> {
+export async function removeClaim(
+  transaction: SqlTransaction,
+  { row, claim }: StoredClaim,
+  strength: "update" | "no-key-update",
+): Promise<void> {
   const statement = transaction.statement();
-  const [stored] = await statement.getLocked([row], "no-key-update");
+  const [stored] = await statement.getLocked([row], strength);
   const others = claimsIn(stored).filter((other) => idOf(other) !== idOf(claim));
   if (others.length === 0) statement.remove(row);
-  else statement.update(row, encodeCatalogValue(others), "no-key-update");
+  else statement.update(row, encodeCatalogValue(others), strength);
   await statement.finish();
   await transaction.commit();
 }

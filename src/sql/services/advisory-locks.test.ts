@@ -119,6 +119,33 @@ describe("a session on an unresponsive node", () => {
     expect(await paused.run("commit")).toEqual([LOST]);
   });
 
+  test.each(["lock_timeout", "statement_timeout"])(
+    "advisory/expiry-completes: loses its lock to sessions with a short %s",
+    async (timeout) => {
+      const { server, pass, a, paused } = await setUp();
+      await paused.run("select pg_advisory_lock(1)");
+      await pass(4_000);
+      const lock = `set ${timeout} = 1000; select pg_advisory_lock(1)`;
+      expect((await a.run(lock)).at(-1)).toMatch(/^(55P03|57014)/);
+      await server.until(a.session.close());
+      await pass(2_000);
+      expect((await (await server.connect()).run(lock)).at(-1)).toBe("");
+      expect(await paused.run("update t set n = 1")).toContain(LOST);
+    },
+  );
+
+  test("advisory/expiry-completes: keeps its lock if it wakes up after the waiter's timeout", async () => {
+    const { pass, a, paused, clock } = await setUp();
+    await paused.run("select pg_advisory_lock(1)");
+    await pass(4_000);
+    expect((await a.run("set lock_timeout = 500; select pg_advisory_lock(1)")).at(-1)).toMatch(/^55P03/);
+    for (let i = 0; i < 20; i++) {
+      await clock.advance(250);
+      await pass(250);
+    }
+    expect(await paused.run("update t set n = 1")).toEqual(["UPDATE 1"]);
+  });
+
   test("ends when it wakes up, and keeps a lock that no other session has requested", async () => {
     const { pass, a, paused, clock } = await setUp();
     await paused.run("select pg_advisory_lock(1)");

@@ -13,6 +13,9 @@
  *     B acquires the queue and finds A's claim. It waits for A's presence, and polls the claim once a second.
  *     A's node dies, and its presence is free 3 s later. B finds it free ten times in a row, and removes A's claim.
  *
+ * advisory/expiry-completes. If a timeout ends the wait during these ten checks, they continue in the background.
+ *     Otherwise sessions with a `lock_timeout` or `statement_timeout` below 2.5 s could never acquire the lock again.
+ *
  * Locks are reentrant: a session must release a lock as many times as it acquired it. A session never waits for itself:
  * acquiring a key in its second mode bypasses the queue.
  *
@@ -72,6 +75,8 @@ interface Wait {
   readonly untilMs: number;
   /** For each claim (by `idOf`): the number of consecutive checks that found its holder absent. */
   absences: ReadonlyMap<string, number>;
+  /** The claims whose holders the last check found absent. */
+  absent: readonly Claim[];
   /** The claim may have been written. */
   hasTried: boolean;
 }
@@ -197,7 +202,7 @@ export class AdvisoryLocks implements SessionWaits {
     const held: Held = { ...lock, row: this.#key(`claims ${lock.key}`), claim, queue: undefined, count: 0, pinned: 0 };
     const limitMs = waits ? session.settings.number("lock_timeout") : 0;
     const untilMs = limitMs === 0 ? Number.POSITIVE_INFINITY : this.clock.monotonicMs() + limitMs;
-    const wait: Wait = { waits, untilMs, absences: new Map(), hasTried: false };
+    const wait: Wait = { waits, untilMs, absences: new Map(), absent: [], hasTried: false };
     if (waits) this.#awaited = held;
     try {
       if (!(await this.#retry(wait, () => this.#enqueue(held, wait)))) return undefined;
@@ -206,6 +211,9 @@ export class AdvisoryLocks implements SessionWaits {
       this.#held.set(nameOf(lock), held);
       this.#scheduleHeartbeat();
       return held;
+    } catch (error) {
+      void succeeds(this.#completeExpiry(held.row, wait));
+      throw error;
     } finally {
       this.#awaited = undefined;
       if (!wait.hasTried) held.queue?.rollBack();
@@ -241,21 +249,14 @@ export class AdvisoryLocks implements SessionWaits {
 
   /** Returns undefined if the caller should retry. */
   async #claim(held: Held, wait: Wait): Promise<boolean | undefined> {
-    const expired = new Set([...wait.absences].flatMap(([id, count]) => (count >= ABSENCES_MAX ? id : [])));
+    const expired = expiredIn(wait);
     const { hasTried } = wait;
     wait.hasTried = true;
     const blockers = await runAndEnd(this.#forStatement(), (transaction) => addClaim(transaction, held, expired));
     if (blockers.length === 0) return true;
     wait.hasTried = hasTried;
-    const presences = (claims: readonly Claim[]): readonly Uint8Array[] =>
-      claims.map(({ holder }) => this.#key(`presence ${holder}`));
-    const busy = await runAndEnd(this.#forStatement(), (transaction) =>
-      busyKeys(transaction, presences(blockers), "share"),
-    );
-    const absent = blockers.filter((_, i) => busy[i] !== true).map(idOf);
-    const counted = absent.map((id) => [id, (wait.absences.get(id) ?? 0) + 1] as const);
-    wait.absences = new Map([...[...expired].map((id) => [id, ABSENCES_MAX] as const), ...counted]);
-    const present = blockers.filter((_, i) => busy[i] === true);
+    await runAndEnd(this.#forStatement(), (transaction) => this.#countAbsences(transaction, blockers, wait));
+    const present = blockers.filter((claim) => !wait.absent.includes(claim));
     if (present.length === 0) {
       await sleep(this.clock, RETRY_MS);
       return undefined;
@@ -264,11 +265,33 @@ export class AdvisoryLocks implements SessionWaits {
     // Wait on a real lock, so that deadlock detection sees it.
     const round = this.#forStatement(Math.min(wait.untilMs, this.clock.monotonicMs() + POLL_MS), this.#ownWaits());
     try {
-      await runAndEnd(round, (transaction) => transaction.statement().getLocked(presences(present), "share"));
+      await runAndEnd(round, (transaction) => transaction.statement().getLocked(this.#presences(present), "share"));
     } catch (error) {
       if (!hasState(error, "55P03")) throw error;
     }
     return undefined;
+  }
+
+  #presences(claims: readonly Claim[]): readonly Uint8Array[] {
+    return claims.map(({ holder }) => this.#key(`presence ${holder}`));
+  }
+
+  async #countAbsences(transaction: SqlTransaction, claims: readonly Claim[], wait: Wait): Promise<void> {
+    const busy = await busyKeys(transaction, this.#presences(claims), "share");
+    wait.absent = claims.filter((_, i) => busy[i] !== true);
+    const counted = wait.absent.map(idOf).map((id) => [id, (wait.absences.get(id) ?? 0) + 1] as const);
+    wait.absences = new Map([...[...expiredIn(wait)].map((id) => [id, ABSENCES_MAX] as const), ...counted]);
+  }
+
+  /** advisory/expiry-completes. It outlives the session. After an error, the next waiter starts again. */
+  async #completeExpiry(row: Uint8Array, wait: Wait): Promise<void> {
+    while (wait.absent.some((claim) => !expiredIn(wait).has(idOf(claim)))) {
+      await sleep(this.clock, RETRY_MS);
+      await runAndEnd(this.#inBackground(), (transaction) => this.#countAbsences(transaction, wait.absent, wait));
+    }
+    // The strength "update" is for advisory/commit-fenced.
+    for (const claim of wait.absent)
+      await runAndEnd(this.#inBackground(), (transaction) => removeClaim(transaction, { row, claim }, "update"));
   }
 
   /** Starts a transaction whose calls a cancel request aborts. */
@@ -392,7 +415,7 @@ export class AdvisoryLocks implements SessionWaits {
    */
   #removeClaim(held: Held): void {
     const remove = (): Promise<boolean> =>
-      succeeds(runAndEnd(this.#inBackground(), (transaction) => removeClaim(transaction, held)));
+      succeeds(runAndEnd(this.#inBackground(), (transaction) => removeClaim(transaction, held, "no-key-update")));
     const { promise: removed, resolve } = Promise.withResolvers<void>();
     const stopWaiting = (): void => {
       timer.cancel();
@@ -453,6 +476,9 @@ function add(counts: Map<string, number>, name: string, change: number): void {
   if (count === 0) counts.delete(name);
   else counts.set(name, count);
 }
+
+const expiredIn = ({ absences }: Wait): ReadonlySet<string> =>
+  new Set([...absences].flatMap(([id, count]) => (count >= ABSENCES_MAX ? id : [])));
 
 const nameOf = ({ key, isShared }: AdvisoryLock): string => `${isShared ? "s" : "x"}${key}`;
 
