@@ -26,6 +26,7 @@ import type { Execution, PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlNotice } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { RoleChanges } from "./privileges/role-changes.ts";
@@ -72,10 +73,12 @@ export interface RowChecks {
   readonly outOfBounds?: SqlError;
 }
 
-/** The settings of the session. `set` returns a copy, so DDL uses it only to check a value. */
+/** The settings of the session. `set` returns a copy, so DDL never changes them. */
 export interface DdlSettings {
+  readonly values: SqlEnvironment["settings"];
   get(name: string): string;
-  set(name: string, value: string, isLocal: boolean): unknown;
+  set(name: string, value: string, isLocal: boolean): DdlSettings;
+  pathOf(user: string): readonly string[];
 }
 
 /** `last_value` and `is_called` of sequences. */

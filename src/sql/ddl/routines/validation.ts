@@ -3,8 +3,11 @@
  * is only parsed, and the statements of an SQL body are also bound.
  */
 import { isInput, isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
+import { searchPathIn } from "../../catalog/temporary-objects.ts";
 import { changesInWith, isChange, planChange } from "../../dml/plan-change.ts";
 import { isPolymorphic } from "../../functions/common-type.ts";
+import { binders } from "../../query/bind/binders.ts";
+import { Binding } from "../../query/bind/binding.ts";
 import { bodyOf, variableTypes } from "../../query/bind/declared-types.ts";
 import { withOutputs } from "../../query/bind/routine-resolution.ts";
 import { declaredVariables, statementsOf } from "../../query/bind/routine-variables.ts";
@@ -24,9 +27,10 @@ const CHARACTER_WORK = 1_000;
 
 export async function validateRoutine(ddl: DdlContext, routine: Routine): Promise<void> {
   checkPseudoTypes(ddl, routine);
-  if (routine.standardBody === undefined && ddl.settings.get("check_function_bodies") !== "on") return;
+  const context = routine.standardBody === undefined ? quotedBodyContext(ddl, routine) : ddl.plan;
+  if (context === undefined) return;
   try {
-    await (routine.language === "sql" ? validateSql : validatePlpgsql)(ddl, routine);
+    await (routine.language === "sql" ? validateSql : validatePlpgsql)(ddl, routine, context);
   } catch (error) {
     if (routine.standardBody !== undefined && error instanceof SqlError && error.position !== undefined)
       throw new SqlError(error.sqlState, error.message, { ...error.fields, position: undefined }); // of the stored text
@@ -34,6 +38,15 @@ export async function validateRoutine(ddl: DdlContext, routine: Routine): Promis
       throw inStatement(error, routine.source, ddl.text);
     throw error.with({ where: `SQL function "${routine.name}"` });
   }
+}
+
+/** A quoted body is checked with the routine's own SET clauses, as it is run. undefined: it is not checked. */
+function quotedBodyContext(ddl: DdlContext, routine: Routine): PlanContext | undefined {
+  const { plan, authority } = ddl;
+  const settings = routine.settings.reduce((before, [name, value]) => before.set(name, value, true), ddl.settings);
+  if ([ddl.settings, settings].some((it) => it.get("check_function_bodies") !== "on")) return undefined;
+  const searchPath = searchPathIn(plan.catalog, authority.usablePath(plan.catalog, settings.pathOf(authority.user)));
+  return { ...plan, searchPath, environment: { ...plan.environment, settings: settings.values } };
 }
 
 function checkPseudoTypes(ddl: DdlContext, { language, parameters, resultType }: Routine): void {
@@ -55,7 +68,7 @@ function checkPseudoTypes(ddl: DdlContext, { language, parameters, resultType }:
 
 const pace = (ddl: DdlContext, length: number): Promise<void> => ddl.pace(CHARACTER_WORK * (20 + length));
 
-async function validatePlpgsql(ddl: DdlContext, routine: Routine): Promise<void> {
+async function validatePlpgsql(ddl: DdlContext, routine: Routine, context: PlanContext): Promise<void> {
   const { name, source, parameters } = routine;
   if (routine.resultType === TRIGGER_TYPE && parameters.length > 0) {
     throw invalidDefinition("trigger functions cannot have declared arguments", {
@@ -69,7 +82,7 @@ async function validatePlpgsql(ddl: DdlContext, routine: Routine): Promise<void>
   const body = bodyOf(routine);
   const { types } = ddl.change.catalog;
   const parameterTypes = parameters.map(({ type }) => requireType(types, type));
-  variableTypes(ddl.binding(), body, {
+  variableTypes(new Binding(context, ddl.text, binders), body, {
     name,
     source,
     parameterTypes,
@@ -81,7 +94,7 @@ async function validatePlpgsql(ddl: DdlContext, routine: Routine): Promise<void>
   }
 }
 
-async function validateSql(ddl: DdlContext, routine: Routine): Promise<void> {
+async function validateSql(ddl: DdlContext, routine: Routine, context: PlanContext): Promise<void> {
   const statements = statementsOf(routine);
   const { types } = ddl.change.catalog;
   const parameterTypes = routine.parameters.map(({ type }) => requireType(types, type));
@@ -89,7 +102,7 @@ async function validateSql(ddl: DdlContext, routine: Routine): Promise<void> {
   let columns: readonly ResultColumn[] | undefined;
   for (const statement of statements) {
     if ("CallStmt" in statement.node && statement === statements.at(-1) && !routine.parameters.some(isOutput)) return;
-    columns = planBodyStatement(ddl.plan, routine, statement);
+    columns = planBodyStatement(context, routine, statement);
     await pace(ddl, 1_000);
   }
   const call = { routine, parameterTypes, resultType: requireType(types, routine.resultType) };
