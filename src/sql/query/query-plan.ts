@@ -331,9 +331,9 @@ export interface ConflictUpdate {
   readonly evaluate: (row: SqlRow, execution: Execution) => SqlRow | undefined | Promise<SqlRow | undefined>;
 }
 
-/** For DDL and referential actions, which need no privileges on what they read and write. */
+/** For DDL, referential actions and the planner's matching of indexes, which need no privileges on what they bind. */
 export const withoutPrivileges = (context: PlanContext): PlanContext => ({
   ...context,
   authority: undefined,
-  usageAuthority: context.authority,
+  usageAuthority: context.authority ?? context.usageAuthority,
 });

@@ -63,9 +63,9 @@ type InnerQuery = Awaited<ReturnType<typeof innerQuery>>;
 
 interface Target extends InnerQuery {
   readonly source: SelectStmt;
-  /** The definition of a table with the query's columns. */
+  /** The table without its columns. The client has not named their types, so it needs no USAGE on their schemas. */
   readonly table: CreateStmt;
-  /** The same under the catalog lock, because the columns may change while it waits. A temporary table takes none. */
+  /** With the columns, which may change while it waits for the catalog lock. A temporary table takes no lock. */
   readonly lockedTable: (ddl: DdlContext) => CreateStmt;
 }
 
@@ -88,7 +88,8 @@ async function targetOf(
     const planned = planQuery(source, text, { ...plan, parameterTypes, variables, changes: changesInWith(text) });
     return tableWith(planned.columns, node, rel);
   };
-  return { statement: select, given, source, table: tableWith(columns, node, rel), lockedTable };
+  const table = { ...tableWith(columns, node, rel), tableElts: [] };
+  return { statement: select, given, source, table, lockedTable };
 }
 
 function tableWith(

@@ -22,7 +22,7 @@ import { conjunctsOf, hasSideEffects, isVolatile, some, variableOf, variablesInA
 import { spend } from "../bound/planning-steps.ts";
 import { hasLocks, idsOf, inputsOf, variablesOf } from "../bound/query-node.ts";
 import { typedFilter, typedProjection } from "../loops/typed-operators.ts";
-import type { PlanContext } from "../query-plan.ts";
+import { type PlanContext, withoutPrivileges } from "../query-plan.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import { lockRows } from "../run/lock-rows.ts";
 import { batchRows, type Operator, type OperatorInfo, positionsOf } from "../run/operator.ts";
@@ -71,7 +71,7 @@ export class Planner implements Planning {
   }
 
   bindStored(stored: StoredExpression, columns: readonly Variable[], tableName: string): Expression {
-    return bindStored(this.#context, stored, columns, tableName);
+    return bindStored(withoutPrivileges(this.#context), stored, columns, tableName);
   }
 
   describe(

@@ -58,7 +58,7 @@ export interface Planning extends Tables {
     details?: OperatorInfo["details"],
   ): OperatorInfo;
   selectivityOf(condition: Expression): number;
-  /** Binds an index expression over the columns of one scan. */
+  /** Binds an index expression over the columns of one scan. It checks no privileges: compare it, never evaluate it. */
   bindStored(stored: StoredExpression, columns: readonly Variable[], tableName: string): Expression;
 }
 
