@@ -291,12 +291,19 @@ export class Subscriptions {
 
   /** subscription/no-retry */
   async #changeOnce<R>(work: (tx: Transaction) => Promise<R>): Promise<R> {
-    const result = await this.#db.transaction(work);
+    const result = await this.#db.transaction(work).catch(async (error: unknown) => {
+      if (hasCode(error, "OUTCOME_UNKNOWN")) await this.#announceChange();
+      throw error;
+    });
+    await this.#announceChange();
+    return result;
+  }
+
+  async #announceChange(): Promise<void> {
     const changes = [{ name: CHANGED_ENTRY, bytes: Uint8Array.of(1) }];
     await this.#options.directory.update({ expect: [], changes }).catch((error: unknown) => {
       if (!(error instanceof AlthingError)) throw error; // the entry is only a hint
     });
-    return result;
   }
 }
 
