@@ -7,8 +7,8 @@
  * held-snapshot/versions-retained. While a hold is alive, the versions that its snapshot sees are retained. A hold is a
  *     liveness session that publishes the snapshot's timestamp. Garbage collection (`node/tablets/gc-controller.ts`)
  *     reads the holds before each round, and does not pass the oldest.
- * held-snapshot/expires. The hold of a dead process expires after `HOLD_TTL_MS`, even if a full disk prevents the
- *     deletion of its rows.
+ * held-snapshot/expires. The hold of a dead process expires after `HOLD_TTL_MS` and the grace period below, even if a
+ *     full disk prevents the deletion of its rows.
  * held-snapshot/survives-outage. A hold never ends at the first check that finds it overdue or nearly so, but only
  *     `HOLD_GRACE_MS` later. An outage may have ended just before that check, and the holder needs time to notice.
  * held-snapshot/rows-or-error. A reader gets the rows of its snapshot or an error, and never newer rows.

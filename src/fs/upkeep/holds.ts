@@ -8,8 +8,9 @@
  *     removed before the snapshot, or the node finds the hold.
  * blob-hold/earlier-holds-only. A blob waits only for the holds that existed when it had no reference any more. The
  *     holds of a backup schedule overlap without end, and would otherwise retain every blob forever.
- * blob-hold/expires. The hold of a dead process expires after `HOLD_TTL_MS`. So does any hold while a disk is full,
- *     which rejects its heartbeats. If that disk rejects deletions too, the hold stays until it can be ended.
+ * blob-hold/expires. The hold of a dead process expires after `HOLD_TTL_MS` and a grace period. So does any hold while
+ *     a disk is full, which rejects its heartbeats. If that disk rejects deletions too, the hold stays until it can be
+ *     ended.
  *
  * Example for blob-hold/retains-blobs: a backup begins a hold and takes a snapshot that references film.mp4. A client
  * deletes the film. Its node finds the hold and retains the blobs. An hour later the backup saves the film and ends the
