@@ -125,7 +125,7 @@ export function copyTarget(source: CopySource, target: ObjectName, read: ObjectI
     const why = "it has changed during the copy; nothing was changed; retry";
     throw new ObjectStoreError("precondition-failed", `Cannot copy ${source.key} onto itself: ${why}`);
   };
-  return { ...target, checks: [{ versionId: source.versionId, verify }] };
+  return { ...target, checks: [...(target.checks ?? []), { versionId: source.versionId, verify }] };
 }
 
 /** Copies an object whose bytes cannot be shared, because the copy has another key. */

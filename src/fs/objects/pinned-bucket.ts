@@ -52,7 +52,11 @@ export function pinBucket(store: ObjectStore, { name: bucket, id, checks }: Pinn
     contents: store.contents,
     encryption: store.encryption,
     snapshots: store.snapshots,
-    trash: store.trash,
+    trash: {
+      list: (...request) => store.trash.list(...request),
+      restore: (name, options) => store.trash.restore(pin(name), options),
+      removeSome: (...request) => store.trash.removeSome(...request),
+    },
 
     changeBucket: (name, change, other) => store.changeBucket(name, change, name === bucket ? id : other),
     put: (object) => store.put(pin(object)),

@@ -10,6 +10,7 @@ import type {
   Checksum,
   CopySource,
   ObjectAttributes,
+  ObjectName,
   ObjectStore,
   StoredObject,
 } from "../../fs/objects/object-store.ts";
@@ -23,7 +24,7 @@ import { customerKeyOf, encryptionHeaders, markHeaders, namesKey, requestedKey }
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
-import { denied, isAllowed } from "./permission.ts";
+import { denied, isAllowed, type ObjectChecks } from "./permission.ts";
 import { type S3Context, type S3Request, type S3Response, versionOf, xmlResponse } from "./s3-request.ts";
 
 /** A concurrent writer may change the source during a copy; after this many attempts the client gets the error. */
@@ -51,19 +52,24 @@ export function copySourceOf(headers: S3Request["headers"]): CopySource {
   };
 }
 
-/** The tags of the source need the same permissions as those in a header. Fails with AccessDenied. */
+/**
+ * The tags of the source need the same permissions as those in a header. Fails with AccessDenied. Returns the target
+ * with its checks (pinned-bucket/object-checked).
+ */
 async function checkCopiedTags(
   { store }: S3Context,
   request: S3Request,
   settings: BucketSettings | undefined,
   tags: ObjectAttributes["tags"],
-): Promise<void> {
-  if (Object.keys(tags).length === 0) return;
+): Promise<ObjectName> {
   const { bucket, key, caller } = request;
+  if (Object.keys(tags).length === 0) return { bucket, key };
+  const checks: ObjectChecks = new Map();
   const tagged = { ...request, declared: { ...request.declared, tags } };
   for (const action of ["s3:PutObject", "s3:PutObjectTagging"] as const)
-    if (!(await isAllowed(store, tagged, { action, bucket, key, isOfUpload: true }, settings)))
+    if (!(await isAllowed(store, tagged, { action, bucket, key, isOfUpload: true }, settings, checks)))
       throw denied(caller, action);
+  return { bucket, key, checks: checks.get(key) };
 }
 
 export async function copyObject(
@@ -107,8 +113,8 @@ export async function copyObject(
         tags: replacesTags ? given.tags : found.info.tags,
         ...(given.acl === undefined ? {} : { acl: given.acl }), // S3 never copies it
       };
-      if (!replacesTags && !isSelf) await checkCopiedTags(context, request, settings, replace.tags);
-      const name = copyTarget(source, { bucket, key }, found.info, found.seal);
+      const checked = await checkCopiedTags(context, request, settings, replacesTags || isSelf ? {} : replace.tags);
+      const name = copyTarget(source, checked, found.info, found.seal);
       const mark = found.info.encryption;
       if (!encryption.matches(mark, keys.target)) {
         const target = { ...name, lock, ...replace, ...writeConditions(headers) };
