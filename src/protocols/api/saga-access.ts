@@ -6,6 +6,8 @@
  *
  * saga-access/by-name. Starting, signaling and reading need the permission on the run's saga. A run that the principal
  *     may not read is absent from all results.
+ * saga-access/same-run. A message or a resumption reaches only the run whose permission was checked, and not a later
+ *     run that reuses its id.
  * saga-access/by-queue. The sagas of a namespace share its queues. So starting a run in a queue needs `start` on the
  *     whole namespace, or `submit` on the queue `NAMESPACE/QUEUE`.
  * saga-access/schedules. Schedules belong to their namespace. Listing them needs `read` on it, and changing one `work`.
@@ -152,15 +154,15 @@ export class PermittedRuns implements RunStore {
   }
 
   async send(run: string, message: InboxMessage): Promise<void> {
-    await this.#requireSignal(run);
-    await this.#journal.send(run, { ...message, user: this.#options.principal.user }); // saga-access/recorded-user
+    const { seed } = await this.#requireSignal(run); // saga-access/same-run
+    await this.#journal.send(run, { ...message, user: this.#options.principal.user }, seed); // saga-access/recorded-user
     // Signals are application traffic. The journal records their senders.
     if (message.type !== "signal") this.record(message.type, run);
   }
 
   async resume(run: string, decide?: Resumption): Promise<void> {
-    await this.#requireSignal(run);
-    await this.#journal.resume(run, decide);
+    const { seed } = await this.#requireSignal(run); // saga-access/same-run
+    await this.#journal.resume(run, decide, seed);
     this.record("resume", run);
   }
 
@@ -255,10 +257,11 @@ export class PermittedRuns implements RunStore {
     this.record(`schedule.${verb}`, id);
   }
 
-  async #requireSignal(run: string): Promise<void> {
+  async #requireSignal(run: string): Promise<RunHeader> {
     const [view] = await this.#journal.views([run], true);
     if (view === undefined) throw unknownRunError(run);
     await this.requireSignal(view);
+    return view;
   }
 
   async requireSignal(view: RunHeader): Promise<void> {

@@ -479,8 +479,9 @@ export class DatabaseJournal implements Journal {
     return await startIn(this.within(tx), header, isNewId);
   }
 
-  async send(run: string, message: InboxMessage): Promise<void> {
-    const send = (): Promise<void> => this.#db.transaction((tx) => sendIn(this.within(tx), run, message));
+  /** `seed`: only the run with this seed receives it. */
+  async send(run: string, message: InboxMessage, seed?: string): Promise<void> {
+    const send = (): Promise<void> => this.#db.transaction((tx) => sendIn(this.within(tx), run, message, seed));
     // A run does not remember the id of a pause, so a second copy would stop it again after it was resumed.
     await (message.type === "pause" ? send() : retryIdempotent(send));
   }
@@ -586,8 +587,8 @@ export class DatabaseJournal implements Journal {
     return await retryIdempotent(() => this.#db.snapshot((snapshot) => readUpdates(snapshot, run, query)));
   }
 
-  async resume(run: string, decide: Resumption = becomesFree): Promise<void> {
-    await this.#db.transaction((tx) => resumeIn(this.within(tx), run, decide));
+  async resume(run: string, decide: Resumption = becomesFree, seed?: string): Promise<void> {
+    await this.#db.transaction((tx) => resumeIn(this.within(tx), run, decide, seed));
   }
 
   async list({ from, limit }: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {

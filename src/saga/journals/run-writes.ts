@@ -36,7 +36,7 @@ import {
   runEndedError,
   unknownRunError,
 } from "./journal-rules.ts";
-import { putHeader, putState, readRuns, runOf, setFree } from "./run-rows.ts";
+import { putHeader, putState, readRuns, runOf, type StoredRun, setFree } from "./run-rows.ts";
 import { ALL_WORKERS } from "./work-notifier.ts";
 
 /** The rows of one namespace in an open transaction. Reads see its writes, and are still valid when it commits. */
@@ -91,10 +91,16 @@ export async function headerIn(tx: RowReader, id: string): Promise<RunHeader | u
   return { ...header, input: await getText(tx, key("history", id, "input", 0)) };
 }
 
+/** Fails with NOT_FOUND. `seed`: a later run with the same id counts as missing. */
+async function existingRun(tx: RowReader, id: string, seed: string | undefined): Promise<StoredRun> {
+  const [run] = await readRuns(tx, [id]);
+  if (run === undefined || (seed !== undefined && run.header.seed !== seed)) throw unknownRunError(id);
+  return run;
+}
+
 /** Adds a message to a run's inbox. Fails with AlthingError NOT_FOUND, or CONFLICT, and then has written nothing. */
-export async function sendIn(tx: JournalTransaction, run: string, message: InboxMessage): Promise<void> {
-  const [{ header, state } = {}] = await readRuns(tx, [run]);
-  if (header === undefined || state === undefined) throw unknownRunError(run);
+export async function sendIn(tx: JournalTransaction, run: string, message: InboxMessage, seed?: string): Promise<void> {
+  const { header, state } = await existingRun(tx, run, seed);
   if (hasEnded(state.status)) throw runEndedError(run, state.status);
   const stored: Stored<Omit<InboxMessage, "user">> = { ...message, data: message.data ?? null };
   const at = key("history", run, "inbox", message.id);
@@ -113,9 +119,8 @@ export async function sendIn(tx: JournalTransaction, run: string, message: Inbox
 }
 
 /** As `Journal.resume`. */
-export async function resumeIn(tx: JournalTransaction, run: string, decide: Resumption): Promise<void> {
-  const [{ header, state } = {}] = await readRuns(tx, [run]);
-  if (header === undefined || state === undefined) throw unknownRunError(run);
+export async function resumeIn(tx: JournalTransaction, run: string, decide: Resumption, seed?: string): Promise<void> {
+  const { header, state } = await existingRun(tx, run, seed);
   checkResumable(run, state);
   const next = resumedState(state, await decide(sharedRows(tx), state.status, header));
   if (isSuspended(next.status)) putState(tx, run, next);
