@@ -7,6 +7,7 @@ import { clock } from "../client/clock.ts";
 import { HttpInodes } from "../client/http-inodes.ts";
 import { collected } from "../database/testing/memory-database.ts";
 import type { EntryRef, FileLock, InodeRef } from "../fs/inodes/inode-service.ts";
+import type { ObjectStore } from "../fs/objects/object-store.ts";
 import { ClientSession } from "../fs/sessions/client-session.ts";
 import { writePrefix } from "../protocols/api/inode-wire.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
@@ -43,6 +44,7 @@ async function entry(path: string): Promise<EntryRef> {
   return { parent: await ref(names.slice(0, -1).join("/")), name: names.at(-1) ?? "" };
 }
 
+const store = (): ObjectStore => node.server.node.files?.objects ?? expect.unreachable();
 const put = (path: string): Promise<unknown> =>
   node.fetch(node.root, `files/box/${path}`, { method: "PUT", body: "x" });
 const listing = (): Promise<unknown> => node.administer("files/list", { path: "box/" });
@@ -254,6 +256,54 @@ describe("permissions", () => {
     for (const path of [file.path, "open/large"]) await writeLarge(path);
     expect(stored).toHaveBeenCalledTimes(2);
     await objects.changeBucket(bucket, (old) => ({ ...old, documents }));
+  });
+
+  /** Replaces the bucket's policy until it is disposed. */
+  async function withPolicy(...Statement: readonly object[]): Promise<AsyncDisposable> {
+    const { documents } = (await store().bucket(bucket)).settings;
+    await store().changeBucket(bucket, (old) => ({ ...old, documents: { policy: JSON.stringify({ Statement }) } }));
+    return { [Symbol.asyncDispose]: () => store().changeBucket(bucket, (old) => ({ ...old, documents })) };
+  }
+
+  test("inode-guard/tags-move: a rename or a link brings no tags where the user may not set them", async () => {
+    const below = { Principal: "*", Resource: "arn:aws:s3:::box/anna/pub/*" };
+    const Condition = { StringEquals: { "s3:ExistingObjectTag/public": "yes" } };
+    await using _ = await withPolicy(
+      { ...below, Effect: "Allow", Action: "s3:GetObject", Condition },
+      { ...below, Effect: "Deny", Action: "s3:PutObjectTagging" },
+    );
+    for (const path of ["anna/tagged", "anna/pub/old"]) await put(path);
+    await store().setAttributes({ bucket, key: "anna/tagged" }, { tags: { public: "yes" } });
+    const link = async (path: string): Promise<unknown> =>
+      await anna.session.change("link", { ...(await entry(path)), file: await ref("anna/tagged") });
+    await expect.soft(link("anna/pub/link")).rejects.toMatchObject(DENIED);
+    await expect.soft(rename(anna, "anna/pub/old", "anna/tagged", "exchange")).rejects.toMatchObject(DENIED);
+    await expect.soft(rename(anna, "anna/tagged", "anna/pub/new")).rejects.toMatchObject(DENIED);
+    await link("anna/tagged-link");
+    await rename(anna, "anna/tagged", "anna/tagged-too");
+    const owner = await clientOf(await node.addUser("olga", "write,list bucket:box"));
+    await owner.session.change("setattr", { file: await ref(""), mode: 0o755 }); // the root is no object
+  });
+
+  test("pinned-bucket/same-bucket: the cached policy of a deleted bucket admits nothing in its successor", async () => {
+    await put("private/successor");
+    const [file, found] = [await ref("private/successor"), await store().bucket(bucket)];
+    const Statement = [{ Effect: "Allow", Principal: "*", Action: "s3:*", Resource: "arn:aws:s3:::box/*" }];
+    const settings = { ...found.settings, documents: { policy: JSON.stringify({ Statement }) } };
+    using cached = vi.spyOn(store(), "bucket").mockResolvedValue({ ...found, id: "deleted", settings });
+    const calls = [() => read(anna, file), () => write(anna, file), () => anna.session.lock(file, lock)];
+    for (const call of calls) await expect.soft(call(), String(call)).rejects.toThrow("deleted and created again");
+    expect((await node.fetch(anna.account, "files/box/private/successor")).status).toBe(404);
+    cached.mockResolvedValue({ ...found, settings });
+    await write(anna, file);
+  });
+
+  test("pinned-bucket/object-checked: the ACL of another version of the object admits no read", async () => {
+    await put("private/replaced");
+    const file = await ref("private/replaced");
+    const found = await store().get({ bucket, key: file.path });
+    using _ = vi.spyOn(store(), "get").mockResolvedValue({ ...found, info: { ...found.info, acl: "public-read" } });
+    await expect(read(anna, file)).rejects.toMatchObject(DENIED);
   });
 
   test("replay/own-session: no client uses the session of another user, or in another bucket", async () => {

@@ -3,6 +3,7 @@
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { QueuedChange } from "../objects/change-queue.ts";
+import type { PinnedBucket } from "../objects/pinned-bucket.ts";
 import type { Found, InodeCallName, InodeCalls, InodeRead, InodeWrite, Sequenced } from "./inode-service.ts";
 
 export type StoreCallName = Exclude<
@@ -22,8 +23,11 @@ export interface ChangeGuard {
   run<R>(work: QueuedChange, request: Sequenced, change: () => Promise<R>): Promise<R>;
 }
 
-/** `stat` reveals attributes, `list` the entries of a directory, and `read` contents and extended attributes. */
-export type InodeAction = "stat" | "list" | "read" | "write" | "delete";
+/**
+ * `stat` reveals attributes, `list` the entries of a directory, and `read` contents and extended attributes. `tag`
+ * gives a name the tags of an existing object.
+ */
+export type InodeAction = "stat" | "list" | "read" | "write" | "delete" | "tag";
 
 export interface InodeOptions {
   readonly guard?: ChangeGuard | undefined;
@@ -32,9 +36,11 @@ export interface InodeOptions {
   /**
    * Throws ACCESS_DENIED. It is called in the transaction, with the current object key of each name that the request
    * uses. The key of a directory ends in `/`, and that of the root is empty. A kept inode has its last key,
-   * and `isKept`.
+   * and `isKept`. Returns what the decision has relied on, which the transaction verifies (`pinned-bucket.ts`).
    */
-  readonly authorize?: ((key: string, action: InodeAction, isKept?: boolean) => void | Promise<void>) | undefined;
+  readonly authorize?:
+    | ((key: string, action: InodeAction, isKept?: boolean) => Promise<readonly PinnedBucket[]>)
+    | undefined;
   /** The caller is probably not permitted, so a write stores its bytes only after `authorize` has passed. */
   readonly isDoubtful?: boolean;
 }

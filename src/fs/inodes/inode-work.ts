@@ -10,9 +10,11 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Content } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { isStagingName } from "../objects/bucket-names.ts";
+import { bucketIn } from "../objects/bucket-table.ts";
 import type { Needs, QueuedChange } from "../objects/change-queue.ts";
 import { rootDirectoryKey } from "../objects/object-keys.ts";
 import { ObjectStoreError } from "../objects/object-store.ts";
+import { runChecks } from "../objects/pinned-bucket.ts";
 import { type PosixFields, timeOf } from "../objects/posix-fields.ts";
 import type { StoreParts } from "../objects/store-parts.ts";
 import { type DirectoryInode, type Inode, InodeFinder, keyOf, keyOfDirectory } from "./inode-finder.ts";
@@ -45,7 +47,13 @@ export class InodeView extends InodeFinder {
   }
 
   async authorize(key: string, actions: readonly InodeAction[], isKept = false): Promise<void> {
-    for (const action of actions) await this.#options.authorize?.(key, action, isKept);
+    for (const action of actions) {
+      for (const { name: bucket, id, checks } of (await this.#options.authorize?.(key, action, isKept)) ?? []) {
+        await bucketIn(this.rows, bucket, id); // pinned-bucket/same-bucket
+        // pinned-bucket/object-checked. The root is not an object.
+        if (key !== "") await runChecks(this.parts.versions, this.rows, [{ bucket, key, checks: checks?.get(key) }]);
+      }
+    }
   }
 
   /** inode/all-names-writable */

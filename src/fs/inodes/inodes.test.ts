@@ -318,6 +318,7 @@ describe("the options of a call", () => {
       paths.options = {
         authorize: (key) => {
           if (key.startsWith("secret/")) throw new AlthingError("ACCESS_DENIED", "Cannot: denied");
+          return Promise.resolve([]);
         },
       };
       const calls = [

@@ -81,7 +81,7 @@ function inherited({ posix = {} }: DirectoryInode, { type, mode }: Request<"crea
 export async function link(work: InodeWork, request: Request<"link">): Promise<Found> {
   const { versions } = work.parts;
   const source = await work.open(request.file, "read", "write");
-  const entry = await work.entry(request, ["write"]);
+  const entry = await work.entry(request, ["write", "tag"]);
   checkFree(entry);
   checkWritable(source);
   const action = `Cannot link ${entry.path} to ${request.file.path}`;
@@ -152,8 +152,8 @@ export async function rename(work: InodeWork, request: Request<"rename">): Promi
   const source = existing(from.inode, from.path);
   const to = await work.entry(request.to, isExchange ? ["read", "delete"] : ["write"], source.isDirectory);
   const target = isExchange ? existing(to.inode, to.path) : to.inode;
-  await work.authorize(keyLike(source, to.path), ["write"]);
-  if (isExchange && target !== undefined) await work.authorize(keyLike(target, from.path), ["write"]);
+  await work.authorize(keyLike(source, to.path), ["write", "tag"]);
+  if (isExchange && target !== undefined) await work.authorize(keyLike(target, from.path), ["write", "tag"]);
   checkWritable(from.parent, to.parent, source, target);
   const action = `Cannot rename ${from.path} to ${to.path}`;
   if (target !== undefined && request.mode === "no-replace") throw errnoError("EEXIST", `${action}: that exists`);

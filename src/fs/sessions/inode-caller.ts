@@ -1,5 +1,6 @@
 /** Who sends a request to `InodeService`, and what it must be permitted to do. `protocols/api` decides the latter. */
 import type { InodeAction } from "../inodes/inode-store.ts";
+import type { PinnedBucket } from "../objects/pinned-bucket.ts";
 
 export interface InodeAccess {
   /** `session`: open and use a session in the bucket. */
@@ -17,8 +18,8 @@ export interface InodeCaller {
   /** The user's name. `#` and a serial may follow, which distinguish it from a later user of that name. */
   readonly user: string;
   readonly address: string;
-  /** Fails with ACCESS_DENIED. Absent: the caller has every permission. */
-  readonly authorize?: ((access: InodeAccess) => Promise<void>) | undefined;
+  /** As `InodeOptions.authorize`. Fails with ACCESS_DENIED. Absent: the caller has every permission. */
+  readonly authorize?: ((access: InodeAccess) => Promise<readonly PinnedBucket[]>) | undefined;
   /** Whether it may write this key, or has a permission to write elsewhere in the bucket. Records no denial. */
   readonly isWriter?: (bucket: string, key: string) => Promise<boolean>;
 }

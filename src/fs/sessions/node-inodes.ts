@@ -22,7 +22,7 @@ import {
   isSessionEnded,
   type Sequenced,
 } from "../inodes/inode-service.ts";
-import type { ChangeGuard, InodeOptions, InodeStore, StoreCallName } from "../inodes/inode-store.ts";
+import type { ChangeGuard, InodeAction, InodeOptions, InodeStore, StoreCallName } from "../inodes/inode-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { acquireLock, type LockResult, releaseLock, testLock } from "./file-locks.ts";
 import type { InodeCaller } from "./inode-caller.ts";
@@ -217,8 +217,9 @@ export class NodeInodes implements InodeService {
     { authorize }: InodeCaller,
   ): Promise<InodeRef> {
     const check: InodeOptions["authorize"] = async (key, _, isKept = false) => {
-      await authorize?.({ action: key === "" || key.endsWith("/") ? "list" : "read", bucket, key, isKept });
-      if (kind === "posix" && type === "write") await authorize?.({ action: "write", bucket, key, isKept });
+      const pinsOf = async (action: InodeAction) => (await authorize?.({ action, bucket, key, isKept })) ?? [];
+      const pins = await pinsOf(key === "" || key.endsWith("/") ? "list" : "read");
+      return kind === "posix" && type === "write" ? [...pins, ...(await pinsOf("write"))] : pins;
     };
     const { path } = await this.store.call("getattr", { bucket, file }, { authorize: authorize && check });
     return { path, inode: file.inode };

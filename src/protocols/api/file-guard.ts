@@ -114,7 +114,7 @@ export const accessesOf: Accesses = {
 };
 
 /** The buckets in which a policy, an ACL or an object has decided, and not only the caller's own permissions. */
-type Admitting = readonly PinnedBucket[];
+export type Admitting = readonly PinnedBucket[];
 type OnAdmitted = (bucket: PinnedBucket) => void;
 
 export class FileGuard {
@@ -153,10 +153,7 @@ export class FileGuard {
 
   /** file-guard/authorize-first. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
   async check(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<Admitting> {
-    const admitting = new Map<string, PinnedBucket>();
-    const deny = await this.#denialOf(request, principal, accesses, (bucket) => admitting.set(bucket.id, bucket));
-    if (deny !== undefined) throw deny();
-    return [...admitting.values()];
+    return await this.checkAny(request, principal, [accesses]);
   }
 
   /** Like `check`, but one of the choices suffices. The error and the audit log name the last one. */
@@ -164,11 +161,12 @@ export class FileGuard {
     request: IncomingMessage,
     principal: Principal,
     choices: readonly (readonly FileAccess[])[],
-  ): Promise<void> {
+  ): Promise<Admitting> {
     let deny: (() => AlthingError) | undefined;
     for (const accesses of choices) {
-      deny = await this.#denialOf(request, principal, accesses);
-      if (deny === undefined) return;
+      const admitting = new Map<string, PinnedBucket>();
+      deny = await this.#denialOf(request, principal, accesses, (bucket) => admitting.set(bucket.id, bucket));
+      if (deny === undefined) return [...admitting.values()];
     }
     assert(deny !== undefined, "file-guard/authorize-first: there is a choice");
     throw deny();

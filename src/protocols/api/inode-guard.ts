@@ -8,23 +8,25 @@
  *     would show whether a name is a directory, and where a file has moved.
  * inode-guard/kept-as-prefix. A deleted file that is still open is authorized like the prefix of its last key. So the
  *     ACL and tags of a new object with that key do not apply, and a deletion does not evade a `Deny` for tags.
+ * inode-guard/tags-move. A rename and a link take tags along. If the policy tests tags, the new name needs the
+ *     permission to set them.
  */
 import type { IncomingMessage } from "node:http";
 import type { S3Action } from "../../access/policy/actions.ts";
 import type { Principal } from "../../access/principal.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { InodeAccess, InodeCaller } from "../../fs/sessions/inode-caller.ts";
-import type { FileAccess, FileGuard } from "./file-guard.ts";
+import type { Admitting, FileAccess, FileGuard } from "./file-guard.ts";
 
 export function inodeCaller(guard: FileGuard, request: IncomingMessage, principal: Principal): InodeCaller {
   const [user, { address }] = [guard.ownerOf(principal), principal];
   if (guard.hasAllFiles(principal)) return { user, address };
-  const authorize = async (access: InodeAccess): Promise<void> => {
+  const authorize = async (access: InodeAccess): Promise<Admitting> => {
     const { action, bucket, key } = access;
     const isRoot = action === "session" || (action === "stat" && key === "");
-    if (isRoot && guard.visibleBuckets(principal, [{ name: bucket }]).length > 0) return;
+    if (isRoot && guard.visibleBuckets(principal, [{ name: bucket }]).length > 0) return [];
     try {
-      await guard.checkAny(request, principal, choicesOf(access));
+      return await guard.checkAny(request, principal, choicesOf(access));
     } catch (error) {
       if (!hasCode(error, "ACCESS_DENIED") || action === "session") throw error;
       for (const accesses of choicesOf({ ...access, action: "stat", isTree: false }))
@@ -71,6 +73,8 @@ function choicesOf({
       return [[...on("s3:GetObject", "s3:GetObjectVersion"), ...(isTree ? [["s3:ListBucket", path] as const] : [])]];
     case "write":
       return [on("s3:PutObject")];
+    case "tag":
+      return [[["s3:PutObjectTagging", path, { isPrefix: isTree, ifTagsMatter: true }]]]; // inode-guard/tags-move
     case "delete":
       return [on("s3:DeleteObject", "s3:DeleteObjectVersion")];
   }
