@@ -137,11 +137,12 @@ test("sql-files/both-users: permissions and bucket policies apply", async () => 
       "put_file('invoices/bob/a', 'a')",
       "put_file('invoices/a', 'a')",
       "put_file('invoices/bob/no/a', 'a')",
+      "put_file('invoices/bob/a', 'a', if_match => 'guess')",
     ];
     const states = [];
     for (const call of [...calls, "delete_file('invoices/bob/a')"])
       states.push(await stateOf(session.query(`select althing.${call}`)));
-    expect(states).toEqual(["ok", "42501", "42501", "42501"]);
+    expect(states).toEqual(["ok", "42501", "42501", "42501", "42501"]);
   }
 });
 

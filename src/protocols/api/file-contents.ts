@@ -30,7 +30,7 @@ import { startDigests } from "../s3/body-digests.ts";
 import { bareEtag, isFresh, readConditions } from "../s3/conditions.ts";
 import { discardBody, HttpBody } from "../s3/http-body.ts";
 import { failDownload, sendDownload } from "./api-body.ts";
-import { type FileGuard, signedDigest } from "./file-guard.ts";
+import { accessesToMatch, type FileGuard, signedDigest } from "./file-guard.ts";
 
 export const FILES_PATH: string = `${API_PREFIX}files/`;
 
@@ -156,7 +156,8 @@ export class FileContents {
   /** file-http/backpressure */
   async #write(url: RequestUrl, request: IncomingMessage, response: ServerResponse, body: HttpBody): Promise<void> {
     const target = targetOf(url, request);
-    const { principal, admitting } = await this.#guard.checkTransfer(response, ["s3:PutObject", target.path]);
+    const toMatch = accessesToMatch(target.path, target.type === "file" ? target.ifMatch : undefined);
+    const { principal, admitting } = await this.#guard.checkTransfer(response, ["s3:PutObject", target.path], toMatch);
     const authorizeLink = async (key: string): Promise<void> => {
       const { bucket } = bucketAndPrefix("write", target.path);
       if (await this.#guard.allows(request, principal, [["s3:PutObject", `${bucket}/${key}`]])) return;

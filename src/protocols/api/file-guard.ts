@@ -19,6 +19,7 @@ import type { PinnedBucket } from "../../fs/objects/pinned-bucket.ts";
 import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { securityOf } from "../connection-security.ts";
 import type { HttpAccess, Requirement } from "../http/http-access.ts";
+import { confirmsEtag } from "../s3/conditions.ts";
 import {
   type Access,
   hasOwnPermission,
@@ -46,6 +47,10 @@ export type FileAccess = readonly [
     },
 ];
 
+/** What the `ifMatch` of a write needs. */
+export const accessesToMatch = (path: string, ifMatch: string | undefined): readonly FileAccess[] =>
+  confirmsEtag(ifMatch) ? [["s3:GetObject", path]] : [];
+
 type Accesses = { readonly [Name in FileCallName]: (request: FileCalls[Name]["request"]) => readonly FileAccess[] };
 
 /** file-guard/authorize-first. A new call does not compile without its actions. Trash counts as old versions. */
@@ -55,10 +60,11 @@ export const accessesOf: Accesses = {
   "remove-bucket": ({ bucket }) => [["s3:DeleteBucket", bucket]],
   stat: ({ path }) => [["s3:GetObject", path]],
   list: ({ path, delimiter, limit }) => [["s3:ListBucket", path, { delimiter, maxKeys: limit?.toString() }]],
-  copy: ({ from, to }) => [
+  copy: ({ from, to, ifMatch }) => [
     ["s3:GetObject", from],
     ["s3:PutObject", to],
     ["s3:PutObjectTagging", to, { ifTagsMatter: true }],
+    ...accessesToMatch(to, ifMatch),
   ],
   rename: ({ from, to }) => {
     const isPrefix = from.endsWith("/") || to.endsWith("/");
@@ -109,7 +115,7 @@ export const accessesOf: Accesses = {
   uploads: ({ path }) => [["s3:ListBucketMultipartUploads", path]],
   "start-upload": ({ path }) => [["s3:PutObject", path]],
   parts: ({ path }) => [["s3:ListMultipartUploadParts", path]],
-  "complete-upload": ({ path }) => [["s3:PutObject", path]],
+  "complete-upload": ({ path, ifMatch }) => [["s3:PutObject", path], ...accessesToMatch(path, ifMatch)],
   "abort-upload": ({ path }) => [["s3:AbortMultipartUpload", path]],
 };
 
@@ -135,6 +141,7 @@ export class FileGuard {
   async checkTransfer(
     response: ServerResponse,
     fileAccess: FileAccess,
+    others: readonly FileAccess[] = [],
   ): Promise<{ readonly principal: Principal; readonly admitting: Admitting }> {
     const [action, path] = fileAccess;
     const { permission } = s3Actions[action];
@@ -144,7 +151,7 @@ export class FileGuard {
       `${permission} ${path}`,
       permission === "read" ? path : undefined,
     );
-    const admitting = await this.check(response.req, principal, [fileAccess]);
+    const admitting = await this.check(response.req, principal, [fileAccess, ...others]);
     const { bucket: name, key: prefix } = bucketAndPrefix("use", path);
     const used: Requirement = [permission, { type: "bucket", name, prefix }];
     this.#http.abortOnRevocation(response, principal, [used]);

@@ -7,7 +7,7 @@
 import type { Authorizer } from "../../access/authorizer.ts";
 import { type JoiningStore, StagedFiles } from "../../fs/files/staged-files.ts";
 import type { FileClient, SqlFiles, TransactionFiles } from "../../sql/contract/sql-files.ts";
-import { fileDenial } from "./file-guard.ts";
+import { accessesToMatch, fileDenial } from "./file-guard.ts";
 
 export class NodeSqlFiles implements SqlFiles {
   readonly #store: JoiningStore;
@@ -22,12 +22,15 @@ export class NodeSqlFiles implements SqlFiles {
     { principal, role, connection }: FileClient,
     action: "write" | "delete",
     path: string,
+    ifMatch?: string,
   ): Promise<void> {
     const address = principal?.address ?? connection.address ?? ""; // the connection may be that of a proxy
     const sender = () => ({ address, isSecure: connection.tls !== undefined, headers: {} });
     const needed = [action === "write" ? "s3:PutObject" : "s3:DeleteObject", path] as const;
     for (const user of [principal, role === undefined ? undefined : this.#access.principalOf(role)]) {
-      const deny = user && (await fileDenial(this.#access, this.#store, user, sender, [needed]));
+      const deny =
+        user &&
+        (await fileDenial(this.#access, this.#store, user, sender, [needed, ...accessesToMatch(path, ifMatch)]));
       if (deny !== undefined) throw deny();
     }
   }

@@ -118,3 +118,6 @@ export function isFresh(value: string | undefined, info: Pick<ObjectInfo, "etag"
   const ms = /^(W\/)?"/.test(value) ? Number.NaN : Date.parse(value);
   return Number.isNaN(ms) ? bareEtag(value) === info.etag : Math.floor(info.modifiedMs / 1_000) * 1_000 <= ms;
 }
+
+/** Whether the `If-Match` of a change confirms an ETag, so that it needs the permission to read, as in Amazon S3. */
+export const confirmsEtag = (ifMatch: string | undefined): boolean => ifMatch !== undefined && ifMatch.trim() !== "*";

@@ -24,7 +24,11 @@ const FREE_BYTES = 128 * 1024;
 export interface DeleteRules {
   readonly bypassGovernance: boolean;
   /** Fails with AccessDenied. Returns the checks for the deletion (pinned-bucket/object-checked). */
-  readonly authorize: (key: string, versionId: string | null | undefined) => Promise<ObjectName["checks"]>;
+  readonly authorize: (
+    key: string,
+    versionId: string | null | undefined,
+    ifMatch: string | undefined,
+  ) => Promise<ObjectName["checks"]>;
   readonly failureOf: (error: unknown, hasVersion: boolean) => S3Error;
 }
 
@@ -79,7 +83,7 @@ async function deleteOne(
   const versionId = version === "" ? undefined : version === "null" ? null : version;
   const etag = textOf(object, "ETag");
   try {
-    const checks = await authorize(key, versionId);
+    const checks = await authorize(key, versionId, etag);
     const conditions = {
       ...(etag === undefined ? {} : { ifMatch: bareEtag(etag) }),
       ...exactConditions(textOf(object, "Size"), textOf(object, "LastModifiedTime")),

@@ -315,6 +315,47 @@ test("a copy through the file API is private, like one through S3", async () => 
   expect((await rawCall(rig.endpoint, { path: `/${bucket}/copy` })).status).toBe(403);
 });
 
+test("a change with If-Match needs the permission to read, because it confirms the ETag", async () => {
+  const bucket = "drop-box";
+  const key = await rig.addUser({
+    name: "will",
+    isAdmin: false,
+    permissions: [
+      { actions: ["write", "delete"], resource: { type: "bucket", name: bucket, prefix: "" } },
+      { actions: ["read"], resource: { type: "bucket", name: bucket, prefix: "own" } },
+    ],
+  });
+  await rig.store.createBucket(bucket, { owner: "" });
+  for (const name of ["own", "other"]) await send({ method: "PUT", path: `/${bucket}/${name}`, body: "a" });
+  const headers = { "if-match": "guess" };
+  const api = (call: string, request: object): RawCall => ({
+    method: "POST",
+    path: `/_althing/v1/files/${call}`,
+    body: Buffer.from(JSON.stringify({ ...request, ifMatch: "guess" })),
+  });
+  for (const name of ["own", "other"]) {
+    const path = `${bucket}/${name}`;
+    const calls: readonly RawCall[] = [
+      { method: "PUT", path: `/${path}`, headers, body: "b" },
+      { method: "PUT", path: `/${path}`, headers: { ...headers, "x-amz-copy-source": `${bucket}/own` } },
+      { method: "POST", path: `/${path}?uploadId=u`, headers, body: "<CompleteMultipartUpload/>" },
+      { method: "DELETE", path: `/${path}`, headers },
+      {
+        method: "POST",
+        path: `/${bucket}?delete`,
+        body: `<Delete><Object><Key>${name}</Key><ETag>guess</ETag></Object></Delete>`,
+      },
+      { method: "PUT", path: `/_althing/v1/files/${path}`, headers, body: Buffer.from("b") },
+      api("copy", { from: `${bucket}/own`, to: path }),
+      api("complete-upload", { path, upload: "u", parts: [] }),
+    ];
+    const responses = await Promise.all(calls.map((call) => send({ ...call, key })));
+    const denials = responses.map(({ text }) => /AccessDenied|ACCESS_DENIED/.test(text));
+    expect(denials).toEqual(calls.map(() => name === "other"));
+  }
+  expect(await outcomeOf({ method: "DELETE", path: `/${bucket}/other`, headers: { "if-match": "*" }, key })).toBe(204);
+});
+
 test("a copy cannot bring tags that its caller may not set", async () => {
   const [bucket, Resource] = ["tagging", "arn:aws:s3:::tagging/*"];
   const permissions = [

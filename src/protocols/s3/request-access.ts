@@ -3,6 +3,7 @@ import type { S3Action } from "../../access/policy/actions.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import { sharesWithOthers } from "./acl.ts";
 import { tagsOfHeader } from "./attributes.ts";
+import { confirmsEtag } from "./conditions.ts";
 import {
   bypassesGovernance,
   flagOf,
@@ -20,6 +21,8 @@ import { type DeclaredValues, type S3Context, type S3Request, type S3Response, v
 /** Operations that take the ACL, tags and lock of a new object from their headers. */
 export const creations: readonly string[] = ["PutObject", "PostObject", "CopyObject", "CreateMultipartUpload"];
 
+const conditionalChanges: readonly string[] = ["PutObject", "CopyObject", "CompleteMultipartUpload", "DeleteObject"];
+
 /** The permissions that a request needs for its own bucket and key. */
 export function accessesOf(
   { name, action, on }: S3Operation,
@@ -30,7 +33,8 @@ export function accessesOf(
   const { versionId } = on === "object" ? versionOf(query) : {};
   const listing = action.startsWith("s3:ListBucket") ? listingOf(query) : undefined;
   const accesses: Access[] = [{ action, bucket, key, versionId, listing }];
-  if (name === "GetObjectAttributes") accesses.push({ bucket, key, versionId, action: "s3:GetObject" });
+  if (name === "GetObjectAttributes" || (conditionalChanges.includes(name) && confirmsEtag(headers["if-match"])))
+    accesses.push({ bucket, key, versionId, action: "s3:GetObject" });
   if ((name === "DeleteObject" || name === "PutObjectRetention") && bypassesGovernance(request, settings)) {
     accesses.push({ action: "s3:BypassGovernanceRetention", bucket, key, versionId });
   }

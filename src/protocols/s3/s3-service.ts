@@ -38,6 +38,7 @@ import { aclOfUpload } from "./access-operations.ts";
 import { isPublicAcl, ownerId } from "./acl.ts";
 import { Authentication } from "./authentication.ts";
 import { listBuckets } from "./bucket-operations.ts";
+import { confirmsEtag } from "./conditions.ts";
 import { copySourceOf } from "./copy-operations.ts";
 import { corsHeaders, readCors } from "./cors.ts";
 import { type DeleteRules, deleteObjects } from "./delete-operation.ts";
@@ -336,9 +337,9 @@ export class S3Service {
     const actions: readonly S3Action[] = bypassGovernance ? [action, "s3:BypassGovernanceRetention"] : [action];
     const rules: DeleteRules = {
       bypassGovernance,
-      authorize: async (key, versionId) => {
+      authorize: async (key, versionId, ifMatch) => {
         const checks: ObjectChecks = new Map();
-        for (const one of actions) {
+        for (const one of confirmsEtag(ifMatch) ? [...actions, "s3:GetObject" as const] : actions) {
           const access = { action: one, bucket, key, versionId };
           if (!(await isAllowedInTurn(this.#options.store, request, access, settings, checks)))
             throw denied(caller, one);

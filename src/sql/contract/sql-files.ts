@@ -5,7 +5,7 @@ import type { ClientConnection } from "./activity.ts";
 
 /** Methods fail with AlthingError, or with the SqlError of the transaction. */
 export interface SqlFiles {
-  authorize(client: FileClient, action: "write" | "delete", path: string): Promise<void>;
+  authorize(client: FileClient, action: "write" | "delete", path: string, ifMatch?: string): Promise<void>;
   begin(): TransactionFiles;
 }
 

@@ -71,7 +71,8 @@ const fileFunction = (signature: string, action: "write" | "delete", work: Work)
     const service = await owner.services.files?.();
     if (service === undefined) throw notSupported(`${name} on a server without files`);
     const client = { ...sagaClientOf(owner), connection: owner.activity.client };
-    const authorize = authorization(service, client, action, path);
+    const ifMatch = args["if_match"];
+    const authorize = authorization(service, client, action, path, typeof ifMatch === "string" ? ifMatch : undefined);
     await authorize();
     const { transaction } = block;
     let files = filesByTransaction.get(transaction);
