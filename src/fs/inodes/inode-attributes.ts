@@ -65,7 +65,7 @@ export function hasSealedEtag(response: object): boolean {
 }
 
 /**
- * encryption/sealed-digests. Decrypts all ETags of a response, because a mount compares them with each other. Call it
+ * Decrypts all ETags of a response (encryption/sealed-digests), because a mount compares them with each other. Call it
  * after the transaction, which stores its response for a replay.
  */
 export async function withEtags<Response extends object>(
