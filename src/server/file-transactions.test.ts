@@ -146,6 +146,21 @@ test("sql-files/both-users: permissions and bucket policies apply", async () => 
   }
 });
 
+test("sql-files/permitted-at-commit: if_match of a file in parts still needs the read permission", async () => {
+  const dora = await node.addUser(
+    "dora",
+    "all database:althing",
+    "write bucket:invoices/dora/",
+    "read bucket:invoices",
+  );
+  const { etag } = await client.files.write("invoices/dora/a", "old");
+  const session = await node.connectSql(dora);
+  await session.query(`begin; select althing.put_file('invoices/dora/a', 'a', if_match => '${etag}', more => true);
+    select althing.put_file_part('invoices/dora/a', 'b')`);
+  await node.revoke(dora, "read bucket:invoices");
+  expect(await stateOf(session.query("commit"))).toBe("42501");
+});
+
 test("sql-files/permitted-at-commit: a revocation stops the changes of an open transaction", async () => {
   const grant = "write,delete bucket:invoices/cleo/";
   const cleo = await node.addUser("cleo", "all database:althing", grant);

@@ -86,7 +86,12 @@ const fileFunction = (signature: string, action: "write" | "delete", work: Work)
     if (old === undefined && size >= FILES_MAX)
       throw new SqlError("54000", `a transaction can change at most ${FILES_MAX} files`);
     transaction.hold(CALL_BYTES + (block.hasSavepoints ? size * CHANGE_BYTES : 0));
-    const change = { ...(await work(files, path, args, old).catch(throwAsSqlError)), authorize };
+    // A part continues the file, whose `if_match` needs a further permission.
+    const first = signature.startsWith("put_file_part(") ? old : undefined;
+    const change = {
+      ...(await work(files, path, args, old).catch(throwAsSqlError)),
+      authorize: first?.authorize ?? authorize,
+    };
     block.state = { ...block.state, files: new Map(block.state.files).set(path, change) }; // sql-files/with-commit
     return change.file?.etag ?? "";
   });
