@@ -116,7 +116,7 @@ export async function reencrypt(
  * has changed since, because it would undo the change. `seal` is that of the source.
  */
 export function copyTarget(source: CopySource, target: ObjectName, read: ObjectInfo, seal?: DigestSeal): ObjectName {
-  if (source.bucket !== target.bucket || source.key !== target.key) return target;
+  if (!isSameName(source, target)) return target;
   const attributesIn = ({ encryption, headers, metadata, tags }: ObjectInfo): string =>
     JSON.stringify([encryption, headers, metadata, tags]);
   const verify = (now: ObjectInfo | undefined): void => {
@@ -127,6 +127,8 @@ export function copyTarget(source: CopySource, target: ObjectName, read: ObjectI
   };
   return { ...target, checks: [...(target.checks ?? []), { versionId: source.versionId, verify }] };
 }
+
+const isSameName = (a: ObjectName, b: ObjectName): boolean => a.bucket === b.bucket && a.key === b.key;
 
 /** Copies an object whose bytes cannot be shared, because the copy has another key. */
 export async function copyReencrypted(
@@ -163,7 +165,8 @@ export async function copyFile(
       const copy = { ...copyTarget(source, target, found.info), headers, metadata, tags, ...options };
       return await copyReencrypted(parts, found, copy, { source: undefined, target: MANAGED });
     } catch (error) {
-      if (!hasCode(error, "CHECK_FAILED") || attempt === COPY_ATTEMPTS_MAX) throw error;
+      const checksSource = encryption !== undefined || isSameName(source, target);
+      if (!hasCode(error, "CHECK_FAILED") || !checksSource || attempt === COPY_ATTEMPTS_MAX) throw error;
       const before = JSON.stringify(found.info);
       found = await store.get(source);
       if (JSON.stringify(found.info) === before) throw error; // it was a condition of the caller

@@ -247,6 +247,7 @@ describe("the file API", () => {
     };
     for (const [name, write] of Object.entries(writes))
       await expect(world.until<unknown>(write()), name).rejects.toThrow("it is encrypted, and the new bytes are not");
+    await expect(world.until(writes.write())).rejects.toMatchObject({ code: "CONFIG_INVALID" });
     expect(await world.read("a")).toBe(TEXT);
     await world.putEncrypted("c", { type: "customer", key: CUSTOMER });
     await world.write("file", "c", "ab", store);

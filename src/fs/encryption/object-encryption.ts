@@ -182,6 +182,7 @@ export class ObjectEncryption {
 
   /** Decrypts ETags. A node without the master key leaves them opaque, so that it can still list and delete. */
   etagSeal(): Promise<DigestSeal> {
+    if (!this.keyring.hasKeyFile) return Promise.resolve(this.#none);
     return this.#managedSeal().catch((error: unknown) => {
       if (hasCode(error, "CONFIG_INVALID")) return this.#none;
       throw error;
@@ -240,16 +241,16 @@ export function checkEncrypted(mark: string | undefined, content: Content, key: 
       ? content.bytes.length === 0
       : content.extents.every((it) => (it.cipher === undefined ? !isPlaintext(it) : hasCustomerKey(it) === isCustomer));
   if (isRight) return;
-  throw isCustomer ? needsCustomerKey(key) : plaintextRejected(key);
+  throw isCustomer ? needsCustomerKey(key) : plaintextRejected(key, "CONFLICT");
 }
 
-/** encryption/stays-encrypted. Fails with CONFLICT. */
+/** encryption/stays-encrypted. Fails with CONFIG_INVALID: SQL would retry a CONFLICT, and store plaintext each time. */
 export function checkStaysEncrypted(old: Marked | undefined, next: Marked, key: string): void {
-  if (old?.encryption === MANAGED_MARK && next.encryption === undefined) throw plaintextRejected(key);
+  if (old?.encryption === MANAGED_MARK && next.encryption === undefined) throw plaintextRejected(key, "CONFIG_INVALID");
 }
 
-function plaintextRejected(key: string): EncryptionError {
+function plaintextRejected(key: string, code: "CONFLICT" | "CONFIG_INVALID"): EncryptionError {
   const why =
     "it is encrypted, and the new bytes are not; nothing was changed; retry on a node that has the master key";
-  return new EncryptionError("CONFLICT", `Cannot write ${key}: ${why}`);
+  return new EncryptionError(code, `Cannot write ${key}: ${why}`);
 }
