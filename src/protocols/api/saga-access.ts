@@ -155,7 +155,8 @@ export class PermittedRuns implements RunStore {
 
   async send(run: string, message: InboxMessage): Promise<void> {
     const { seed } = await this.#requireSignal(run); // saga-access/same-run
-    await this.#journal.send(run, { ...message, user: this.#options.principal.user }, seed); // saga-access/recorded-user
+    const { user } = this.#options.principal; // saga-access/recorded-user
+    await this.#journal.send(run, { ...message, user }, seed);
     // Signals are application traffic. The journal records their senders.
     if (message.type !== "signal") this.record(message.type, run);
   }
