@@ -144,8 +144,25 @@ export async function copyReencrypted(
   return { ...result, ...(written.checksum && { checksum: written.checksum }) };
 }
 
-/** A copy starts again if its source changes in a way that it cannot follow. */
 const COPY_ATTEMPTS_MAX = 5;
+
+/** Reads a source and copies it. Repeats both, a few times, if `copy` fails with CHECK_FAILED and it has changed. */
+export async function copyCurrent<Result>(
+  read: () => Promise<StoredObject>,
+  copy: (found: StoredObject) => Promise<Result>,
+): Promise<Result> {
+  let found = await read();
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await copy(found);
+    } catch (error) {
+      if (!hasCode(error, "CHECK_FAILED") || attempt === COPY_ATTEMPTS_MAX) throw error;
+      const before = JSON.stringify(found.info);
+      found = await read();
+      if (JSON.stringify(found.info) === before) throw error; // it was a condition on the target
+    }
+  }
+}
 
 /** A copy for the file API. It keeps the encryption of its source, and gains it if its path requires that. */
 export async function copyFile(
@@ -156,22 +173,16 @@ export async function copyFile(
 ): Promise<WriteResult> {
   const { store } = parts;
   if ((await keyForPath(store, target, "replace")) === undefined) return await store.copy(source, target, options);
-  let found = await store.get(source);
-  for (let attempt = 1; ; attempt++) {
-    const { headers, metadata, tags, encryption } = found.info;
-    try {
+  return await copyCurrent(
+    () => store.get(source),
+    async (found) => {
+      const { headers, metadata, tags, encryption } = found.info;
       if (encryption !== undefined)
         return await store.copy({ ...source, checks: [{ verify: requireEncrypted }] }, target, options);
       const copy = { ...copyTarget(source, target, found.info), headers, metadata, tags, ...options };
       return await copyReencrypted(parts, found, copy, { source: undefined, target: MANAGED });
-    } catch (error) {
-      const checksSource = encryption !== undefined || isSameName(source, target);
-      if (!hasCode(error, "CHECK_FAILED") || !checksSource || attempt === COPY_ATTEMPTS_MAX) throw error;
-      const before = JSON.stringify(found.info);
-      found = await store.get(source);
-      if (JSON.stringify(found.info) === before) throw error; // it was a condition of the caller
-    }
-  }
+    },
+  );
 }
 
 /** A copy may share the bytes of any encrypted version, so an append to its source does not disturb it. */

@@ -208,6 +208,13 @@ describe("the file API", () => {
       expect([await world.read("copy"), await world.state("copy")]).toEqual(["ab", [true, [true]]]);
     });
 
+    test("gives up on a file that changes during every attempt to encrypt it in place", async () => {
+      const world = await withLog(false);
+      const copy = copyDuring(world, "log", (i) => write(world, "append", String(i)), 9);
+      await expect(copy).rejects.toMatchObject({ code: "CHECK_FAILED" });
+      expect(await world.read("log")).toBe(`${TEXT}12345`);
+    });
+
     test("that encrypts a file in place undoes no append or deletion, and keeps its caller's condition", async () => {
       const world = await withLog(false);
       const ifMatch = (await world.until(world.files.call("stat", { path: "photos/log" }))).etag;

@@ -3,8 +3,7 @@
  * itself with new metadata, and `s3cmd sync` copies between buckets on the server.
  * Source  "CopyObject" and "UploadPartCopy" of the Amazon S3 API reference.
  */
-import { isDeepStrictEqual } from "node:util";
-import { copyReencrypted, copyTarget } from "../../fs/encryption/encrypted-writes.ts";
+import { copyCurrent, copyReencrypted, copyTarget } from "../../fs/encryption/encrypted-writes.ts";
 import type {
   BucketSettings,
   Checksum,
@@ -26,9 +25,6 @@ import { lockOfHeaders } from "./lock-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
 import { denied, isAllowed, type ObjectChecks } from "./permission.ts";
 import { type S3Context, type S3Request, type S3Response, versionOf, xmlResponse } from "./s3-request.ts";
-
-/** A concurrent writer may change the source during a copy; after this many attempts the client gets the error. */
-const ATTEMPTS_MAX = 5;
 
 /** The header `x-amz-copy-source`: `/bucket/key?versionId=…`, encoded as in a URL. Fails with InvalidArgument. */
 export function copySourceOf(headers: S3Request["headers"]): CopySource {
@@ -173,19 +169,9 @@ async function withSource<Result>(
   const version = versionId === undefined ? {} : { versionId };
   const read = (): Promise<StoredObject> =>
     store.get({ bucket, key }, { ...version, ...(conditions === undefined ? {} : { conditions }) }).catch(asSource);
-  let found = await read();
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await copy(found, { bucket, key, ...version, conditions: { ifMatch: [found.info.etag] } });
-    } catch (error) {
-      const isRetryable =
-        error instanceof ObjectStoreError && error.reason === "precondition-failed" && attempt < ATTEMPTS_MAX;
-      if (!isRetryable) throw error;
-      const { info } = found;
-      found = await read();
-      if (isDeepStrictEqual(found.info, info)) throw error; // it was a condition on the target
-    }
-  }
+  return await copyCurrent(read, (found) =>
+    copy(found, { bucket, key, ...version, conditions: { ifMatch: [found.info.etag] } }),
+  );
 }
 
 /** A failed condition on the source is always 412, even where a read would return 304. */
