@@ -27,6 +27,7 @@ test("s3-access/deny-in-snapshots: a file that a policy denies is denied in ever
       },
       { action: "s3:GetObject", bucket: "photos", key },
       { ...firstSettings, documents: { policy } },
+      new Map(),
     );
   const paths = ["a/secret/b", ".snapshot/x/a/secret/b", "a/.snapshot/x/secret/b", "a/secret/.snapshot/x/b"];
   for (const path of [...paths, ".snapshot/.snapshot/a/secret/b"]) expect(await mayRead(path), path).toBe(false);
@@ -133,6 +134,7 @@ test.each([
         },
         { action: "s3:PutObject", bucket: "photos", key: "b" },
         { ...firstSettings, documents: { policy: JSON.stringify({ Statement }) } },
+        new Map(),
       );
     expect([await mayPut(value), await mayPut("photos/other")]).toEqual([false, true]);
   },
@@ -152,6 +154,7 @@ test("s3-access/bounded-work, wildcards/bounded-work: costly decisions are denia
     { caller, address: "", isSecure: false, headers: { referer }, nowMs: 0 },
     { action: "s3:GetObject", bucket: "photos", key },
     { ...firstSettings, documents: { policy: JSON.stringify({ Statement }) } },
+    new Map(),
   ];
   expect([4, 5, 100_000].map((n) => isAllowed(...request(".snapshot/a/".repeat(n))))).toEqual([true, false, false]);
   expect([100, 16_000].map((n) => isAllowed(...request("a", "a".repeat(n))))).toEqual([true, false]);

@@ -81,7 +81,7 @@ export function isAllowed(
   context: RequestContext,
   access: Access,
   settings: BucketSettings | undefined,
-  checks?: ObjectChecks,
+  checks: ObjectChecks,
 ): boolean | Promise<boolean> {
   const decision = decisionOf(context, access, settings);
   if (typeof decision === "boolean") return decision;
@@ -96,7 +96,7 @@ export function isAllowed(
       const why = "it has changed, and its ACL or tags no longer allow the request; nothing was changed";
       throw new ObjectStoreError("access-denied", `Cannot use ${key}: ${why}`);
     };
-    checks?.set(key, [...(checks.get(key) ?? []), { versionId, verify }]);
+    checks.set(key, [...(checks.get(key) ?? []), { versionId, verify }]);
     return true;
   });
 }

@@ -294,7 +294,7 @@ export class S3Service {
       key: "",
       listing: { prefix: request.key },
     };
-    return isAllowed(this.#options.store, request, access, settings);
+    return isAllowed(this.#options.store, request, access, settings, new Map()); // reads no object
   }
 
   /** The body must be read before the caller is known. Only the fields are read, and their size is limited. */
