@@ -28,6 +28,8 @@ export class MemberVerdicts {
   readonly #ask: VerifyClaim;
   /** By `textOf`, the oldest first. */
   readonly #verdicts = new Map<string, { readonly isValid: boolean; readonly atMs: number }>();
+  /** One request for each claim at a time, so that a late response cannot replace a newer verdict. */
+  readonly #asking = new Map<string, Promise<void>>();
 
   constructor(clock: Clock, ask: VerifyClaim) {
     this.#clock = clock;
@@ -44,15 +46,21 @@ export class MemberVerdicts {
     const text = textOf(claim);
     const known = this.#verdicts.get(text);
     if (known !== undefined && this.#clock.monotonicMs() - known.atMs < FRESH_MS) return undefined;
-    return this.#ask(utf8(text)).then((verdict) => {
-      const isValid = verdict ?? this.#verdicts.get(text)?.isValid ?? claim.token === undefined;
-      this.#verdicts.delete(text);
-      // Any client can send invalid tokens, which must not displace other verdicts.
-      if (!isValid && claim.token !== undefined) return;
-      const [oldest] = this.#verdicts.keys();
-      if (oldest !== undefined && this.#verdicts.size >= VERDICTS_MAX) this.#verdicts.delete(oldest);
-      this.#verdicts.set(text, { isValid, atMs: this.#clock.monotonicMs() });
-    });
+    const asking = this.#asking.get(text) ?? this.#update(claim, text).finally(() => this.#asking.delete(text));
+    this.#asking.set(text, asking);
+    return asking;
+  }
+
+  async #update(claim: Claim, text: string): Promise<void> {
+    const askedMs = this.#clock.monotonicMs();
+    const verdict = await this.#ask(utf8(text));
+    const isValid = verdict ?? this.#verdicts.get(text)?.isValid ?? claim.token === undefined;
+    this.#verdicts.delete(text);
+    // Any client can send invalid tokens, which must not displace other verdicts.
+    if (!isValid && claim.token !== undefined) return;
+    const [oldest] = this.#verdicts.keys();
+    if (oldest !== undefined && this.#verdicts.size >= VERDICTS_MAX) this.#verdicts.delete(oldest);
+    this.#verdicts.set(text, { isValid, atMs: verdict === undefined ? this.#clock.monotonicMs() : askedMs });
   }
 }
 
