@@ -159,20 +159,23 @@ describe("RemoteTransactions", () => {
     expect(await cluster.failureOf(db.put("a", 2))).toMatchObject({ code: "UNREACHABLE" });
   });
 
-  it("remote-txn/first-call-failover: leaves a node that has no contact with the cluster, for example because it was removed", async () => {
-    const { cluster, db, link } = siteOf({ nodes: 2 });
-    await cluster.until(db.put("a", 1));
-    const send = link.send.bind(link);
-    link.send = async (node, bytes) => {
-      if (node === 1) return await send(node, bytes);
-      throw new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader responded in time");
-    };
-    expect(await cluster.until(db.get("a"))).toBe(1);
-    await cluster.until(db.put("a", 2));
-    link.sessions[1] = undefined; // the error of the node that responds says more
-    expect(await cluster.failureOf(db.get("a"))).toMatchObject({ code: "GROUP_NO_LEADER" });
-    expect(await cluster.failureOf(db.get("a"))).toMatchObject({ code: "GROUP_NO_LEADER" });
-  });
+  it.for(["GROUP_NO_LEADER", "GROUP_OVERLOADED"] as const)(
+    "remote-txn/first-call-failover: leaves a node that responds with %s",
+    async (code) => {
+      const { cluster, db, link } = siteOf({ nodes: 2 });
+      await cluster.until(db.put("a", 1));
+      const send = link.send.bind(link);
+      link.send = async (node, bytes) => {
+        if (node === 1) return await send(node, bytes);
+        throw new AlthingError(code, "Cannot begin a transaction");
+      };
+      expect(await cluster.until(db.get("a"))).toBe(1);
+      await cluster.until(db.put("a", 2));
+      link.sessions[1] = undefined; // the error of the node that responds says more
+      expect(await cluster.failureOf(db.get("a"))).toMatchObject({ code });
+      expect(await cluster.failureOf(db.get("a"))).toMatchObject({ code });
+    },
+  );
 
   it("remote-txn/unknown-commit, remote-txn/first-call-failover: leaves a node that hangs; only the outcome of a commit there is unknown", async () => {
     const { cluster, db, link } = siteOf({ nodes: 2 });

@@ -258,7 +258,7 @@ class RemoteTransaction implements PlainTransaction {
           mayHaveRun = true;
           if (!this.#isEnded && (await resends.wait())) continue;
         } else if (!canFailOver(error, number) && !(mayHaveRun && action.type === "commit")) throw error;
-        if (hasCode(error, "GROUP_NO_LEADER")) nodeError = error;
+        if (cannotBegin(error)) nodeError = error;
         this.#nodes.avoid(this.#node);
         if (mayHaveRun) return "unknown";
         if (number > 1) return "not-done";
@@ -285,9 +285,13 @@ class RemoteTransaction implements PlainTransaction {
   }
 }
 
-/** The node has crashed, is shutting down, or has no contact with the cluster, for example because it was removed. */
+/** The node is at a limit, or has no contact with the cluster, for example because it was removed. */
+const cannotBegin = (error: unknown): boolean =>
+  hasCode(error, "GROUP_OVERLOADED") || hasCode(error, "GROUP_NO_LEADER");
+
+/** The node has crashed, is shutting down, or cannot begin the transaction. */
 const canFailOver = (error: unknown, number: number): boolean =>
-  hasCode(error, "UNREACHABLE") || hasCode(error, "CLOSED") || (number === 1 && hasCode(error, "GROUP_NO_LEADER"));
+  hasCode(error, "UNREACHABLE") || hasCode(error, "CLOSED") || (number === 1 && cannotBegin(error));
 
 const wrongResponse = (): AlthingError =>
   new AlthingError(
