@@ -100,6 +100,19 @@ describe("one endpoint", () => {
     expect(await connect(endpoint).unary(read, "x")).toBe("hello");
   });
 
+  test("replaces a connection before its stream ids run out, and fails no call", async () => {
+    const client = connect(await serve(answer(["hello"])));
+    const connects = vi.spyOn(http2, "connect");
+    closers.push(() => connects.mockRestore());
+    await client.unary(write, "x");
+    (connects.mock.results[0]?.value as http2.ClientHttp2Session).setNextStreamID(2 ** 31 - 1_101);
+    for (let round = 0; round < 30; round++) {
+      const calls = Array.from({ length: 20 }, () => client.unary(write, "x"));
+      expect(new Set(await Promise.all(calls))).toEqual(new Set(["hello"]));
+    }
+    expect(connects).toHaveBeenCalledTimes(2);
+  });
+
   test("sends the deadline with the call", async () => {
     let timeout: unknown;
     const endpoint = await serve((stream, headers) => {

@@ -53,6 +53,10 @@ const WINDOW_BYTES = 4 * 1024 * 1024;
 const SESSION_MB_MAX = 1_000_000;
 const KEEPALIVE_MS = 5_000;
 const KEEPALIVE_TIMEOUT_MS = 5_000;
+/** HTTP/2 cannot reuse its 31-bit stream ids (RFC 9113, section 5.1.1), so a connection is replaced before they end. */
+const STREAM_ID_MAX = 2 ** 31 - 1_024;
+/** How long the open calls of such a connection may continue. */
+const DRAIN_MS = 60_000;
 
 export class GrpcConnection {
   readonly endpoint: string;
@@ -61,6 +65,7 @@ export class GrpcConnection {
   readonly #keepalive: NodeJS.Timeout;
   #lastAck = performance.now();
   #openCalls = 0;
+  #isExhausted = false;
 
   private constructor(endpoint: string, session: http2.ClientHttp2Session, credentials: Credentials | undefined) {
     this.endpoint = endpoint;
@@ -117,7 +122,7 @@ export class GrpcConnection {
   }
 
   get usable(): boolean {
-    return !this.#session.closed && !this.#session.destroyed;
+    return !this.#isExhausted && !this.#session.closed && !this.#session.destroyed;
   }
 
   async unary<Request, Response>(
@@ -161,6 +166,8 @@ export class GrpcConnection {
     if (options.timeoutMs !== undefined) headers["grpc-timeout"] = grpcTimeout(options.timeoutMs);
     try {
       const stream = this.#session.request(headers);
+      this.#isExhausted = (stream.id ?? 0) > STREAM_ID_MAX;
+      if (this.#isExhausted) setTimeout(() => this.close(), DRAIN_MS).unref();
       // Only an open call keeps the process alive.
       if (this.#openCalls++ === 0) this.#session.ref();
       return stream.once("close", () => {
