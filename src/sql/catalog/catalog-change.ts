@@ -32,7 +32,7 @@ import {
 } from "./catalog-store.ts";
 import type { CatalogVersion, CatalogChange as Change } from "./catalog-version.ts";
 import { type DdlLock, waitingLock } from "./ddl-locks.ts";
-import { type CatalogObject, isTemporary, type Oid, type Table } from "./relation.ts";
+import { type CatalogObject, isTemporary, type Oid, type Table, TEMPORARY_SCHEMA_OID } from "./relation.ts";
 import { roleKey } from "./role-locks.ts";
 import { asShared, TemporaryObjects, type TemporarySchema } from "./temporary-objects.ts";
 
@@ -169,6 +169,8 @@ export class CatalogChange {
 
   newOid(): Oid {
     if (this.#lock === undefined && this.#session !== undefined) return this.#session.schema.newOid(this.catalog);
+    if (this.#nextOid >= TEMPORARY_SCHEMA_OID)
+      throw new SqlError("54000", "the database has used all OIDs", { hint: "Copy it to a new one with pg_dump." });
     this.#isChanged = true; // the header has to record the OID, even if a temporary object gets it
     return this.#nextOid++;
   }

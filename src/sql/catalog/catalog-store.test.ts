@@ -1,7 +1,19 @@
 import { expect, test } from "vitest";
 import { featureVersions, supportedVersions } from "../../config/cluster-version.ts";
-import { decodeCatalogValue, decodeObject, encodeCatalogValue, encodeObject, publicSchema } from "./catalog-store.ts";
-import type { Table } from "./relation.ts";
+import { MemoryServer } from "../session/testing/memory-server.ts";
+import { CHUNK_STORAGES } from "../storage/row-keys.ts";
+import {
+  CLUSTER,
+  decodeCatalogValue,
+  decodeObject,
+  encodeCatalogValue,
+  encodeObject,
+  FIRST_OID,
+  headerKey,
+  objectKey,
+  publicSchema,
+} from "./catalog-store.ts";
+import { type Table, TEMPORARY_SCHEMA_OID } from "./relation.ts";
 
 test("catalog/known-formats: a table is stored with a cluster version only while it has a change log", () => {
   const plain = { kind: "table", name: "stock" } as Table;
@@ -19,4 +31,16 @@ test("catalog/known-formats: an object of a newer cluster version is rejected", 
   expect(() => decodeObject(encodeCatalogValue({ ...publicSchema, clusterVersion }))).toThrow(
     `schema "public" requires cluster version ${clusterVersion}, and this node supports only`,
   );
+});
+
+test.for([
+  ["cluster has used all storage ids for tables and indexes", objectKey(CLUSTER, 1), { nextStorage: CHUNK_STORAGES }],
+  ["database has used all OIDs", headerKey(FIRST_OID), { version: 1, nextOid: TEMPORARY_SCHEMA_OID }],
+] as const)("catalog/ids-not-reused: CREATE TABLE fails if the %s", async ([reason, key, counter]) => {
+  const server = new MemoryServer();
+  const session = await server.connect();
+  const writes = [{ key, value: encodeCatalogValue(counter) }];
+  await server.until(server.cluster.gateway.begin({ level: "read-committed" }).commit(writes));
+  expect(await session.run("create table t (a int)")).toEqual([`54000 the ${reason}`]);
+  expect(await session.run("select to_regclass('t') is null")).toEqual(["t"]);
 });

@@ -29,7 +29,7 @@ import { featureVersions, supportedVersions } from "../../config/cluster-version
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 import type { Row, TransactionService } from "../../txn/transaction-service.ts";
 import { hasState, SqlError } from "../sql-error.ts";
-import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
+import { CATALOG_STORAGE, CHUNK_STORAGES, storagePrefix } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
@@ -293,6 +293,10 @@ export class CatalogStore {
       const key = objectKey(CLUSTER, STORAGE_COUNTER);
       const [bytes] = await statement.getLocked([key], "update");
       const next = bytes === undefined ? 1 : decodeCatalogValue<{ readonly nextStorage: number }>(bytes).nextStorage;
+      if (next + STORAGE_BATCH > CHUNK_STORAGES) {
+        const hint = "Copy the databases to a new cluster with pg_dump.";
+        throw new SqlError("54000", "the cluster has used all storage ids for tables and indexes", { hint });
+      }
       statement.update(key, encodeCatalogValue({ nextStorage: next + STORAGE_BATCH }));
       await statement.finish();
       return next;

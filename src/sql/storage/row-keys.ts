@@ -49,7 +49,7 @@ export function tableRange(storage: number): KeyRange {
 }
 
 /** Storage ids count up from 1, and stay below this. */
-const CHUNK_STORAGES = 0x4000_0000;
+export const CHUNK_STORAGES = 0x4000_0000;
 
 /** The rows and index entries of all tables. */
 export const ALL_STORAGES: { readonly from: Uint8Array; readonly to: Uint8Array } = {
