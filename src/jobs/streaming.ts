@@ -63,7 +63,7 @@ class Program {
   readonly #ended = new Deferred<void>();
   readonly #heartbeat: () => void;
   #lastLine = "";
-  #isKilled = false;
+  #isStopped = false;
 
   constructor({ command, directory, variables, counters, heartbeat, onLine }: ProgramOptions) {
     const [file = "", ...args] = splitCommand(command);
@@ -80,7 +80,7 @@ class Program {
       { path: command, recordBytesMax: RECORD_BYTES_MAX, head: new Uint8Array(0) },
     );
     const guard = (action: () => void): void => {
-      if (this.#isKilled) return;
+      if (this.#isStopped) return;
       try {
         heartbeat();
         action();
@@ -103,6 +103,7 @@ class Program {
       // It cannot be started, and another attempt would not change that.
       const detail = startErrors.get(errnoOf(error)) ?? error.message;
       this.#ended.reject(new AlthingError("REQUEST_INVALID", `Cannot run ${command}: ${detail}`, { cause: error }));
+      this.#isStopped = true;
     });
     child.on("close", (code, signal) => {
       guard(() => reader.end());
@@ -119,8 +120,9 @@ class Program {
     if (stdin === null || stdin.destroyed || stdin.write(bytes)) return;
     const drained = new Deferred<void>();
     stdin.once("drain", drained.resolve).once("close", drained.resolve);
-    await Promise.race([drained.promise, this.#ended.promise]);
+    await drained.promise; // a race with `#ended` would retain memory for every write
     stdin.off("close", drained.resolve);
+    if (this.#isStopped) await this.#ended.promise;
   }
 
   /** Resolves when `writeInput` has written all input, and the program has succeeded. */
@@ -137,7 +139,7 @@ class Program {
 
   /** streaming/ends-with-attempt. The other programs of a shell's pipeline end when their pipes close. */
   #kill(): void {
-    this.#isKilled = true;
+    this.#isStopped = true;
     this.#child.kill("SIGKILL");
     for (const stream of this.#child.stdio) stream?.destroy();
   }
