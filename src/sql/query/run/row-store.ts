@@ -16,7 +16,7 @@ import type { RowsFile } from "./temporary-files.ts";
 const memoryFraction = 0.5;
 /** As `bytesOf` counts them. */
 const pageBytes = 32 * 1024;
-/** More pages than a binary search visits, because the search restarts after each page miss. */
+/** More pages than a binary search visits, so that the next search finds most of them. */
 const loadedPagesMax = 40;
 
 interface Page {

@@ -124,6 +124,21 @@ describe("with 50 kB of memory", () => {
     expect(readdirSync(join(folder, "rows"))).toEqual([]);
   });
 
+  it.each([
+    ["rank() OVER (ORDER BY g / 3)", "1 1 3 3"],
+    ["count(*) OVER (ORDER BY g RANGE 1 PRECEDING)", "1 2 2 2"],
+    ["count(*) OVER (ORDER BY g GROUPS 2 PRECEDING)", "1 2 3 3"],
+    ["lag(g, g % 3, 0) OVER (ORDER BY g)", "0 0 3 3"],
+  ])("a window reads several long rows for one result: %s", async (call, wanted) => {
+    using read = vi.spyOn(TemporaryFile.prototype, "read");
+    const pause = async (): Promise<void> => expect(read.mock.calls.length).toBeLessThan(200);
+    const long = "SELECT g, repeat('x', 1100000 + g) AS c FROM generate_series(1, 4) g OFFSET 0";
+    const sql = `SELECT ${call}, length(c) FROM (${long}) long`;
+    const { rows } = await runQuery(tables, sql, undefined, { memoryBytesMax: 50_000, temporaryFiles: files, pause });
+    expect(read).toHaveBeenCalled();
+    expect(rows.map(([value]) => value).join(" ")).toBe(wanted);
+  });
+
   it("leaves no files after an error", async () => {
     const sql = `WITH m AS (SELECT * FROM ${many}) SELECT 1 / (a - 7) FROM m WHERE -a NOT IN (SELECT n FROM m)`;
     const run = runQuery(tables, sql, undefined, { memoryBytesMax: 50_000, temporaryFiles: files });

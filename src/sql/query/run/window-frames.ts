@@ -2,7 +2,8 @@
  * The rows of one window partition, and the frame of each row.
  *
  * A large partition is partly in a file. Frames and functions read rows synchronously: if a row is not in memory, they
- * are interrupted, and called again when it has been loaded. They must therefore have no side effects.
+ * are interrupted, and called again when it has been loaded. They must therefore have no side effects. Loading a row
+ * can evict another, so a repeated call gets the values that it has already taken from rows without reading them again.
  * Source  PostgreSQL 15, src/backend/executor/nodeWindowAgg.c, for the contents of frames.
  */
 import type { RangeLimit } from "../../functions/range-limits.ts";
@@ -45,32 +46,45 @@ export class Partition {
   peerStart = 0;
   peerEnd = 0;
   peerGroup = -1;
+  /** In a repeated `read`: the results of its calls of `at` so far, and the number of calls in this attempt. */
+  #replay: { readonly values: unknown[]; calls: number } | undefined;
 
   constructor(rows: RowStore) {
     this.rows = rows;
   }
 
   /** May only be called inside `read`. */
-  at(position: number): SqlRow {
+  at<T>(position: number, valueOf: (row: SqlRow) => T): T {
+    const replay = this.#replay;
+    // Every attempt makes the same calls in the same order.
+    if (replay !== undefined && replay.calls++ < replay.values.length) return replay.values[replay.calls - 1] as T;
     const row = this.rows.loaded(position);
     if (row === undefined) throw new NotLoaded(position);
-    return row;
+    const value = valueOf(row);
+    replay?.values.push(value);
+    return value;
   }
 
-  read<T>(work: () => T): MaybePromise<T> {
+  /** `values`: what earlier attempts have taken from rows. */
+  read<T>(work: () => T, values?: unknown[]): MaybePromise<T> {
+    this.#replay = values && { values, calls: 0 };
     try {
       return work();
     } catch (error) {
       if (!(error instanceof NotLoaded)) throw error;
-      return andThen(this.rows.from(error.position), () => this.read(work));
+      return andThen(this.rows.from(error.position), () => this.read(work, values ?? []));
     }
+  }
+
+  load(position: number): MaybePromise<SqlRow> {
+    return this.read(() => this.at(position, (row) => row));
   }
 
   /** Binary search for the first position from `low` to `high` at which `isBefore` is false. */
   search(low: number, high: number, isBefore: (row: SqlRow) => boolean): number {
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (isBefore(this.at(middle))) low = middle + 1;
+      if (this.at(middle, isBefore)) low = middle + 1;
       else high = middle;
     }
     return low;
@@ -143,7 +157,7 @@ export class Frames {
       return rows.search(0, count, (other) => groupOf(other) < group);
     }
     const [key] = order as readonly [CompiledSortKey];
-    const value = rows.at(row)[this.#orderAt] as SqlValue;
+    const value = rows.at(row, (current) => current[this.#orderAt] as SqlValue);
     // only the peers of a null are within its range
     if (value === null) return isEnd ? rows.peerEnd : rows.peerStart;
     const limit = (bound.limitOf as RangeLimit)(value, offset, runtime.environment); // RANGE has one

@@ -69,11 +69,11 @@ class WindowAggregate {
   async *#compute(rows: Partition, batch: SqlRow[], suffixes: Suffixes, runtime: Runtime): AsyncGenerator<Batch, void> {
     const { frame, start, end, calls } = this.#spec;
     const { count } = rows.rows;
-    const first = rows.rows.loaded(0) ?? (await rows.read(() => rows.at(0)));
+    const first = rows.rows.loaded(0) ?? (await rows.load(0));
     const startOffset = this.#frames.offsetOf(start, "starting", first, runtime);
     const endOffset = this.#frames.offsetOf(end, "ending", first, runtime);
     const argument = (one: CompiledWindowCall, index: number, row: number): SqlValue =>
-      one.args[index]?.(rows.at(row), runtime) ?? null;
+      rows.at(row, (values) => one.args[index]?.(values, runtime) ?? null);
     for (const one of suffixes) one?.clear();
     const running = calls.map(() => ({
       state: undefined as unknown,
@@ -89,7 +89,7 @@ class WindowAggregate {
       const frameStart = from instanceof Promise ? await from : from;
       const to = rows.read(() => this.#frames.boundary(rows, row, end, endOffset, true, runtime));
       const frameEnd = Math.max(frameStart, to instanceof Promise ? await to : to);
-      const out = (rows.rows.loaded(row) ?? (await rows.read(() => rows.at(row)))).slice(0, this.#width);
+      const out = (rows.rows.loaded(row) ?? (await rows.load(row))).slice(0, this.#width);
       for (const [i, one] of calls.entries()) {
         const { type, call } = one.call.call;
         if (type === "window") {
@@ -126,7 +126,7 @@ class WindowAggregate {
           const pause = runtime.spend(1);
           if (pause !== undefined) await pause;
           if (this.#frames.isExcluded(rows, row, other)) continue;
-          const item = rows.rows.loaded(other) ?? (await rows.read(() => rows.at(other)));
+          const item = rows.rows.loaded(other) ?? (await rows.load(other));
           if (one.filter === undefined || one.filter(item, runtime) === true) {
             const values = one.args.map((arg) => arg(item, runtime));
             if (!call.isStrict || !values.includes(null)) at.state = call.add(at.state, runtime.environment, ...values);
