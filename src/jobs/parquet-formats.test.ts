@@ -73,6 +73,8 @@ test("inline, an async map reads Parquet, and an error names the row", async () 
   expect(badRecords).toMatchObject([{ offset: 77 }]);
 });
 
+const zeros = [0, -0, 0, 0, 0, 0, 0, 0].map((x) => ({ s: "é", x }));
+
 test.each<readonly [ParquetOutputOptions["columns"], unknown, unknown, readonly unknown[] | string]>([
   [{ a: "string", b: "int32", c: "int32" }, "é", [1, null], ["é", 1, null]],
   [{ a: "string", b: "int32", c: "int32" }, ["é", 1], { c: 2 }, ["é", 1, 2]],
@@ -81,6 +83,11 @@ test.each<readonly [ParquetOutputOptions["columns"], unknown, unknown, readonly 
   [{ a: "string", b: ["int32"] }, "é", [1, 2], ["é", [1, 2]]],
   [{ a: "string", b: { x: "double" } }, "é", { x: 1 }, ["é", { x: 1 }]],
   [{ a: "string", b: "json" }, "é", { x: 1 }, ["é", '{"x":1}']],
+  [{ a: ["double"] }, null, { a: [0, -0, 0, 0, 0, 0, 0, 0] }, [[0, -0, 0, 0, 0, 0, 0, 0]]],
+  [{ a: [{ s: "string", x: "float" }] }, null, { a: zeros }, [zeros]],
+  [{ a: "int32", 2024: "int32" }, null, { a: 7, 2024: 100 }, [100, 7]],
+  [{ a: "int32", 2024: "int32" }, 7, 100, 'Cannot fill columns by position, because the name "2024" is a number'],
+  [{ a: "string" }, "\ud83e", null, 'to the column "a" of type string'],
   [{ a: "string" }, "é", 1, "Cannot write a row of 2 values"],
   [{ a: "string" }, null, { b: 1 }, 'Cannot write the property "b"'],
   [{ a: "json" }, null, { a: "hello" }, 'Cannot write "hello" as the text of a JSON column'],

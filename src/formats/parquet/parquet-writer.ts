@@ -39,10 +39,10 @@ export function parquetWriter(options: ParquetWriterOptions): ParquetWriter {
     out.index = 0;
   };
   const flush = (): void => {
-    const columnData = columns.map(({ name, type }, i) => {
+    const columnData = columns.map(({ name }, i) => {
       const data = buffered[i] ?? [];
       // The encoder's dictionary has one entry for both zeros.
-      const isPlain = (type.type === "double" || type.type === "float") && data.some((one) => Object.is(one, -0));
+      const isPlain = data.some(hasNegativeZero);
       return { name, data, offsetIndex: false, ...(isPlain && ({ encoding: "PLAIN" } as const)) };
     });
     void encoder.write({ columnData, rowGroupSize: Number.MAX_SAFE_INTEGER }); // synchronous, as `out` is
@@ -67,6 +67,11 @@ export function parquetWriter(options: ParquetWriterOptions): ParquetWriter {
     },
   };
 }
+
+const hasNegativeZero = (value: unknown): boolean =>
+  typeof value === "object" && value !== null && !(value instanceof Uint8Array)
+    ? Object.values(value).some(hasNegativeZero)
+    : Object.is(value, -0);
 
 function elementsOfAll(columns: readonly Column[]): readonly Element[] {
   const names = columns.map(({ name }) => name);
@@ -180,7 +185,7 @@ function scalar(type: ColumnType, value: unknown): unknown {
   if (typeof value === "bigint") return type.type === "int64" ? int64Of(value) : undefined;
   if (typeof value === "boolean") return type.type === "boolean" ? value : undefined;
   if (value instanceof Uint8Array) return type.type === "bytes" ? new Uint8Array(value) : undefined;
-  if (typeof value !== "string") return undefined;
+  if (typeof value !== "string" || !value.isWellFormed()) return undefined;
   if (type.type === "string") return value;
   if (type.type === "json") return utf8(value);
   if (type.type === "uuid") return parseUuid(value);

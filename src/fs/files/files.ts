@@ -246,6 +246,7 @@ export class Files {
     });
   }
 
+  /** Decodes UTF-8 like `Blob.text()`: drops a leading byte order mark, and replaces invalid bytes with U+FFFD. */
   async text(path: string, options?: ReadOptions): Promise<string> {
     return new TextDecoder().decode(await this.bytes(path, options));
   }

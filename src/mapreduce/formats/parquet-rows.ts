@@ -15,7 +15,18 @@ export function parquetEncoder(options: ParquetWriterOptions): FileEncoder {
     if (value instanceof Slice) return type === "bytes" ? value.bytes.subarray(value.from, value.to) : value.toString();
     return type === "json" && typeof value !== "string" && !isAbsent(value) ? jsonText(value) : value;
   };
-  return { write: (key, value) => writer.add(rowOf(columns, key, value).map(cellOf)), finish: () => writer.finish() };
+  // JavaScript lists such properties of `columns` first, so the order in which they were declared is lost.
+  const moved = columns.length > 1 ? columns.find(({ name }) => /^(0|[1-9]\d*)$/.test(name)) : undefined;
+  return {
+    write(key, value) {
+      if (moved !== undefined && !isByName(key, value)) {
+        const next = "emit a null key and an object, or rename the column";
+        throw new TypeError(`Cannot fill columns by position, because the name "${moved.name}" is a number; ${next}`);
+      }
+      writer.add(rowOf(columns, key, value).map(cellOf));
+    },
+    finish: () => writer.finish(),
+  };
 }
 
 /** Otherwise every reader of the file would fail. */
@@ -31,6 +42,9 @@ function checkJson(text: string): void {
 }
 
 const isAbsent = (value: unknown): boolean => value === null || value === undefined;
+
+const isByName = (key: unknown, value: unknown): boolean =>
+  isAbsent(key) ? isPlainObject(value) : isPlainObject(key) && value === undefined;
 
 /** The key fills the first columns. The value fills the rest: an array by position, and an object by name. */
 function rowOf(columns: readonly Column[], key: unknown, value: unknown): readonly unknown[] {
