@@ -1,5 +1,6 @@
 /** What `stat` reports for the rows of a file or a directory. */
 import { isSealed, type ObjectEncryption } from "../encryption/object-encryption.ts";
+import type { BucketRow } from "../objects/bucket-table.ts";
 import type { ObjectRow } from "../objects/object-row.ts";
 import { type PosixFields, timeOf } from "../objects/posix-fields.ts";
 import { byteCountOf, storedBytesOf } from "../objects/stored-content.ts";
@@ -23,7 +24,8 @@ function common(
   };
 }
 
-export function attributesOfFile(inode: string, { posix = {}, content, etag, modifiedMs }: ObjectRow): InodeAttributes {
+export function attributesOfFile(bucket: BucketRow, inode: string, row: ObjectRow): InodeAttributes {
+  const { posix = {}, content, etag, modifiedMs } = row;
   const { type = "file", target, device, links = 1, keptAs } = posix;
   return {
     inode,
@@ -35,19 +37,14 @@ export function attributesOfFile(inode: string, { posix = {}, content, etag, mod
     etag,
     ...(target !== undefined && { target }),
     ...(device !== undefined && { device }),
+    ...(bucket.subscribers !== undefined && { isWatched: true }),
   };
 }
 
 /** A directory has one link, which tools read as "unknown" (as on Btrfs), until `inode-reads.ts` counts them. */
 export function foundOf(found: Inode): Found {
   const { path, inode, target } = found;
-  if (!found.isDirectory) {
-    const attributes = attributesOfFile(inode, found.found.newest);
-    return {
-      path,
-      attributes: target.bucket.subscribers === undefined ? attributes : { ...attributes, isWatched: true },
-    };
-  }
+  if (!found.isDirectory) return { path, attributes: attributesOfFile(target.bucket, inode, found.found.newest) };
   const own = common(found.posix ?? {}, found.marker?.modifiedMs ?? target.bucket.createdMs);
   return { path, attributes: { inode, type: "directory", size: 0, storedBytes: 0, links: 1, ...own, etag: "" } };
 }

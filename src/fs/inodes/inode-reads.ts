@@ -99,7 +99,8 @@ export async function readdir(view: InodeView, request: InodeCalls["readdir"]["r
     .filter(({ path }) => !hidden.has(path))
     .map(({ path: name, value }) => {
       const row = decodeObjectValue(value);
-      return { name, attributes: attributesOfFile(numberOfFile(target, { directory: folder.id, name }, row), row) };
+      const inode = numberOfFile(target, { directory: folder.id, name }, row);
+      return { name, attributes: attributesOfFile(target.bucket, inode, row) };
     });
   const own = directories.filter(({ name }) => !later.includes(`${name}/`));
   return { entries: [...entries, ...own], ...(next !== undefined && { next }) };

@@ -97,6 +97,9 @@ describe("object-event/every-path", () => {
       const taken = await subscribe(world);
       const file = await paths.create("d/a");
       expect((await paths.write(file, [0, "hello world"])).attributes.isWatched).toBe(true);
+      // A mount replaces the attributes of an open file with those of a listing.
+      const { entries } = await paths.call("readdir", { directory: await paths.ref("d"), limit: 9 });
+      expect(entries).toEqual([{ name: "a", attributes: await paths.stat(file) }]);
       await paths.call("setattr", { file, mode: 0o600 });
       await paths.link("d/a", "b");
       await paths.call("setattr", { file, isClosing: true });
