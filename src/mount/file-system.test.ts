@@ -140,6 +140,21 @@ describe("the mount's file system", () => {
     expect(rig.completed.filter((call) => call === "setattr")).toHaveLength(reports);
   });
 
+  it("reports the close of a file that was written during a slow open by another process", async () => {
+    const rig = Object.assign(new Rig(), { isWatched: true });
+    await rig.send("lookup", Buffer.from("a\0"), ROOT_ID);
+    const response = rig.hold("response to getattr for writing");
+    const opened = rig.send("open", message(8, { 0: constants.O_RDWR }));
+    await turn();
+    rig.hold("response to getattr for writing").resolve();
+    await rig.send("open", message(8, { 0: constants.O_RDWR }));
+    await rig.send("write", message(41, { 0: HANDLE + 1, 16: 1, 32: constants.O_DSYNC }));
+    response.resolve();
+    await opened;
+    for (const handle of [HANDLE, HANDLE + 1]) await rig.send("release", message(24, { 0: handle }));
+    expect(rig.completed).toContain("setattr");
+  });
+
   it("mount/lock-coherence: shows the last holder's writes while another process's write is in flight", async () => {
     const rig = await Rig.withOpenFile();
     const [validation, write] = [rig.hold("getattr"), rig.hold("write")];

@@ -144,7 +144,8 @@ export class OpenFiles {
       await handle.file.drain();
       await this.#validate(handle); // mount/close-to-open
       checkNotMoved(inode, request.pid);
-      if (isFirst) handle.file.reportedEtag = inode.attributes.etag;
+      // A handle that was opened meanwhile may have changed the file already.
+      if (isFirst && handle.file.users === 1) handle.file.reportedEtag = inode.attributes.etag;
       await inode.invalidation;
     } catch (error) {
       request.undo();
