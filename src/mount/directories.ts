@@ -143,10 +143,13 @@ export class Directories {
   async #lookup(request: Request, parent: Inode, name: string): Promise<{ inode: Inode; entry: Buffer }> {
     const startedMs = performance.now();
     const found = await this.#cluster.call("lookup", { parent: parent.ref, name }).catch((error: unknown) => {
-      if (namedErrno(error) === "ENOENT") this.#cache.setName(parent, name, undefined);
-      throw error;
+      if (namedErrno(error) !== "ENOENT") throw error;
+      return undefined;
     });
-    return this.#enter(request, parent, name, found, startedMs);
+    if (this.#cache.isSuperseded(parent, name, found, startedMs)) return await this.#lookup(request, parent, name);
+    if (found !== undefined) return this.#enter(request, parent, name, found, startedMs);
+    this.#cache.setName(parent, name, undefined);
+    throw new SyscallError("ENOENT");
   }
 
   async #create(request: Request, name: string, what: NewInode): Promise<{ inode: Inode; entry: Buffer }> {

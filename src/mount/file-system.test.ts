@@ -4,7 +4,13 @@ import { setImmediate as turn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
-import { type Found, type InodeRef, type InodeService, TIME_SECONDS_MAX } from "../fs/inodes/inode-service.ts";
+import {
+  errnoError,
+  type Found,
+  type InodeRef,
+  type InodeService,
+  TIME_SECONDS_MAX,
+} from "../fs/inodes/inode-service.ts";
 import { Cluster } from "./cluster.ts";
 import { FileSystem } from "./file-system.ts";
 import type { Reply, Request } from "./fuse/channel.ts";
@@ -32,6 +38,10 @@ class Rig {
   isWatched = false;
   /** The name that another client has given to the file "a". */
   renamedTo: string | undefined;
+  /** The inode numbers of names, where they differ from the default. Undefined: the name does not exist. */
+  readonly numbers = new Map<string, string | undefined>();
+  /** The `keep` of the last request that had one. */
+  keep: readonly string[] | undefined;
   readonly invalidatedNames: string[] = [];
   readonly #held = new Map<string, Deferred<void>>();
   readonly #fileSystem: FileSystem;
@@ -40,12 +50,19 @@ class Rig {
     const service = {
       call: (
         name: string,
-        request: { readonly name?: string; readonly file?: InodeRef; readonly forWriting?: boolean },
-      ) =>
-        this.#respond(
+        request: {
+          readonly name?: string;
+          readonly file?: InodeRef;
+          readonly forWriting?: boolean;
+          readonly keep?: readonly string[];
+        },
+      ) => {
+        this.keep = request.keep ?? this.keep;
+        return this.#respond(
           request.forWriting === true ? "getattr for writing" : name,
           request.name ?? this.renamedTo ?? request.file?.path,
-        ),
+        );
+      },
       write: () => this.#respond("write"),
     } as unknown as InodeService;
     const statistics = new Statistics();
@@ -100,15 +117,21 @@ class Rig {
     if (call === "unlink") return { kept: { path: "/kept", inode: this.#found(name).attributes.inode } };
     const previousEtag = String(this.stored.version);
     if (call === "write" || call === "setattr") this.stored.version++;
-    const response = { ...this.#found(name), previousEtag };
+    const found = this.#found(name);
+    const response = call === "readdir" ? { entries: [{ name, ...found }] } : { ...found, previousEtag };
+    const isMissing = call === "lookup" && this.numbers.has(name) && this.numbers.get(name) === undefined;
     await this.#held.get(`response to ${call}`)?.promise;
+    if (isMissing) throw errnoError("ENOENT", `Cannot find ${name}: it does not exist`);
     return response;
   }
 
   #found(path: string): Found {
     const { size, version } = this.stored;
     const times = { accessed: [0, 0], modified: [0, 0], changed: [0, 0] } as const;
-    const identity = { inode: String(path.codePointAt(0) ?? 1), type: path === "" ? "directory" : "file" } as const;
+    const identity = {
+      inode: this.numbers.get(path) ?? String(path.codePointAt(0) ?? 1),
+      type: path === "" ? "directory" : "file",
+    } as const;
     return {
       path,
       attributes: {
@@ -317,6 +340,38 @@ describe("the mount's file system", () => {
     expect(Buffer.from(attributes).readUInt32LE(80)).toBe(0); // nlink
     write.resolve();
     await synced;
+  });
+
+  it.each([
+    ["the replaced file", "98"],
+    ["ENOENT", undefined],
+  ])("mount/no-stale-name: keeps an open file after its rename has overtaken a lookup of %s", async (_, number) => {
+    const rig = await Rig.withOpenFile();
+    rig.numbers.set("b", number);
+    const response = rig.hold("response to lookup");
+    const lookup = rig.send("lookup", Buffer.from("b\0"), ROOT_ID);
+    await turn();
+    await rig.send("rename", Buffer.concat([message(8, { 0: ROOT_ID }), Buffer.from("a\0b\0")]), ROOT_ID);
+    rig.numbers.set("b", "97");
+    response.resolve();
+    await Promise.allSettled([lookup]);
+    await rig.send("unlink", Buffer.from("b\0"), ROOT_ID);
+    expect(rig.keep).toEqual(["97"]);
+  });
+
+  it("mount/no-stale-name: keeps an open file that a lookup has found during a slow listing", async () => {
+    const rig = new Rig();
+    await rig.send("opendir", message(8, {}), ROOT_ID);
+    const response = rig.hold("response to readdir");
+    const listed = rig.send("readdirplus", message(40, { 0: HANDLE, 16: 4_096 }), ROOT_ID);
+    await turn();
+    rig.numbers.set("a", "5"); // another client replaces it
+    await rig.send("lookup", Buffer.from("a\0"), ROOT_ID);
+    await rig.send("open", message(8, { 0: constants.O_RDWR }));
+    response.resolve();
+    await listed;
+    await rig.send("unlink", Buffer.from("a\0"), ROOT_ID);
+    expect(rig.keep).toEqual(["5"]);
   });
 
   it("clamps a time that the cluster would reject, together with the buffered writes", async () => {

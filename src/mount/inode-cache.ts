@@ -3,6 +3,9 @@
  *
  * mount/no-stale-overwrite. The response to a read never replaces attributes that a later request has returned, or that
  *     a local change is about to return. Otherwise a slow `stat` could shrink a file that has just been written.
+ * mount/no-stale-name. A response never replaces or removes a name that was recorded after its request started. The
+ *     kernel revalidates a name without the directory's lock, so a rename can overtake a lookup. A later unlink would
+ *     then take the name for another file's, and not keep its open file (mount/open-survives-unlink).
  * mount/foreign-change. If a file's ETag changes other than by this mount's writes, its cached data is dropped.
  * mount/bounded-inodes. Above a limit, the kernel is asked to forget the oldest files that are not open. Directories
  *     are left to the kernel, because invalidating one breaks `getcwd` of the processes in it.
@@ -51,7 +54,7 @@ export class Inode {
   namesChangedMs = 0;
   /** The kernel's references. */
   lookups = 0;
-  names: readonly { readonly parent: Inode; readonly name: string }[] = [];
+  names: readonly { readonly parent: Inode; readonly name: string; readonly sinceMs: number }[] = [];
   children: Map<string, Inode> | undefined;
   /** The process that has just created this directory. Until `untilMs`, `children` counts as complete for it. */
   creator: { readonly pid: number; readonly untilMs: number } | undefined;
@@ -193,6 +196,13 @@ export class InodeCache {
     inode.names = [];
   }
 
+  /** mount/no-stale-name. `found` is the response to a request that started at `startedMs`. Undefined: ENOENT. */
+  isSuperseded(parent: Inode, name: string, found: Found | undefined, startedMs: number): boolean {
+    const known = parent.children?.get(name);
+    if (known === undefined || known.attributes.inode === found?.attributes.inode) return false;
+    return known.names.some((one) => one.parent === parent && one.name === name && one.sinceMs >= startedMs);
+  }
+
   /** Records what a name refers to. Undefined: nothing. */
   setName(parent: Inode, name: string, inode: Inode | undefined): void {
     const before = parent.children?.get(name);
@@ -201,7 +211,7 @@ export class InodeCache {
     if (inode === undefined) parent.children?.delete(name);
     else {
       (parent.children ??= new Map()).set(name, inode);
-      inode.names = inode.names.concat({ parent, name });
+      inode.names = inode.names.concat({ parent, name, sinceMs: performance.now() });
     }
   }
 

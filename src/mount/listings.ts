@@ -81,7 +81,8 @@ export class Listings {
       room -= ENTRY_BYTES + dirent.length;
       if (room < 0) break;
       const found = { path: directory.pathOf(name), attributes };
-      const known = isCurrent ? this.#cache.enter(directory, name, found, page.startedMs) : undefined;
+      const isValid = isCurrent && !this.#cache.isSuperseded(directory, name, found, page.startedMs);
+      const known = isValid ? this.#cache.enter(directory, name, found, page.startedMs) : undefined;
       if (known !== undefined) entered.push(known.inode);
       parts.push(known?.entry ?? NO_ENTRY, dirent);
     }
