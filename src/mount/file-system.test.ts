@@ -44,7 +44,7 @@ class Rig {
   keep: readonly string[] | undefined;
   readonly invalidatedNames: string[] = [];
   readonly #held = new Map<string, Deferred<void>>();
-  readonly #fileSystem: FileSystem;
+  readonly fileSystem: FileSystem;
 
   constructor() {
     const service = {
@@ -66,7 +66,7 @@ class Rig {
       write: () => this.#respond("write"),
     } as unknown as InodeService;
     const statistics = new Statistics();
-    this.#fileSystem = new FileSystem({
+    this.fileSystem = new FileSystem({
       ...{ cacheMs: 60_000, inodesMax: 100, isSnapshot: false, statistics, warn: () => undefined },
       cluster: new Cluster(service, { bucket: "b", client: "test" }, statistics),
       kernel: {
@@ -95,11 +95,16 @@ class Rig {
 
   send(operation: Operation, body: Buffer, nodeId: number = FILE): Promise<Reply | undefined> & { request: Request } {
     const request = { opcode: opcodes[operation], nodeId, uid: 0, gid: 0, pid: 1, body };
-    return Object.assign(Promise.resolve(this.#fileSystem.handle(request)), { request });
+    return Object.assign(Promise.resolve(this.fileSystem.handle(request)), { request });
   }
 
   write(offset: number, length: number, flags = 0): Promise<unknown> {
     return this.send("write", message(40 + length, { 0: HANDLE, 8: offset, 16: length, 32: flags }));
+  }
+
+  /** As the kernel writes back a mapping. */
+  writePage(): Promise<unknown> {
+    return this.send("write", message(41, { 0: HANDLE, 16: 1, 20: 1 }));
   }
 
   lock(operation: "setlk" | "setlkw" = "setlk"): ReturnType<Rig["send"]> {
@@ -372,6 +377,30 @@ describe("the mount's file system", () => {
     await listed;
     await rig.send("unlink", Buffer.from("a\0"), ROOT_ID);
     expect(rig.keep).toEqual(["5"]);
+  });
+
+  it("mount/mappings-stored: syncs until no pages arrive, and counts a failure as lost writes", async () => {
+    const rig = await Rig.withOpenFile();
+    let syncs = 0;
+    await rig.fileSystem.storeMappings(async () => {
+      if (++syncs < 3) await rig.writePage();
+      return true;
+    });
+    expect([syncs, rig.completed.at(-1), rig.fileSystem.unreportedFiles]).toEqual([3, "write", 0]);
+    await rig.fileSystem.storeMappings(() => Promise.resolve(false));
+    expect(rig.fileSystem.unreportedFiles).toBe(1);
+  });
+
+  it("mount/errors-reach-writers: a rejected page of a mapping informs no program of lost writes", async () => {
+    const rig = await Rig.withOpenFile();
+    const write = rig.hold("write");
+    await rig.writePage();
+    const drained = rig.fileSystem.drain();
+    await turn();
+    write.reject(new AlthingError("QUOTA_EXCEEDED", "Cannot write: the quota is exhausted"));
+    await drained;
+    expect(() => rig.writePage()).toThrow("EDQUOT");
+    expect(rig.fileSystem.unreportedFiles).toBe(1);
   });
 
   it("clamps a time that the cluster would reject, together with the buffered writes", async () => {

@@ -115,6 +115,10 @@ export class FileSystem implements RequestHandler {
     return this.#files.drainAll();
   }
 
+  storeMappings(syncfs: () => Promise<boolean>): Promise<void> {
+    return this.#files.storeMappings(syncfs);
+  }
+
   get unreportedFiles(): number {
     return this.#files.unreportedFiles;
   }

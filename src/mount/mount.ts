@@ -62,6 +62,12 @@ export async function mount(point: MountPoint, options: MountOptions): Promise<M
   const ended = channel.serve(fileSystem).finally(() => (isAttached = false));
   await Promise.race([fileSystem.initialized, ended]);
   point.raiseReadAhead();
+  const syncfs = async (): Promise<boolean> => {
+    const failure = await point.sync();
+    if (failure === undefined || !isAttached) return true; // the connection ends after the last mapping
+    warn(`Cannot write back the shared mappings of open files: ${failure}`);
+    return false;
+  };
   return {
     readOnly,
     statistics,
@@ -70,6 +76,7 @@ export async function mount(point: MountPoint, options: MountOptions): Promise<M
     async close() {
       const failure = isAttached ? await point.detach() : undefined;
       if (failure !== undefined) warn(`Cannot unmount ${point.path}: ${failure}`);
+      if (isAttached) await fileSystem.storeMappings(syncfs);
       channel.close();
       await ended.catch(() => undefined);
       await point.close();

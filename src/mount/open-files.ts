@@ -11,6 +11,8 @@
  *     Until one of them has failed, a rename of the file over another one fails too.
  * mount/denied-at-open. `open` for writing fails if the user may not write the file. Writes are buffered, and many
  *     programs, such as shells, ignore the result of `close`.
+ * mount/mappings-stored. Before the connection ends, the kernel writes back the dirty pages of shared mappings. A file
+ *     for which that fails, or whose pages keep changing, counts as having lost writes.
  * mount/fenced. When the session is lost, buffered writes are discarded, and the handles of files that were locked or
  *     unlinked fail with EIO. No later session sends a write that was accepted under a lost lock.
  */
@@ -33,6 +35,8 @@ const READ_MEMORY_BYTES = 40 * 1024 * 1024;
 const PRIME_BYTES = 128 * 1024;
 /** In `fuse_write_in`: the bytes are pages of a mapping. */
 const WRITE_FROM_CACHE = 1;
+/** How long an unmount waits for programs to stop changing their mappings. */
+const MAPPINGS_WAIT_MS = 3_000;
 
 export class OpenFile implements OpenState {
   readonly inode: Inode;
@@ -50,6 +54,8 @@ export class OpenFile implements OpenState {
   reportedEtag: string | undefined;
   /** A write-back has failed, so it is not reported as complete. */
   hasLostWrites = false;
+  /** The kernel has written back pages of a mapping since `storeMappings` last reset this. */
+  hasMappedWrites = false;
   readonly #changes = new Set<Promise<unknown>>();
 
   constructor(inode: Inode, writes: WriteBack) {
@@ -82,6 +88,8 @@ export interface Handle {
   readonly id: number;
   readonly file: OpenFile;
   readonly isWritable: boolean;
+  /** A writable shared mapping needs O_RDWR. */
+  readonly isMappable: boolean;
   readonly reads: ReadAhead;
   /** mount/errors-reach-writers */
   writeError: ErrnoName | undefined;
@@ -168,6 +176,7 @@ export class OpenFiles {
       id: ++this.#lastHandle,
       file,
       isWritable: (flags & (constants.O_WRONLY | constants.O_RDWR)) !== 0,
+      isMappable: (flags & constants.O_RDWR) !== 0,
       reads: new ReadAhead(inode, this.readMemory, (from, to) => this.#fetch(inode, from, to)),
       writeError: undefined,
       isFenced: false,
@@ -202,7 +211,8 @@ export class OpenFiles {
     // The kernel sends no fsync after an asynchronous direct write. O_SYNC includes this bit.
     const syncs = !isMapped && (body.readUInt32LE(32) & constants.O_DSYNC) !== 0;
     const accept = (data: Uint8Array): Reply | Promise<Reply> => {
-      throwWriteError(handle);
+      if (isMapped) admitPages(handle);
+      else throwWriteError(handle);
       const { inode, writes } = handle.file;
       // The kernel has put the bytes into its cache at an outdated end of the file.
       if (appends && offset !== inode.current.size) this.#cache.dropData(inode);
@@ -249,6 +259,23 @@ export class OpenFiles {
 
   async drainAll(): Promise<void> {
     await Promise.all([...this.#files.values()].map((file) => file.drain()));
+  }
+
+  /**
+   * mount/mappings-stored. `syncfs` returns whether it has succeeded. It is repeated until no pages arrive, because
+   * older kernels only queue them.
+   */
+  async storeMappings(syncfs: () => Promise<boolean>): Promise<void> {
+    let files = [...this.#files.values()].filter(({ handles }) => [...handles].some(({ isMappable }) => isMappable));
+    let untilMs: number | undefined;
+    while (files.length > 0 && performance.now() < (untilMs ?? Number.POSITIVE_INFINITY)) {
+      for (const file of files) file.hasMappedWrites = false;
+      if (!(await syncfs())) break;
+      await Promise.all(files.map((file) => file.settle()));
+      files = files.filter((file) => file.hasMappedWrites);
+      untilMs ??= performance.now() + MAPPINGS_WAIT_MS;
+    }
+    for (const file of files) file.unreportedError ??= "EIO";
   }
 
   async #validate({ file: { inode }, isWritable, reads }: Handle): Promise<void> {
@@ -336,6 +363,15 @@ function checkNotMoved(inode: Inode, pid: number): void {
   if (isRepeated || !inode.hasMoved || inode.attributes.links === 0) return;
   (inode.reopeners ??= new Set()).add(pid);
   throw new SyscallError("ESTALE");
+}
+
+/** The error of a write of mapped pages reaches only the kernel, which discards them. So it stays unreported. */
+function admitPages({ file, isFenced, writeError }: Handle): void {
+  file.hasMappedWrites = true;
+  const error = isFenced ? "EIO" : writeError;
+  if (error === undefined) return;
+  file.unreportedError = error;
+  throw new SyscallError(error);
 }
 
 async function sync(handle: Handle): Promise<void> {

@@ -118,6 +118,15 @@ export class MountPoint {
       : await run("fusermount3", ["-uz", "--", this.path]);
   }
 
+  /**
+   * Makes the kernel write back its dirty pages, after `detach`. Returns the reason if that fails. A child process
+   * waits for them, because this one could not be killed while one of its threads did.
+   */
+  async sync(): Promise<string | undefined> {
+    if (this.#root === undefined) return "another program has unmounted the directory";
+    return await run("sync", ["-f", "/proc/self/fd/3"], this.#root.fd);
+  }
+
   /** Makes the kernel send a request, from the thread pool. It cannot after an external `umount --lazy`. */
   wake(): void {
     if (this.#root !== undefined) statfs(`/proc/self/fd/${this.#root.fd}`, () => undefined);

@@ -267,6 +267,18 @@ describeWithNeeds("althing mount", needs, () => {
     expect([isMounted(busy.path), await files.text("data/unsynced")]).toEqual([false, "buffered"]);
   });
 
+  it("mount/mappings-stored: stores the dirty pages of a shared mapping at SIGTERM", async () => {
+    using mapped = await Mounted.start("data", join(scratch, "mapped"), endpoint);
+    await mapped.python(`
+      fd = os.open("pages", os.O_CREAT | os.O_RDWR)
+      os.ftruncate(fd, 1000000)
+      pages = mmap.mmap(fd, 0)
+      for at in range(0, 1000000, 10000): pages[at] = ord("x")
+      ${terminate(mapped)}`);
+    expect(await mapped.ended()).toMatchObject({ code: 0, stderr: "" });
+    expect((await files.text("data/pages")).replaceAll("\0", "")).toBe("x".repeat(100));
+  });
+
   it("stores buffered writes although SIGHUP is repeated, as when a terminal closes", async () => {
     using hungUp = await Mounted.start("data", join(scratch, "hung-up"), endpoint);
     await hungUp.python(`
