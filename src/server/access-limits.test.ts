@@ -1,5 +1,5 @@
 /** No permission can be widened, and a revoked one ends what has used it. On a complete node in memory. */
-import { createHmac } from "node:crypto";
+import { createHmac, hash } from "node:crypto";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { GetObjectCommand, S3Client } from "@aws-sdk/client-s3";
@@ -53,13 +53,14 @@ async function withholdBody(
 ): Promise<() => Promise<number | undefined>> {
   const all = { ...headers, expect: "100-continue", "content-length": Buffer.byteLength(body) };
   const held = request(node.endpoint + path, { method, headers: all, agent: false });
-  const responded = once(held, "response");
+  const responded = new Promise<IncomingMessage | undefined>((resolve) => {
+    held.on("response", resolve).on("error", () => resolve(undefined));
+  });
   held.flushHeaders();
   await once(held, "continue");
   return async () => {
     held.end(body);
-    const [response] = (await responded) as [IncomingMessage];
-    return response.resume().statusCode;
+    return (await responded)?.resume().statusCode;
   };
 }
 
@@ -365,6 +366,19 @@ describe("files and backups", () => {
     const finish = await withholdBody({ ...head, headers }, policy);
     await node.revoke(anna, "manage bucket:big");
     expect(await finish()).toBe(403);
+  });
+
+  test.each([
+    ["manage", "/big/shared", { "x-amz-acl": "public-read" }, 403],
+    ["read", "/big/small", { "if-match": hash("md5", "small") }, 403],
+    ["read", `${API_PREFIX}files/big/small`, { "if-match": hash("md5", "small") }, undefined],
+  ])("the revocation of %s ends an upload to %s that needs it for %j", async (action, path, given, status) => {
+    const anna = await addUser("all bucket:big");
+    const head = { method: "PUT", path, headers: { host: new URL(node.endpoint).host, ...given } };
+    const headers = new RequestSigner(await node.users.createKey(anna.name)).signed(head);
+    const finish = await withholdBody({ ...head, headers }, "small");
+    await node.revoke(anna, `${action} bucket:big`);
+    expect(await finish()).toBe(status);
   });
 
   test.each([

@@ -137,7 +137,7 @@ export class FileGuard {
     return this.#http.access.ownerOf(principal);
   }
 
-  /** For an upload or download, which is aborted if its permission is revoked. Fails as `check` and `authorize` do. */
+  /** For an upload or download, which is aborted if one of its permissions is revoked. Fails as `check` and `authorize` do. */
   async checkTransfer(
     response: ServerResponse,
     fileAccess: FileAccess,
@@ -151,10 +151,13 @@ export class FileGuard {
       `${permission} ${path}`,
       permission === "read" ? path : undefined,
     );
-    const admitting = await this.check(response.req, principal, [fileAccess, ...others]);
-    const { bucket: name, key: prefix } = bucketAndPrefix("use", path);
-    const used: Requirement = [permission, { type: "bucket", name, prefix }];
-    this.#http.abortOnRevocation(response, principal, [used]);
+    const accesses = [fileAccess, ...others];
+    const admitting = await this.check(response.req, principal, accesses);
+    const used = accesses.map(([one, usedPath]): Requirement => {
+      const { bucket: name, key: prefix } = bucketAndPrefix("use", usedPath);
+      return [s3Actions[one].permission, { type: "bucket", name, prefix }];
+    });
+    this.#http.abortOnRevocation(response, principal, used);
     return { principal, admitting };
   }
 

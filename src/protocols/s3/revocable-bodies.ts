@@ -1,12 +1,12 @@
 /** Ends an upload or a download before its next part once the caller's key or permission is revoked. */
-import type { ActionOn } from "../../access/principal.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import type { S3Request, S3Response } from "./s3-request.ts";
+import { type Access, hasOwnPermission } from "./permission.ts";
+import type { S3Caller, S3Request, S3Response } from "./s3-request.ts";
 
-/** `action`: the permission that the request's operation needs. */
-export function revocableRequest(request: S3Request, action: ActionOn<"bucket">): S3Request {
+/** `accesses`: all that the request needs, such as the permission for the ACL of an upload. */
+export function revocableRequest(request: S3Request, accesses: readonly Access[]): S3Request {
   if ((request.method !== "PUT" && request.method !== "POST") || request.caller.type === "anonymous") return request;
-  const check = revocationCheck(request, action);
+  const check = revocationCheck(request.caller, accesses);
   const next = async (): Promise<Uint8Array | undefined> => {
     const part = await request.body.next();
     check();
@@ -18,7 +18,8 @@ export function revocableRequest(request: S3Request, action: ActionOn<"bucket">)
 export function revocableResponse(request: S3Request, response: S3Response): S3Response {
   const { body } = response;
   if (typeof body !== "object" || body instanceof Uint8Array || request.caller.type === "anonymous") return response;
-  const check = revocationCheck(request, "read");
+  const { caller, bucket, key } = request;
+  const check = revocationCheck(caller, [{ action: "s3:GetObject", bucket, key }]);
   // Not a generator, because `return` must reach the source even if no part was read.
   const iterate = (): AsyncIterator<Uint8Array> => {
     const source = body.parts[Symbol.asyncIterator]();
@@ -38,13 +39,12 @@ export function revocableResponse(request: S3Request, response: S3Response): S3R
   return { ...response, body: { ...body, parts: { [Symbol.asyncIterator]: iterate } } };
 }
 
-/** If a policy or an ACL has allowed the request, only the caller's key is checked. */
-function revocationCheck({ caller, bucket, key }: S3Request, action: ActionOn<"bucket">): () => void {
-  const { access, principal } = caller;
-  const resource = { type: "bucket", name: bucket, prefix: key } as const;
-  const wasPermitted = access.allow(principal, action, resource);
+/** If a policy or an ACL has allowed an access, only the caller's key is checked. */
+function revocationCheck(caller: S3Caller, accesses: readonly Access[]): () => void {
+  const isPermitted = (access: Access): boolean => hasOwnPermission(caller, access);
+  const used = accesses.filter(isPermitted);
   return () => {
-    if (wasPermitted ? access.allow(principal, action, resource) : access.isAuthenticated(principal)) return;
+    if (used.length > 0 ? used.every(isPermitted) : caller.access.isAuthenticated(caller.principal)) return;
     throw new S3Error("AccessDenied", "The access key or its permission was revoked during the transfer");
   };
 }

@@ -25,7 +25,7 @@
  */
 
 import type { Authenticator } from "../../access/authenticator.ts";
-import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
+import type { S3Action } from "../../access/policy/actions.ts";
 import { type BucketIdentity, type BucketInfo, type BucketSettings, isMissing } from "../../fs/objects/object-store.ts";
 import { pinBucket } from "../../fs/objects/pinned-bucket.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -223,8 +223,7 @@ export class S3Service {
     let context = pinned(this.#options, request.caller, accesses, bucket, checks);
     if (operation.header === "x-amz-copy-source") context = await this.#authorizeSource(context, request);
     if (creations.includes(operation.name)) request = this.#withAcl(request, bucket);
-    const run = (): Promise<S3Response> =>
-      runnerOf(operation)(context, revocableRequest(request, s3Actions[operation.action].permission), settings);
+    const run = (): Promise<S3Response> => runnerOf(operation)(context, revocableRequest(request, accesses), settings);
     try {
       return revocableResponse(request, await audited(operation, request, settings, run));
     } catch (error) {
@@ -322,7 +321,7 @@ export class S3Service {
     for (const access of accesses) await this.#authorize(declared, access, settings, checks);
     const context = pinned(this.#options, form.caller, accesses, bucket, checks);
     const upload = this.#withAcl(form, bucket);
-    const { body } = revocableRequest({ ...form, body: file }, "write");
+    const { body } = revocableRequest({ ...form, body: file }, accesses);
     return audited(operation, form, settings, () => postObject(context, upload, { file: body, fields }, settings));
   }
 
