@@ -359,7 +359,13 @@ export function followingRenames(ddl: RewriteContext, before: Catalog): FollowRe
       return true;
     };
   const references = followingReferences(ddl, before);
-  return (stored, owner, followColumn) => {
+  /** A path keeps the name of a dropped schema. Another schema must not enter the path by being renamed to that. */
+  const isReused = (name: string): boolean =>
+    before.schema(name) === undefined && before.schemaOf(after.schema(name)?.oid ?? 0) !== undefined;
+  return (given, owner, followColumn) => {
+    const stored = given.searchPath.some(isReused)
+      ? { ...given, searchPath: given.searchPath.filter((name) => !isReused(name)) }
+      : given;
     const searchPath = pathAfterMoves(moves, stored.searchPath, stored.searchPath.map(schemaNow));
     const isSame = searchPath.every((name, i) => name === stored.searchPath[i]);
     const kind = owner.table === undefined ? "query" : "expression";
