@@ -105,7 +105,8 @@ describe("one endpoint", () => {
     const connects = vi.spyOn(http2, "connect");
     closers.push(() => connects.mockRestore());
     await client.unary(write, "x");
-    (connects.mock.results[0]?.value as http2.ClientHttp2Session).setNextStreamID(2 ** 31 - 1_101);
+    const session = connects.mock.results[0]?.value as { setNextStreamID(id: number): void }; // not in Node's types
+    session.setNextStreamID(2 ** 31 - 1_101);
     for (let round = 0; round < 30; round++) {
       const calls = Array.from({ length: 20 }, () => client.unary(write, "x"));
       expect(new Set(await Promise.all(calls))).toEqual(new Set(["hello"]));
