@@ -20,7 +20,7 @@ import { CERTS_DIRECTORY } from "../../server/certificates.ts";
 
 export const PROFILE_FILE = "profile.json";
 export const CA_KEY_FILE = "ca.key";
-const USERS = "users";
+export const USERS = "users";
 
 export interface PairFiles {
   readonly certFile: string;

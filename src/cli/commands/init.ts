@@ -12,13 +12,14 @@ import { nodeDefaults } from "../../config/node-config.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
 import { type Address, formatAddress, parseAddress } from "../../host/network/address.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
-import { PRIVATE_MODE, replaceFile } from "../../host/private-file.ts";
+import { PRIVATE_MODE, replaceFile, writeNewFile } from "../../host/private-file.ts";
+import { hasErrno } from "../../host/system-error.ts";
 import { LOOPBACK_HOSTS } from "../../host/tls/authority.ts";
 import { CA_FILE } from "../../host/tls/node-certificates.ts";
 import { CERTS_DIRECTORY } from "../../server/certificates.ts";
 import { completeSettings, type NodeConfigFile, parseNodeConfig } from "../../server/config/node-config.ts";
 import type { FirstAdministrator } from "../../server/first-administrator.ts";
-import { CA_KEY_FILE, ClusterDirectory, PROFILE_FILE } from "../certs/cluster-directory.ts";
+import { CA_KEY_FILE, ClusterDirectory, PROFILE_FILE, USERS } from "../certs/cluster-directory.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
@@ -35,23 +36,25 @@ interface InitOptions extends GlobalOptions {
 }
 
 const CONFIG_FILE = "node.json";
+const IGNORE_FILE = ".gitignore";
 
 export async function init(context: CommandContext, hosts: readonly string[], options: InitOptions): Promise<void> {
   const { output } = context;
-  const directory = new ClusterDirectory(options.dir);
-  if (existsSync(directory.path) && readdirSync(directory.path).length > 0) {
-    const next = `choose another --dir; ${hint("cert issue")} adds a certificate to an existing cluster`;
-    throw new CliFailure("conflict", `Cannot create a cluster in ${options.dir}: it is not empty`, { next });
-  }
+  // The paths of its files are normalized too. For the operating system, `missing/../a` is not `a`.
+  const directory = new ClusterDirectory(path.normalize(options.dir));
+  if (existsSync(directory.path) && readdirSync(directory.path).length > 0) throw notEmpty(directory);
   const { cluster = nodeDefaults.cluster, user } = options;
   const addresses = hosts.map(addressOf);
   const configs = configsOf(cluster, addresses, options.nodeZones);
   const administrator = await administratorOf(context, options);
   await makeDirectory(directory.path, { mode: 0o700 });
+  claim(directory);
   try {
     write(directory, { ...options, cluster, addresses, configs, administrator });
   } catch (error) {
-    for (const name of readdirSync(directory.path)) rmSync(directory.file(name), { recursive: true });
+    const files = [CA_FILE, CA_KEY_FILE, PROFILE_FILE].flatMap((name) => [name, `${name}.new`]);
+    for (const name of [...files, USERS, ...configs.map(({ id }) => `node-${id}`), IGNORE_FILE])
+      rmSync(directory.file(name), { recursive: true, force: true });
     throw error;
   }
   const nodes = configs.map(({ id, listen }) => ({ id, listen, config: directory.file(`node-${id}`, CONFIG_FILE) }));
@@ -65,6 +68,24 @@ export async function init(context: CommandContext, hosts: readonly string[], op
   output.note(
     `Keep ${directory.file(CA_KEY_FILE)} secret and backed up. It can certify any user, and no node needs it.`,
   );
+}
+
+function notEmpty(directory: ClusterDirectory): CliFailure {
+  const next = `choose another --dir; ${hint("cert issue")} adds a certificate to an existing cluster`;
+  return new CliFailure("conflict", `Cannot create a cluster in ${directory.path}: it is not empty`, { next });
+}
+
+/** Creates the first file exclusively, because another process may have used the directory during the prompt. */
+function claim(directory: ClusterDirectory): void {
+  const file = directory.file(IGNORE_FILE);
+  try {
+    writeNewFile(file, "*\n", 0o644); // `init` often runs in a repository
+    if (readdirSync(directory.path).length > 1) throw notEmpty(directory);
+  } catch (error) {
+    if (hasErrno(error) && error.code === "EEXIST") throw notEmpty(directory);
+    rmSync(file, { force: true });
+    throw error;
+  }
 }
 
 function addressOf(text: string): Address {
@@ -134,7 +155,6 @@ interface NewCluster extends Pick<InitOptions, "altNames" | "days"> {
 function write(directory: ClusterDirectory, plan: NewCluster): void {
   const { cluster, addresses, configs, administrator, altNames = [], days } = plan;
   const json = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
-  replaceFile(directory.file(".gitignore"), "*\n"); // `init` often runs in a repository
   directory.addAuthority([]);
   for (const [i, { host }] of addresses.entries()) {
     const nodeId = i + 1;
