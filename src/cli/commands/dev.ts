@@ -7,7 +7,7 @@ import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { hasCode } from "../../base/errors.ts";
-import { findDevProfile } from "../../client/client-profile.ts";
+import { DEV_PROFILE_FILE, findDevProfile } from "../../client/client-profile.ts";
 import { fieldOf } from "../../client/http/response-error.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
 import { replaceFile } from "../../host/private-file.ts";
@@ -15,6 +15,7 @@ import { readLocalAuthority } from "../../host/tls/local-authority.ts";
 import { CA_FILE } from "../../host/tls/node-certificates.ts";
 import { checkDataFormat } from "../../node/data-directory.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken } from "../../server/config/admin-token.ts";
+import { CA_KEY_FILE } from "../certs/cluster-directory.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { Administrator, type S3Access } from "../dev/administrator.ts";
 import { type ClusterEvent, DevCluster } from "../dev/cluster.ts";
@@ -81,6 +82,7 @@ export async function runDev(
   const { output } = context;
   const directory = path.resolve(options.dir);
   requireNoNode(directory, options.dir);
+  requireNoOtherAuthority(directory, options.dir);
   await requireCurrentFormat(directory);
   await makeDirectory(directory, { mode: 0o777 }); // it holds logs, which other users may read if the umask allows it
   const problem = (holder: string): string =>
@@ -119,6 +121,17 @@ function publishAuthority(directory: string): string {
   const pem = readLocalAuthority().certificate.toString();
   if (!existsSync(file) || readFileSync(file, "utf8") !== pem) replaceFile(file, pem);
   return pem;
+}
+
+/** `publishAuthority` may replace only its own copy, and not the certificate of `althing init`, for example. */
+function requireNoOtherAuthority(directory: string, name: string): void {
+  const has = (file: string): boolean => existsSync(path.join(directory, file));
+  if (!has(CA_FILE) || (has(DEV_PROFILE_FILE) && !has(CA_KEY_FILE))) return;
+  if (readFileSync(path.join(directory, CA_FILE), "utf8") === readLocalAuthority().certificate.toString()) return;
+  const reason = `its ${CA_FILE} is the certificate of another CA; nothing was changed`;
+  throw new CliFailure("conflict", `Cannot start a cluster in ${name}: ${reason}`, {
+    next: `choose another --dir; ${hint("node --config FILE")} starts a node that ${hint("init")} has configured`,
+  });
 }
 
 /** A cluster directory inside a node's data directory would appear to be part of it, and be deleted with it. */
