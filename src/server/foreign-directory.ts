@@ -3,12 +3,14 @@
  *
  * foreign-directory/rejected. A node does not create its files in a directory that Althing uses for something else. It
  *     would start empty there, and on a disk of `blobDirs` it would delete all blobs, because no file references them.
+ *     Nor does it use a directory with foreign files where it keeps the temporary files of jobs, which it deletes.
  * foreign-directory/incomplete. Nothing uses a directory that a restore or a recovery has not finished. A node would
  *     start there without its users, or without some of its data.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { AlthingError } from "../base/errors.ts";
+import { RUNS_DIRECTORY, WORK_DIRECTORY } from "../node/jobs/job-directories.ts";
 
 /** A data directory has this file while a restore or a recovery writes it. */
 export const INCOMPLETE_FILE = "incomplete";
@@ -41,6 +43,8 @@ function otherUseOf(dir: string, has: (...names: readonly string[]) => boolean):
   if (has("disk") && has("blobs")) return "it is one of the blobDirs of a node";
   if (has("althing-backup.json")) return "it holds backups, which `althing restore cluster` reads";
   if (has("ca.key") && has("profile.json")) return "it holds the certificates of `althing init`";
+  const cleared = [WORK_DIRECTORY, RUNS_DIRECTORY].find((name) => namesIn(join(dir, name)).length > 0);
+  if (cleared !== undefined) return `it has files in ${cleared}, which a node would delete`;
   const inner = namesIn(dir).find((name) => has(name, "identity") && has(name, "wal"));
   return inner === undefined ? undefined : `it contains the data directory ${join(dir, inner)}`;
 }
