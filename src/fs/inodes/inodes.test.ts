@@ -22,6 +22,13 @@ describe("names", () => {
       expect(await Promise.all(created)).toEqual(["EINVAL", "ENAMETOOLONG", "EINVAL"]);
     }));
 
+  it("of a directory are not removed or replaced while its marker has data", () =>
+    inWorld(async (world, paths) => {
+      for (const key of ["backups/", "other/a"]) await world.put(key, "x");
+      expect(await outcomeOf(paths.rmdir("backups"))).toBe("ENOTEMPTY");
+      expect(await outcomeOf(paths.rename("other", "backups"))).toBe("ENOTEMPTY");
+    }));
+
   it("are not exchanged if that would replace a file that a directory hides", () =>
     inWorld(async (world, paths) => {
       const keys = ["foo", "foo/bar", "file", "other/baz"];

@@ -9,6 +9,7 @@ import { moveFolder, moveObject, newVersionOf, shareVersion } from "../objects/c
 import { InodeIndex } from "../objects/inode-index.ts";
 import { ObjectStoreError } from "../objects/object-store.ts";
 import { inodeOf, type PosixFields } from "../objects/posix-fields.ts";
+import { byteCountOf } from "../objects/stored-content.ts";
 import { hasTrash, moveToTrash } from "../objects/trash.ts";
 import { changeAttributes, emptyVersion, touchDirectory } from "./attribute-changes.ts";
 import { foundOf } from "./inode-attributes.ts";
@@ -141,6 +142,10 @@ async function removeDirectory(work: InodeWork, inode: Inode): Promise<void> {
   if (!inode.isDirectory) throw errnoError("ENOTDIR", `Cannot remove ${inode.path}: it is not a directory`);
   if (await work.hasEntries(inode.target, inode.folder?.id ?? "")) {
     throw errnoError("ENOTEMPTY", `Cannot remove the directory ${inode.path}: it is not empty`);
+  }
+  // S3 accepts data under the name `a/`, which no listing of a directory shows.
+  if (inode.marker !== undefined && byteCountOf(inode.marker.content) > 0) {
+    throw errnoError("ENOTEMPTY", `Cannot remove the directory ${inode.path}: the object ${inode.path}/ has data`);
   }
   await versions.delete(work.change, inode.target, clock.wallMs());
 }
