@@ -14,7 +14,7 @@ import type { CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { type FilesConnection, withFiles } from "../files/connection.ts";
-import { destinationPath, localPath, nameOf } from "../files/destination.ts";
+import { Destinations, destinationPath, localPath, nameOf, requireFileName } from "../files/destination.ts";
 import { TransferProgress } from "../files/transfer-progress.ts";
 import { openStdin } from "../stdin.ts";
 import type { RecursiveOptions } from "./fs.ts";
@@ -72,6 +72,16 @@ class Transfer {
   }
 }
 
+function collision(verb: string, source: string, other: string, destination: string): CliFailure {
+  return new CliFailure(
+    "failure",
+    `Cannot ${verb} ${source}: it would replace the copy of ${other} at ${destination}`,
+    {
+      next: `${verb} it to another destination`,
+    },
+  );
+}
+
 // put
 
 interface LocalFile {
@@ -89,6 +99,14 @@ export async function put(
   const sources = args.slice(0, -1);
   if (sources.length === 0)
     throw new CliFailure("usage", "Cannot store: specify a source and a destination, as in cat.jpg photos/");
+  if (sources.includes("-")) {
+    requireFileName("store stdin as", target);
+    if (sources.length > 1) {
+      throw new CliFailure("usage", `Cannot store both stdin and another source as ${target}; nothing was changed`, {
+        next: "store them separately",
+      });
+    }
+  }
   return await withFiles(context, options, async (connection) => {
     const { files } = connection;
     const transfer = new Transfer(context, connection, ["Storing", "stored"]);
@@ -120,6 +138,7 @@ export async function put(
       sourceOf.set(to, source);
       found.push({ source, to, isFolder });
     }
+    const destinations = new Destinations(found.map(({ to }) => to));
     const counting = new AbortController();
     void measure(
       found.map(({ source }) => source),
@@ -137,6 +156,8 @@ export async function put(
     try {
       await forEachConcurrently(all(), CONCURRENT_FILES, ({ local, path: to, existing }) =>
         transfer.file(async () => {
+          const other = destinations.claim(to, path.resolve(local));
+          if (other !== undefined) throw collision("store", local, other, to);
           const { isNew, ...record } = await uploadFile(job, local, to, existing);
           return { record, isNew };
         }),
@@ -231,19 +252,35 @@ export async function get(
       next: "create it first",
     });
   }
+  const folderSource = recursive ? undefined : sources.find((source) => source.endsWith("/"));
+  if (folderSource !== undefined)
+    throw new CliFailure("usage", `Cannot fetch ${folderSource}: it is a folder`, {
+      next: "add -r to copy its contents",
+    });
+  /** Relative to the target. */
+  const rootOf = (name: string): string => (recursive && name !== "" ? `${name}/` : name);
+  const destinations = new Destinations(sources.map(nameOf).map(rootOf));
   return await withFiles(context, options, async (connection) => {
     const { files } = connection;
     const transfer = new Transfer(context, connection, ["Fetching", "fetched"]);
     const { job } = transfer;
-    const fetch = (file: FileInfo, local: string | undefined): Promise<void> =>
+    const fetch = (file: FileInfo, destination: string, local: string | undefined): Promise<void> =>
       transfer.file(async () => {
         if (local === undefined) {
           throw new CliFailure("failure", `Cannot fetch ${file.path}: its name is not a valid local path`, {
             next: `althing fs cat prints it`,
           });
         }
-        if (file.path.endsWith("/")) await mkdir(local, { recursive: true }); // an empty folder
-        const isNew = file.path.endsWith("/") || (await downloadFile(job, file, local));
+        const isMarker = file.path.endsWith("/");
+        if (isMarker && file.size > 0) {
+          throw new CliFailure("failure", `Cannot fetch ${file.path}: it has data, but the name of a folder`, {
+            next: `althing fs cat prints it`,
+          });
+        }
+        const other = isMarker ? undefined : destinations.claim(destination, file.path);
+        if (other !== undefined) throw collision("fetch", file.path, other, local);
+        if (isMarker) await mkdir(local, { recursive: true }); // an empty folder
+        const isNew = isMarker || (await downloadFile(job, file, local));
         return { record: { path: file.path, local, size: file.size }, isNew };
       });
     try {
@@ -252,7 +289,7 @@ export async function get(
         if (!recursive) {
           const file = await files.stat(source, { signal });
           job.progress.expect({ files: 1, bytes: file.size });
-          await fetch(file, isContainer ? localPath(target, name) : target);
+          await fetch(file, name, isContainer ? localPath(target, name) : target);
           continue;
         }
         const folder = source.endsWith("/") ? source : `${source}/`;
@@ -264,7 +301,7 @@ export async function get(
         await forEachConcurrently(files.list(folder, { signal }), CONCURRENT_FILES, async (entry) => {
           if (entry.type !== "file") return;
           const key = entry.path.slice(folder.length).replace(/\/$/, "");
-          await fetch(entry, into === undefined || key === "" ? into : localPath(into, key));
+          await fetch(entry, rootOf(name) + key, into === undefined || key === "" ? into : localPath(into, key));
         });
       }
     } finally {

@@ -22,7 +22,7 @@ import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer } from "../../server/testing/test-server.ts";
-import { CLI, type CliResult, jsonLines } from "../testing/run-cli.ts";
+import { CLI, type CliResult, jsonLines, runCli } from "../testing/run-cli.ts";
 import { runInProcess } from "../testing/run-in-process.ts";
 
 let keyspace: MemoryKeyspace;
@@ -188,6 +188,71 @@ test("put rejects two files with one destination, and continues after a director
   expect(await run("cat", "box/both")).toMatchObject({ code: 4 });
   expect(await run("put", "-r", at("tree"), "box")).toMatchObject({ code: 1 });
   expect(await ok("ls", "box/tree/")).toMatch(/ b\n.* c\n$/);
+});
+
+test("put and append store no data under the name of a folder, and get reports such data", async () => {
+  expect(await run("append", "box/backups/", "x")).toMatchObject({ code: 2 });
+  expect(await runCli(["fs", "put", "-", "box/backups/", "--endpoints", server.address], { input: "x" })).toMatchObject(
+    {
+      code: 2,
+      stderr: expect.stringContaining("add a file name"),
+    },
+  );
+  await world.objects.append({ bucket: "box", key: "backups/" }, { type: "inline", bytes: Buffer.from("tar") });
+  await ok("append", "box/backups/a", "a");
+  expect(await run("get", "box/backups/", at("out"))).toMatchObject({ code: 2 });
+  expect(await run("get", "-r", "box/backups/", at("out"))).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("Cannot fetch box/backups/: it has data"),
+  });
+  expect([await readdir(at("out")), await ok("cat", "box/backups/")]).toEqual([["a"], "tar"]);
+});
+
+describe("two sources with a common name", () => {
+  const collides = { code: 1, stderr: expect.stringContaining("it would replace the copy of") };
+
+  beforeEach(async () => {
+    for (const side of ["a", "b"]) {
+      await mkdir(at(side, "site"), { recursive: true });
+      for (const name of ["x", side]) await writeFile(at(side, "site", name), side);
+    }
+  });
+
+  test("put merges them, and keeps the first file", async () => {
+    expect(await run("put", "-r", at("a", "site"), at("b", "site"), "box")).toMatchObject(collides);
+    expect(await run("put", "-r", `${at("a")}/`, at("b", "site"), "box")).toMatchObject(collides);
+    expect(await ok("cat", "box/site/x", "box/site/a", "box/site/b")).toBe("aab");
+    expect(await run("put", "-r", at("a", "site", "x"), `${at("b", "site")}/`, "box")).toMatchObject(collides);
+    expect(await ok("cat", "box/x")).toBe("a");
+    await ok("put", "-r", at("a"), at("a"), "box");
+    const args = ["fs", "put", "-", "-", "box/x", "--endpoints", server.address];
+    expect([(await runCli(args, { input: "new" })).code, await ok("cat", "box/x")]).toEqual([2, "a"]);
+  });
+
+  test.each([
+    ["box/a/site/x box/b/site/x", "x"],
+    ["-r box/a/site box/b/site", "site/x"],
+    ["-r box/a/ box/b/site", "site/x"],
+  ])("get %s keeps the first file, also when it is repeated", async (sources, file) => {
+    await ok("put", "-r", at("a"), at("b"), "box");
+    for (const _ of [1, 2]) {
+      expect(await run("get", ...sources.split(" "), `${at("out")}/`)).toMatchObject(collides);
+      expect(await readFile(at("out", file), "utf8")).toBe("a");
+    }
+    await ok("get", "box/a/site/x", "box/a/site/x", at("out"));
+  });
+});
+
+test("download/atomic-rename: get syncs a file before it replaces another", async () => {
+  await ok("append", "box/a", "new");
+  await writeFile(at("a"), "old");
+  await using handle = await open(at("a"));
+  const seen: string[] = [];
+  using _ = vi.spyOn(Object.getPrototypeOf(handle) as typeof handle, "sync").mockImplementation(async () => {
+    seen.push(await readFile(at("a"), "utf8"));
+  });
+  await ok("get", "box/a", at("a"));
+  expect(seen).toEqual(["old"]);
 });
 
 test.each([0o400, 0o750])("download/keeps-mode: get replaces a file with the mode %i", async (mode) => {

@@ -8,7 +8,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
-import { destinationPath, folderPath, nameOf } from "../files/destination.ts";
+import { destinationPath, folderPath, nameOf, requireFileName } from "../files/destination.ts";
 import { showBytes, showTime } from "../show.ts";
 import { readValue } from "../stdin.ts";
 import { type Column, renderTable } from "../table.ts";
@@ -309,6 +309,7 @@ export async function append(
   options: ClientOptions,
 ): Promise<void> {
   const { output, signal } = context;
+  requireFileName("append to", path);
   const bytes = await readValue(text, signal, `append to ${path}`);
   await withFiles(context, options, async ({ files }) => {
     const { offset } = await files.append(path, bytes, { signal });

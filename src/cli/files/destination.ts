@@ -9,6 +9,7 @@
  *     put -r site web/              → web/site/…                get -r photos/2024/ out/      → out/…
  */
 import path from "node:path";
+import { CliFailure } from "../failure.ts";
 
 /** A path in the cluster for a source with this name. Folders end in `/`. */
 export function destinationPath(target: string, name: string, isFolder: boolean): string {
@@ -38,4 +39,36 @@ export function localPath(directory: string, key: string): string | undefined {
     (name) => name !== "" && name !== "." && name !== ".." && !name.includes("\0") && !name.includes(path.sep),
   );
   return isSafe ? path.join(directory, ...names) : undefined;
+}
+
+/** Fails if data would be stored under the name of a folder, where a listing shows it as a folder. */
+export function requireFileName(verb: string, target: string): void {
+  if (!target.endsWith("/")) return;
+  throw new CliFailure("usage", `Cannot ${verb} ${target}: it is a folder; nothing was changed`, {
+    next: `add a file name, as in ${target}NAME`,
+  });
+}
+
+/**
+ * Detects two files of one command with the same destination. It remembers only the destinations that several sources
+ * can reach, so it uses memory only where folders are merged.
+ */
+export class Destinations {
+  readonly #rootCounts = new Map<string, number>();
+  readonly #sources = new Map<string, string>();
+
+  /** `roots`: the destination of each source. That of a folder is empty or ends in `/`. */
+  constructor(roots: readonly string[]) {
+    for (const root of roots) this.#rootCounts.set(root, (this.#rootCounts.get(root) ?? 0) + 1);
+  }
+
+  /** Returns the other file that already has this destination, if there is one. */
+  claim(destination: string, source: string): string | undefined {
+    const folders = [...destination.matchAll(/\//g)].map(({ index }) => destination.slice(0, index + 1));
+    const count = ["", ...folders, destination].reduce((sum, root) => sum + (this.#rootCounts.get(root) ?? 0), 0);
+    if (count < 2) return undefined;
+    const first = this.#sources.get(destination) ?? source;
+    this.#sources.set(destination, first);
+    return first === source ? undefined : first;
+  }
 }

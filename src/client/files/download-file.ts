@@ -2,7 +2,8 @@
  * Downloads a file from the cluster, a large one in concurrent ranges, and verifies the result against the ETag.
  *
  * download/atomic-rename. The file appears under its name only when it is complete and verified. Until then it is
- *     `.althing-….part` in the same directory.
+ *     `.althing-….part` in the same directory. It is synced before it replaces a file, so a power failure leaves one
+ *     of the two.
  * download/resumes. An interrupted download resumes. After its contents, the partial file has one byte per range, which
  *     is 1 if the range is complete. Its name depends on the ETag, so ranges of different versions are never mixed.
  * download/keeps-mode. A replaced file keeps its permission bits. They also limit others' access to the partial file.
@@ -63,6 +64,7 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
       });
     }
     if (mode !== undefined) await setMode(handle, mode);
+    if (replaced !== undefined) await handle.sync(); // download/atomic-rename
   } finally {
     await handle.close();
   }
