@@ -51,6 +51,16 @@ test("snapshots that no client reads are limited in number, and given up after t
   expect(f.engine.openSnapshots).toBe(0);
 });
 
+test("a snapshot that is built on the node's thread is not sent page by page", async () => {
+  const f = new Fixture(simKernels);
+  await Promise.all(Array.from({ length: 1_000 }, (_, i) => f.put(`k${i}`, "x".repeat(1_000))));
+  const sizes: number[] = [];
+  for await (const { blob } of f.coordination.maintenance.etcdSnapshot()) sizes.push(blob.length);
+  expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(1_000_000);
+  expect(sizes.length).toBeLessThan(10);
+  expect(Math.max(...sizes)).toBeLessThanOrEqual(256 * 1024);
+});
+
 test("a snapshot waits for a sliced command", async () => {
   const f = new Fixture(simKernels);
   await f.put("k", "v");

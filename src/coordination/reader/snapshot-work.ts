@@ -3,6 +3,7 @@
  * many records are built in the reader thread, a few megabytes ahead of the consumer. If that thread is lost, the
  * node's thread builds the rest: equal states give equal bytes, so it can resume at the same offset.
  */
+import { concatBytes } from "../../base/bytes.ts";
 import { ROW_UNITS, SliceMeter } from "../../base/slices.ts";
 import type { MachineSnapshot } from "../../group/state-machine.ts";
 import type { BackgroundLane } from "../../ports/background-lane.ts";
@@ -57,7 +58,7 @@ export function freezeSnapshot(
   const local = async function* (): AsyncGenerator<Uint8Array> {
     const meter = new SliceMeter(sliceUnits);
     const head = encodeSnapshotHead({ state, leases, directory });
-    for (const bytes of formats[format](head, () => frozen.rows(), { kernels, meter })) {
+    for (const bytes of merged(formats[format](head, () => frozen.rows(), { kernels, meter }))) {
       for (let at = 0; bytes !== undefined && at < bytes.length; at += CHUNK_BYTES)
         yield bytes.subarray(at, at + CHUNK_BYTES);
       if (bytes !== undefined) continue;
@@ -93,6 +94,24 @@ export function freezeSnapshot(
       frozen.close();
     },
   };
+}
+
+/** Merges small pieces, such as bbolt's pages, up to `CHUNK_BYTES`: consumers spend an iteration on each chunk. */
+function* merged(pieces: ReturnType<Format>): ReturnType<Format> {
+  const held: Uint8Array[] = [];
+  let bytes = 0;
+  for (const piece of pieces) {
+    if (piece !== undefined && bytes > 0 && bytes + piece.length > CHUNK_BYTES) {
+      yield concatBytes(held.splice(0));
+      bytes = 0;
+    }
+    if (piece === undefined || piece.length >= CHUNK_BYTES) yield piece;
+    else {
+      held.push(piece);
+      bytes += piece.length;
+    }
+  }
+  if (bytes > 0) yield concatBytes(held);
 }
 
 async function* joined(
