@@ -506,6 +506,17 @@ test("a new watcher does not get a change that was applied earlier in the same l
   expect(await w.lines()).toEqual(["0@3 3:a=3"]);
 });
 
+test("a progress request for a watcher that was created within a log entry is answered after that entry", async () => {
+  const f = new Fixture(simKernels);
+  using entryApplied = vi.spyOn(f.store, "entryApplied").mockImplementationOnce(() => undefined);
+  await f.put("a", "2");
+  const w = f.watch().create(all).progress();
+  expect(await w.lines()).toEqual(["0@2 created"]);
+  entryApplied.mockRestore();
+  f.store.entryApplied(f.group.applied);
+  expect(await w.lines()).toEqual(["-1@2"]);
+});
+
 describe("a replica that is replaced by a snapshot", () => {
   test("its watchers get what they missed from the snapshot, or are cancelled if that was compacted", async () => {
     const source = new Fixture(simKernels);

@@ -128,6 +128,8 @@ export class WatchHub {
   readonly #options: WatchHubOptions;
   readonly #store: Store;
   readonly #streams = new Set<Stream>();
+  /** Streams whose progress response waits for the end of the current log entry. */
+  readonly #awaitingPublish = new Set<Stream>();
   readonly #synced = new WatcherIndex<Watcher>();
   readonly #unsynced = new WatcherIndex<Watcher>();
   readonly #large: LargeRevisions<Watcher>;
@@ -161,7 +163,10 @@ export class WatchHub {
       ended: () => this.scheduleCatchUp(),
     });
     this.#stopListening = options.store.listen({
-      published: (from, to) => this.#publish(from, to),
+      published: (from, to) => {
+        this.#publish(from, to);
+        this.#respondAwaiting();
+      },
       replaced: () => this.#replaced(),
       damaged: (error) => this.#end(this.#streams, error),
     });
@@ -259,10 +264,25 @@ export class WatchHub {
     stream.respondProgress();
   }
 
-  /** watch/safe-progress. True if all watchers of the stream have received everything up to the published revision. */
+  /**
+   * True if all watchers of the stream have received everything up to the published revision (watch/safe-progress),
+   * and none starts right after a revision that is applied but not yet published. Otherwise `respondProgress` follows.
+   */
   isSynced(stream: Stream): boolean {
-    for (const watcher of stream.watchers.values()) if (this.#unsynced.has(watcher)) return false;
+    for (const watcher of stream.watchers.values()) {
+      if (this.#unsynced.has(watcher)) return false;
+      if (this.#hasStarted(watcher) || watcher.next > this.#store.revision + 1) continue;
+      this.#awaitingPublish.add(stream);
+      return false;
+    }
     return true;
+  }
+
+  #respondAwaiting(): void {
+    if (this.#awaitingPublish.size === 0) return;
+    const streams = [...this.#awaitingPublish];
+    this.#awaitingPublish.clear();
+    for (const stream of streams) stream.respondProgress();
   }
 
   /** Sends one response for the whole stream, or, if some watchers have not started, one for each that has. */
@@ -285,6 +305,7 @@ export class WatchHub {
   removeStream(stream: Stream): void {
     for (const watcher of stream.watchers.values()) this.#remove(watcher);
     this.#streams.delete(stream);
+    this.#awaitingPublish.delete(stream);
   }
 
   #remove(watcher: Watcher): void {
@@ -450,6 +471,7 @@ export class WatchHub {
     for (const watcher of [...this.#synced]) {
       if (Math.max(watcher.next, before + 1) <= this.#published) this.#unsync(watcher, before + 1);
     }
+    this.#respondAwaiting();
     this.scheduleCatchUp();
   }
 
