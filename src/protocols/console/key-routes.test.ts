@@ -3,7 +3,12 @@ import { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { NODE } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
+import { logIndex, sessionId, term } from "../../base/ids.ts";
+import { runToEnd, SliceMeter } from "../../base/slices.ts";
+import { DeleteRangeRequest, PutRequest } from "../../coordination/messages.ts";
+import { CommandTag, command } from "../../coordination/store/command.ts";
 import { Store } from "../../coordination/store/store.ts";
 import { fakePorts } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
@@ -33,3 +38,18 @@ test.each(["console/keys", "console/leases"])(
     expect(await list()).toMatchObject({ total: 0 });
   },
 );
+
+test("kv-store/sliced-command: a page never shows half of a deletion", async () => {
+  const ports = fakePorts({ clock: new ManualClock() });
+  const store = new Store({ ...ports, engine: await memoryEngineOpener(ports).open("store") });
+  const point = { index: logIndex(1), term: term(1), session: sessionId(1), sequence: 1 };
+  for (const key of ["a", "b", "c"]) store.apply(command(CommandTag.put, PutRequest, { key: utf8(key) }), point);
+  const deletion = command(CommandTag.deleteRange, DeleteRangeRequest, { key: utf8("a"), rangeEnd: utf8("z") });
+  const steps = store.applyInSlices(deletion, point, new SliceMeter(1));
+  expect(steps?.next().done).toBe(false);
+  const route = keyRoutes(store, memoryAccess().access).find(({ path }) => path === "console/keys");
+  const [request, { signal }] = [new IncomingMessage(new Socket()), new AbortController()];
+  const page = route?.handle({ names: [], input: {}, signal, principal: NODE, request });
+  if (steps !== undefined) runToEnd(steps);
+  expect(await page).toMatchObject({ rows: [], revision: 5 });
+});

@@ -9,10 +9,11 @@ import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { ALL_ETCD_KEYS } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { Steps } from "../../base/slices.ts";
 import type { FolderRow } from "../../coordination/store/folder-page.ts";
 import type { Lease } from "../../coordination/store/lease-table.ts";
 import { bytesOfName } from "../../coordination/store/record.ts";
-import type { Store } from "../../coordination/store/store.ts";
+import { REPLACED, type Store } from "../../coordination/store/store.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
 import { fields, integerText, none, parseRequest, text } from "../api/fields.ts";
 import type { ApiRoute } from "../api/route.ts";
@@ -70,10 +71,11 @@ export function keyRoutes(store: Store, access: Authorizer): readonly ApiRoute[]
         const { prefix, from, limit = ROWS_MAX } = parseRequest(pageFields, input, "list the keys");
         const keys = prefix === "" ? ALL_ETCD_KEYS : { type: "etcd" as const, ...prefixRange(bytesOfName(prefix)) };
         access.require(principal, "read", keys, "list the keys");
-        requireComplete(store, "list the keys");
-        const page = store.folder({ prefix, from, limit: Math.min(limit, ROWS_MAX) });
-        const { publishedRevision: revision, keyCount: total } = store;
-        return { rows: page.rows.map(rowOf), next: page.next ?? null, revision, total };
+        return await readWhole(store, "list the keys", () => {
+          const page = store.folder({ prefix, from, limit: Math.min(limit, ROWS_MAX) });
+          const { revision, keyCount: total } = store;
+          return { rows: page.rows.map(rowOf), next: page.next ?? null, revision, total };
+        });
       },
     },
     {
@@ -82,17 +84,24 @@ export function keyRoutes(store: Store, access: Authorizer): readonly ApiRoute[]
       rule: ["read", ALL_ETCD_KEYS],
       handle: async ({ input }): Promise<LeasePage> => {
         parseRequest(none, input, "list the leases");
-        requireComplete(store, "list the leases");
         const { leases } = store;
-        return { leases: leases.first(LEASES_MAX).map(leaseOf), total: leases.size };
+        return await readWhole(store, "list the leases", () => ({
+          leases: leases.first(LEASES_MAX).map(leaseOf),
+          total: leases.size,
+        }));
       },
     },
   ];
 }
 
-/** kv-store/no-read-in-install */
-function requireComplete(store: Store, action: string): void {
-  if (store.isComplete) return;
+/** Runs `read` between two commands (kv-store/sliced-command), on a complete state (kv-store/no-read-in-install). */
+async function readWhole<T>(store: Store, action: string, read: () => T): Promise<T> {
+  const steps = function* (): Steps<T> {
+    while (store.mvcc.isSuspended) yield;
+    return read();
+  };
+  const result = await store.lane.do(action, store.inSlices(steps));
+  if (result !== REPLACED) return result;
   const why = "this node is installing a snapshot; try again later, or on another node";
   throw new AlthingError("UNREACHABLE", `Cannot ${action}: ${why}`);
 }
