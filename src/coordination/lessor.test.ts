@@ -3,9 +3,12 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { Heap } from "../base/heap.ts";
+import { logIndex, sessionId } from "../base/ids.ts";
+import { SliceMeter } from "../base/slices.ts";
 import { simKernels } from "../sim/sim-kernels.ts";
 import { settle } from "../sim/testing/manual-clock.ts";
 import { LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest } from "./messages.ts";
+import { CommandTag, command } from "./store/command.ts";
 import { Fixture, type FixtureOptions } from "./testing/fixture.ts";
 
 class LeaseFixture extends Fixture {
@@ -201,6 +204,58 @@ describe("expiry", () => {
     f.group.failWith = undefined;
     await f.clock.advance(600);
     expect(await renewal).toBe(0);
+  });
+});
+
+describe("while committed commands wait to be applied (lessor/renewal-before-apply)", () => {
+  test("renewals are acknowledged, and only a lease without renewals expires", async () => {
+    const f = new LeaseFixture();
+    for (const id of [1n, 2n]) await f.grant(id, 5);
+    f.group.applyHeld = true;
+    const put = f.put("a");
+    const answers: number[] = [];
+    for (let i = 0; i < 4; i++) {
+      for (const id of [1n, 77n]) void f.renew(id).then((ttl) => answers.push(ttl));
+      await f.clock.advance(3_000);
+    }
+    expect(answers).toEqual([5, 0, 5, 0, 5, 0, 5, 0]);
+    f.group.releaseApply();
+    await put;
+    expect([await f.left(1n), await f.left(2n)]).toEqual([2, -1]);
+  });
+
+  test("a renewal waits for a revocation or a grant of its own lease", async () => {
+    const f = new LeaseFixture();
+    for (const id of [1n, 2n]) await f.grant(id, 5);
+    f.group.applyHeld = true;
+    const answers = new Map<bigint, number>();
+    const renew = (id: bigint): void => void f.renew(id).then((ttl) => answers.set(id, ttl));
+    const changes: Promise<unknown>[] = [f.grant(3n, 7)];
+    renew(3n);
+    await settle();
+    changes.push(f.coordination.leases.revoke(LeaseRevokeRequest.make({ id: 1n })));
+    for (const id of [1n, 2n]) renew(id);
+    await settle();
+    expect([...answers]).toEqual([[2n, 5]]);
+    f.group.releaseApply();
+    await Promise.all(changes);
+    await settle();
+    expect([answers.get(1n), answers.get(3n)]).toEqual([0, 7]);
+  });
+
+  test("a lease whose keys are being deleted is reported as ended", async () => {
+    const f = new LeaseFixture();
+    await f.grant(1n, 5);
+    for (const key of ["a", "b"]) await f.put(key, "", { lease: 1n });
+    f.group.applyHeld = true;
+    const bytes = command(CommandTag.leaseRevoke, LeaseRevokeRequest, { id: 1n });
+    f.group.submit(bytes, () => undefined);
+    const point = { index: logIndex(f.group.applied + 1), term: f.group.term, session: sessionId(1), sequence: 4 };
+    expect(f.store.applyInSlices(bytes, point, new SliceMeter(1))?.next().done).toBe(false);
+    let ttl: number | undefined;
+    void f.renew(1n).then((answer) => (ttl = answer));
+    await settle();
+    expect(ttl).toBe(0);
   });
 });
 

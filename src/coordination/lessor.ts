@@ -11,6 +11,9 @@
  *     its id again before the command is applied, and the command is then a no-op.
  * lessor/confirmed-renewal. A renewal is acknowledged only after confirming that this node was still the leader after
  *     the request arrived. The new TTL starts at the arrival.
+ * lessor/renewal-before-apply. A renewal does not wait until committed commands are applied, because a large deletion
+ *     can take longer than a TTL. It does wait if one of them may revoke or grant its lease: a faster replica may
+ *     already have acknowledged that command. A lease counts as revoked once the deletion of its keys has begun.
  *
  * Why lessor/confirmed-renewal, with a TTL of 10 s and an election timeout of 1 s:
  *
@@ -25,6 +28,7 @@
  *     0:25    the client renews; the lease now expires at 1:25. A second checkpoint says "the full TTL".
  *     0:30    a new leader will expire the lease at 1:30. With the first checkpoint alone: at 1:10, too early.
  */
+import { BytesError } from "../base/bytes.ts";
 import { Heap } from "../base/heap.ts";
 import type { GroupHandle } from "../group/handle.ts";
 import type { Outcome } from "../group/outcome.ts";
@@ -32,13 +36,21 @@ import type { Clock, Timer } from "../ports/clock.ts";
 import type { Observer } from "../ports/observer.ts";
 import { EtcdError } from "./etcd-error.ts";
 import { etcdErrorOf } from "./replicated-store.ts";
-import { CommandTag, command, type LeaseCheckpoint, LeaseCheckpoints, LeaseExpire } from "./store/command.ts";
+import {
+  CommandTag,
+  command,
+  type LeaseCheckpoint,
+  LeaseCheckpoints,
+  LeaseExpire,
+  LeaseGrant,
+  LeaseRevoke,
+} from "./store/command.ts";
 import type { Lease, LeaseListener, LeaseTable } from "./store/lease-table.ts";
 import type { StoreResult } from "./store/store-result.ts";
 
 type Handle = Pick<
   GroupHandle<StoreResult, never, unknown>,
-  "submit" | "whenReadable" | "isReadyLeader" | "term" | "onChange"
+  "submit" | "whenReadable" | "whenConfirmed" | "queuedCommands" | "applied" | "isReadyLeader" | "term" | "onChange"
 >;
 
 export interface LessorOptions {
@@ -78,7 +90,12 @@ interface Leading {
   queue: Heap<QueuedDeadline>;
   timer: Timer | undefined;
   checkpointTimer: Timer | undefined;
+  /** Queued grants and revocations with their log indexes, ascending. Complete up to the index `scanned`. */
+  readonly changes: Map<LeaseChange, number>;
+  scanned: number;
 }
+
+type LeaseChange = `${"grant" | "revoke"} ${bigint}`;
 
 type State = { readonly type: "idle" } | Leading;
 
@@ -123,10 +140,13 @@ export class Lessor implements LeaseListener {
     const state = this.#state;
     if (state.type !== "leading") throw new EtcdError("NO_LEADER");
     const fromMs = this.#options.clock.monotonicMs();
-    // The confirmation may wait for a long command, and the lease must not expire meanwhile.
-    this.#extend(state, id, owner, fromMs);
-    await this.#proveLeadership(state);
-    const extended = this.#extend(state, id, owner, fromMs); // lessor/confirmed-renewal
+    this.#extend(state, id, owner, fromMs); // the lease must not expire during the confirmation
+    await this.#proveLeadership(state, "queued"); // lessor/confirmed-renewal
+    let extended = this.#extend(state, id, owner, fromMs);
+    if (this.#isQueued(state, extended === undefined ? `grant ${id}` : `revoke ${id}`)) {
+      await this.#proveLeadership(state, "applied"); // lessor/renewal-before-apply
+      extended = this.#extend(state, id, owner, fromMs);
+    }
     if (extended === undefined) return undefined;
     const { lease, deadline } = extended;
     const { waiters } = deadline;
@@ -138,6 +158,24 @@ export class Lessor implements LeaseListener {
     // The next leader must not use a checkpoint from before this renewal.
     if (deadline.checkpoints > deadline.withdrawn) await this.#withdrawCheckpoints(state, deadline);
     return lease.ttl;
+  }
+
+  /** Whether this change is committed but not applied. Each command is decoded only once. */
+  #isQueued(state: Leading, change: LeaseChange): boolean {
+    const { handle } = this.#options;
+    const { changes } = state;
+    for (const [known, index] of changes) {
+      if (index > handle.applied) break;
+      changes.delete(known);
+    }
+    for (const { index, bytes } of handle.queuedCommands(state.scanned)) {
+      state.scanned = index;
+      const found = leaseChangeOf(bytes);
+      if (found === undefined) continue;
+      changes.delete(found); // keeps the order
+      changes.set(found, index);
+    }
+    return changes.has(change);
   }
 
   /** Restarts the TTL at `fromMs`, unless the lease is already expiring. Returns undefined if it does not exist. */
@@ -153,7 +191,7 @@ export class Lessor implements LeaseListener {
   async timeToLive(id: bigint): Promise<number | undefined> {
     const state = this.#state;
     if (state.type !== "leading") throw new EtcdError("NO_LEADER");
-    await this.#proveLeadership(state);
+    await this.#proveLeadership(state, "applied");
     const deadline = state.deadlines.get(id);
     if (deadline === undefined || this.#options.table.get(id) === undefined) return undefined;
     return Math.max(0, Math.floor((deadline.atMs - this.#options.clock.monotonicMs()) / 1_000));
@@ -168,12 +206,13 @@ export class Lessor implements LeaseListener {
     deadline.withdrawn = Math.max(deadline.withdrawn, checkpoints);
   }
 
-  /** Resolves if this node still leads in the same term after applying all that was acknowledged so far. */
-  async #proveLeadership(state: State): Promise<void> {
+  /** Resolves if this node still leads in the same term once all that was acknowledged so far is queued or applied. */
+  async #proveLeadership(state: State, until: "queued" | "applied"): Promise<void> {
+    const { handle } = this.#options;
     await new Promise<void>((resolve, reject) => {
-      this.#options.handle.whenReadable("linearizable", (error) =>
-        error === undefined ? resolve() : reject(etcdErrorOf(error)),
-      );
+      const ready = (error: unknown): void => (error === undefined ? resolve() : reject(etcdErrorOf(error)));
+      if (until === "queued") handle.whenConfirmed(ready);
+      else handle.whenReadable("linearizable", ready);
     });
     if (this.#state !== state) throw new EtcdError("NO_LEADER");
   }
@@ -241,6 +280,8 @@ export class Lessor implements LeaseListener {
       queue: new Heap(isEarlier),
       timer: undefined,
       checkpointTimer: undefined,
+      changes: new Map(),
+      scanned: 0,
     };
     this.#state = state;
     const nowMs = clock.monotonicMs();
@@ -355,4 +396,15 @@ export class Lessor implements LeaseListener {
     const bytes = command(CommandTag.leaseCheckpoint, LeaseCheckpoints, { term: state.term, checkpoints });
     return new Promise((resolve) => this.#options.handle.submit(bytes, resolve, { urgent }));
   }
+}
+
+/** Ignores expiries: those of this term have set `Deadline.waiters`, and all others are no-ops. */
+function leaseChangeOf(bytes: Uint8Array): LeaseChange | undefined {
+  try {
+    if (bytes[0] === CommandTag.leaseGrant) return `grant ${LeaseGrant.decode(bytes.subarray(1)).id}`;
+    if (bytes[0] === CommandTag.leaseRevoke) return `revoke ${LeaseRevoke.decode(bytes.subarray(1)).id}`;
+  } catch (error) {
+    if (!(error instanceof BytesError)) throw error; // a malformed command changes nothing
+  }
+  return undefined;
 }

@@ -14,8 +14,10 @@ import { BytesError } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
 import type { LogIndex } from "../base/ids.ts";
 import { SliceMeter, type Steps } from "../base/slices.ts";
-import type { LogRecord } from "../consensus/contract/record.ts";
+import { type LogRecord, RecordKind } from "../consensus/contract/record.ts";
 import { type Clock, named } from "../ports/clock.ts";
+import { decodeParts } from "./batch.ts";
+import type { QueuedCommand } from "./handle.ts";
 import { MachineError } from "./state-machine.ts";
 
 const APPLY_BUDGET_MS = 20;
@@ -81,6 +83,21 @@ export class Applier {
   /** True while committed entries wait to be applied. */
   get isBehind(): boolean {
     return this.#waiting.length > 0;
+  }
+
+  get lastQueued(): LogIndex | undefined {
+    return this.#waiting.at(-1)?.index;
+  }
+
+  /** See `GroupHandle.queuedCommands`. */
+  *queuedCommands(after: number): Generator<QueuedCommand> {
+    const from = this.#waiting.findLastIndex(({ index }) => index <= after) + 1;
+    for (const { kind, index, body } of this.#waiting.slice(from)) {
+      if (kind !== RecordKind.command) continue;
+      for (const part of decodeParts(body)) {
+        if (part.type === "commands") for (const bytes of part.commands) yield { index, bytes };
+      }
+    }
   }
 
   add(entries: readonly LogRecord[]): void {

@@ -105,6 +105,25 @@ describe("an entry that takes long", () => {
     expect([rig.group.applied, rig.group.query(1), rig.fatal]).toEqual([2, [10, 20], []]);
   });
 
+  test("does not delay a confirmation, which needs the granted index only to be queued", async () => {
+    const { rig, turn } = await open(3);
+    await rig.commit(command(1, 10), command(2, 20, 21));
+    const ready: string[] = [];
+    const grant = async (index: number): Promise<void> => {
+      rig.group.whenConfirmed((error) => ready.push(error?.code ?? `confirmed ${index}`));
+      rig.group.whenReadable("linearizable", (error) => ready.push(error?.code ?? `read ${index}`));
+      await rig.clock.advance(5);
+      const request = rig.sent.findLast((frame) => frame.type === "read");
+      await rig.receive({ type: "read-grant", context: request?.context ?? 0, index: logIndex(index) });
+    };
+    const queued = (after: number): number[] => Array.from(rig.group.queuedCommands(after), ({ index }) => index);
+    await grant(2);
+    await grant(3);
+    expect([ready, queued(0), queued(1)]).toEqual([["confirmed 2"], [1, 2, 2], [2, 2]]);
+    for (let i = 0; i < 12; i++) await turn();
+    expect([ready, queued(0)]).toEqual([["confirmed 2", "read 2"], []]);
+  });
+
   test("and many more behind it keep neither a checkpoint that is due nor a snapshot waiting", async () => {
     const { rig, turn } = await open(3);
     await rig.commit(...Array.from({ length: 20 }, (_, i) => command(i + 1, i)));

@@ -19,7 +19,15 @@ import { CoreDriver } from "./driver.ts";
 import { EntryBuilder } from "./entry-builder.ts";
 import { removedError } from "./group-errors.ts";
 import { type GroupOptions, type GroupSettings, settingsOf } from "./group-options.ts";
-import type { Caller, CallOptions, ChangeOptions, GroupHandle, GroupStatus, TermConfirmation } from "./handle.ts";
+import type {
+  Caller,
+  CallOptions,
+  ChangeOptions,
+  GroupHandle,
+  GroupStatus,
+  QueuedCommand,
+  TermConfirmation,
+} from "./handle.ts";
 import { Housekeeping } from "./housekeeping.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
 import { noteRepaired } from "./lost-entries.ts";
@@ -312,6 +320,16 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     const unavailable = level === "stale" ? undefined : this.#unavailable("read");
     if (unavailable === undefined) this.#reads.whenReadable(level, ready, options);
     else this.#driver.ports.clock.afterIteration(() => ready(unavailable));
+  }
+
+  whenConfirmed(ready: (error: AlthingError | undefined) => void): void {
+    const unavailable = this.#unavailable("read");
+    if (unavailable === undefined) this.#reads.whenConfirmed(ready);
+    else this.#driver.ports.clock.afterIteration(() => ready(unavailable));
+  }
+
+  queuedCommands(after: number): Iterable<QueuedCommand> {
+    return this.#applier.queuedCommands(after);
   }
 
   mayReadNow(): boolean {

@@ -23,6 +23,11 @@ export interface TermConfirmation {
   readonly term: number;
 }
 
+export interface QueuedCommand {
+  readonly index: LogIndex;
+  readonly bytes: Uint8Array;
+}
+
 export interface CallOptions {
   readonly signal?: AbortSignal;
   /** Default: the group's `callTimeoutMs`. */
@@ -120,6 +125,16 @@ export interface GroupHandle<Result, Query, QueryResult> extends ReplicatedGroup
    * A local read then includes every write that was acknowledged before the message was sent. If absent, false.
    */
   isConfirmedBy?(confirmation: TermConfirmation): boolean;
+  /**
+   * Like a linearizable `whenReadable`, but need not wait for applying: every write that was acknowledged before the
+   * call is then in the local state or in `queuedCommands`.
+   */
+  whenConfirmed(ready: (error: AlthingError | undefined) => void): void;
+  /**
+   * The commands of the committed entries after the index `after` that are not completely applied, in log order. Some
+   * may already be executed, and retransmitted ones will not be.
+   */
+  queuedCommands(after: number): Iterable<QueuedCommand>;
   /** True once this node leads *and* has applied an entry of its own term, and so every committed write. */
   readonly isReadyLeader: boolean;
 }

@@ -69,6 +69,7 @@ function* transact(data: StoreData, request: TxnRequest, meter: SliceMeter, owne
 
 function* revokeLease({ mvcc, leases }: StoreData, lease: Lease | undefined, meter: SliceMeter): Steps<StoreResult> {
   if (lease === undefined) return { type: "error", error: "LEASE_NOT_FOUND" };
+  leases.listener?.revoked(lease.id); // lessor/renewal-before-apply
   mvcc.begin();
   yield* mvcc.deleteLeased(lease.keys, meter);
   const revision = mvcc.commit();

@@ -21,6 +21,7 @@ export interface Lease {
 /** Notified of applied lease changes. This node's lessor implements it. */
 export interface LeaseListener {
   granted(lease: Lease): void;
+  /** Called before the lease's keys are deleted, and again when it is removed. */
   revoked(id: bigint): void;
   /** The whole table was replaced. */
   reset(): void;

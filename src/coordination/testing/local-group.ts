@@ -7,7 +7,7 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type LogIndex, logIndex, type NodeId, nodeId, sessionId, type Term, term } from "../../base/ids.ts";
 import { EMPTY_CONFIGURATION, type Member } from "../../consensus/contract/configuration.ts";
-import type { CallOptions, GroupHandle, GroupStatus } from "../../group/handle.ts";
+import type { CallOptions, GroupHandle, GroupStatus, QueuedCommand } from "../../group/handle.ts";
 import type { Outcome, ReadLevel } from "../../group/outcome.ts";
 import type { StateMachine } from "../../group/state-machine.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -43,6 +43,8 @@ export class LocalGroup<Result, Query, Response> implements GroupHandle<Result, 
   diskFull = false;
   /** Delays the confirmations of reads until `releaseReads`. */
   readsHeld = false;
+  /** Proposals count as committed, but are not applied until `releaseApply`. */
+  applyHeld = false;
   proposalCount = 0;
 
   constructor(options: { readonly machine: StateMachine<Result, Query, Response>; readonly clock: Clock }) {
@@ -150,6 +152,19 @@ export class LocalGroup<Result, Query, Response> implements GroupHandle<Result, 
     }
     this.#reads.push(ready);
     this.#scheduleFlush();
+  }
+
+  whenConfirmed(ready: (error: AlthingError | undefined) => void): void {
+    if (this.applyHeld && this.#leading && !this.readsHeld) this.#clock.afterIteration(() => ready(undefined));
+    else this.whenReadable("linearizable", ready);
+  }
+
+  queuedCommands(after: number): readonly QueuedCommand[] {
+    const queued = this.#proposals.map(({ command }, i) => ({
+      index: logIndex(this.#applied + i + 1),
+      bytes: command,
+    }));
+    return this.applyHeld ? queued.filter(({ index }) => index > after) : [];
   }
 
   mayReadNow(): boolean {
@@ -263,7 +278,7 @@ export class LocalGroup<Result, Query, Response> implements GroupHandle<Result, 
 
   /** Commits all waiting proposals as one log entry, and then confirms the reads. */
   #flush(): void {
-    if (!this.#isComplete) return; // `install` schedules it again
+    if (!this.#isComplete || this.applyHeld) return; // `install` or `releaseApply` schedules it again
     const proposals = this.#proposals.splice(0);
     const outcomes: (() => void)[] = [];
     if (proposals.length > 0) {
@@ -278,6 +293,12 @@ export class LocalGroup<Result, Query, Response> implements GroupHandle<Result, 
     for (const outcome of outcomes) outcome();
     if (this.readsHeld) return;
     for (const ready of this.#reads.splice(0)) ready(undefined);
+  }
+
+  releaseApply(): void {
+    this.applyHeld = false;
+    this.#applied += Math.max(0, this.#proposals.length - 1); // `queuedCommands` gave each proposal its own index
+    this.#scheduleFlush();
   }
 
   /** Confirms the reads that `readsHeld` has delayed. */

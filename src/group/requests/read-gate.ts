@@ -14,6 +14,8 @@ export interface Reader {
   readonly ready: (error: AlthingError | undefined) => void;
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
+  /** It is enough that the granted index is queued for applying. */
+  readonly readsQueue?: boolean;
 }
 
 interface Round {
@@ -58,8 +60,11 @@ export class ReadGate {
     return context;
   }
 
-  /** Handles the leader's response. Without an index it is a rejection, and the reads wait for another round. */
-  granted(context: number, index: LogIndex | undefined, applied: LogIndex): void {
+  /**
+   * Handles the leader's response. Without an index it is a rejection, and the reads wait for another round. `queued`:
+   * the last entry that is applied or queued for applying.
+   */
+  granted(context: number, index: LogIndex | undefined, applied: LogIndex, queued: LogIndex = applied): void {
     const round = this.#rounds.get(context);
     if (round === undefined) return;
     this.#rounds.delete(context);
@@ -68,7 +73,9 @@ export class ReadGate {
     } else if (index <= applied) {
       release(round.readers);
     } else {
-      this.#granted.push({ index, readers: round.readers });
+      const isDue = (reader: Reader): boolean => reader.readsQueue === true && index <= queued;
+      this.#granted.push({ index, readers: round.readers.filter((reader) => !isDue(reader)) });
+      release(round.readers.filter(isDue));
     }
   }
 

@@ -23,6 +23,8 @@ import { hasExpired, type Reader, ReadGate } from "./read-gate.ts";
 
 export interface ReadsPort {
   readonly applied: LogIndex;
+  /** The last entry that is queued for applying, if any. */
+  readonly lastQueued?: LogIndex | undefined;
   readonly isComplete: boolean;
 }
 
@@ -82,6 +84,14 @@ export class Reads {
     } else {
       this.#confirm(reader);
     }
+  }
+
+  /** See `GroupHandle.whenConfirmed`. */
+  whenConfirmed(ready: (error: AlthingError | undefined) => void): void {
+    const { ports, settings, closed } = this.#driver;
+    const deadlineMs = ports.clock.monotonicMs() + settings.timings.callTimeoutMs;
+    if (closed) ports.clock.afterIteration(() => ready(closedError()));
+    else this.#confirm({ ready, deadlineMs, signal: undefined, readsQueue: true });
   }
 
   #whenInstalled(reader: Reader): void {
@@ -146,7 +156,9 @@ export class Reads {
 
   /** Handles the leader's response. */
   granted(context: number, index: LogIndex | undefined): void {
-    this.#gate.granted(context, index, this.#state.isComplete ? this.#state.applied : logIndex(0));
+    const { isComplete, applied, lastQueued } = this.#state;
+    if (isComplete) this.#gate.granted(context, index, applied, lastQueued);
+    else this.#gate.granted(context, index, logIndex(0));
     if (this.#gate.mayBegin && index !== undefined) this.#driver.scheduleBatch();
   }
 
