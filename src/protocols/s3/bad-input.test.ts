@@ -124,6 +124,7 @@ test.each([
   ["/photos?max-keys=a", "InvalidArgument"],
   ["/photos?list-type=2&encoding-type=x", "InvalidArgument"],
   ["/photos/a?versionId=", "InvalidArgument"],
+  ["/photos/a?versionId=a%0D%0Ab", "InvalidArgument"],
   ["/photos/a?partNumber=10001", "InvalidArgument"],
 ])("GET %s is %s", async (path, code) => {
   await put("a", {}, "x");

@@ -118,6 +118,8 @@ export function versionOf(query: ReadonlyMap<string, string>): { readonly versio
   const text = query.get("versionId");
   if (text === undefined) return {};
   if (text === "") throw new S3Error("InvalidArgument", "Version id cannot be the empty string");
+  // It is returned in a header.
+  if (!/^[ -~]+$/.test(text)) throw new S3Error("InvalidArgument", "Invalid version id specified");
   return { versionId: text === "null" ? null : text };
 }
 
