@@ -175,6 +175,13 @@ describe("pivot()", () => {
       done: ["hold", "charge", "ship", "ship", "ship", "ship"],
     });
   });
+  it("gives its result to the branches of the context that it returns", async () => {
+    const program: Program = async (ctx) => {
+      const forward = await ctx.pivot("charge", () => "receipt");
+      return await forward.all({ a: (c) => c.map([1], (inner) => Promise.resolve([c.output, inner.output])) });
+    };
+    expect((await told(program)).end).toEqual({ a: [["receipt", "receipt"]] });
+  });
   it("compensates when it says no itself", async () => {
     const program: Program = async (ctx, did) => {
       await ctx.step("hold", () => did("hold"), { compensate: () => did("release") });

@@ -539,7 +539,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       };
       const start = ([name, work]: BranchWork): void => {
         open++;
-        void endOf(name, () => work(new BranchScope(this.#host, `${path}/${name}/`))).then(end);
+        void endOf(name, () => work(new BranchScope(this.#host, `${path}/${name}/`, this.output))).then(end);
       };
       const begin = (): void => {
         while (open < concurrency && next < branches.length) start(branches[next++] ?? ["", () => Promise.resolve()]);
