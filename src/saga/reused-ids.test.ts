@@ -77,6 +77,26 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     await rig.until(run.result());
     expect(payments).toBe(2);
   });
+
+  it("saga-child/expired: so is a parent that stays in memory, and misses the end between two attempts", async () => {
+    const rig = new SagaRig(kind);
+    let [payments, isFixed] = [0, false];
+    const inner = saga("inner", async (ctx) => {
+      await ctx.step("pay", () => ++payments);
+      if (!isFixed) throw new TypeError("a bug");
+    });
+    const outer = saga("outer", (ctx) => ctx.child("inner", inner, undefined));
+    const engine = await rig.engine([outer, inner], { retentionMs: 1_000, evictAfterMs: Number.POSITIVE_INFINITY });
+    const run = await rig.until(engine.start(outer, undefined, { id }));
+    await rig.when(async () => (await run.status()).status === "stuck");
+    isFixed = true;
+    await rig.until(engine.run(`${id}/inner`).resume());
+    await rig.clock.advance(3_000);
+    await deleteEndedRuns(rig);
+    const message = expect.stringContaining("every missing child");
+    expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message });
+    expect(payments).toBe(1);
+  });
 });
 
 it("the barrier of a participant separates two runs that have the same id", async () => {

@@ -96,7 +96,8 @@ export class Children {
   async #checkExists(id: string): Promise<void> {
     const [view] = await this.#ports.journal.views([id], true);
     if (view !== undefined) return;
-    const next = "resume this run to execute the child again, including its transactions, or cancel it";
+    const resume = "resume this run to execute every missing child again, including their transactions";
+    const next = `${resume}, or cancel it; after the pivot, cancelling also resumes it`;
     throw new UsageError(`Cannot find the child run ${id} after retentionMs: ${EXPIRED_CHILD}; ${next}`);
   }
 

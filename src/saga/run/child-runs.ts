@@ -29,7 +29,7 @@ export interface ChildRuns {
 export const EXPIRED_CHILD = "it may have ended and been deleted";
 
 /** For each child step, the time of its start, or of the last parking by saga-child/expired if that is later. */
-export function childTimesOf(entries: readonly (Entry & { readonly atMs?: number })[]): ReadonlyMap<string, number> {
+export function childTimesOf(entries: readonly (Entry & { readonly atMs?: number })[]): Map<string, number> {
   const toldMs = entries.findLast((entry) => entry.type === "parked" && entry.reason.includes(EXPIRED_CHILD))?.atMs;
   const times = new Map<string, number>();
   for (const entry of entries) {

@@ -136,7 +136,7 @@ export class LiveRun implements ProgramHost {
   readonly #patches = new Map<string, boolean>();
   /** What the saga function has received. A schema may have changed it (saga-input/checked-first). */
   #input: JsonValue;
-  #childTimes: ReadonlyMap<string, number> | undefined;
+  #childTimes: Map<string, number> | undefined;
   /** The steps that have had a URL to poll, for their action or their compensation. */
   #polling: Set<string> | undefined;
   #stallTimer: Timer | undefined;
@@ -442,7 +442,9 @@ export class LiveRun implements ProgramHost {
     this.#hasLocks = true; // its locks are ours
     const id = { id: `${this.run}/${path}`, parent: this.run, instance: this.instance, depth: this.#start.depth };
     this.#childTimes ??= childTimesOf(this.#beginning.entries);
-    return await this.#host.children.child(id, saga, input, signal, this.#childTimes.get(path));
+    const sinceMs = this.#childTimes.get(path);
+    if (sinceMs === undefined) this.#childTimes.set(path, this.#host.clock.wallMs()); // for its later attempts
+    return await this.#host.children.child(id, saga, input, signal, sinceMs);
   }
 
   async #program(): Promise<void> {
@@ -549,6 +551,7 @@ export class LiveRun implements ProgramHost {
   #settle({ type, path, outcome }: Extract<RunEffect, { readonly type: "settle" | "reject" }>): void {
     const call = this.#calls.get(path);
     if (call === undefined) return;
+    this.#childTimes?.delete(path);
     if (call.work?.compensate === undefined) this.#calls.delete(path);
     if (call.isImmediate === true) call.settle(outcome);
     else if (type === "reject") this.#settlements.addRejection(outcome, call.settle);
