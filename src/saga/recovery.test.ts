@@ -226,6 +226,45 @@ describe("saga/pivot: a pivot", () => {
     });
     expect(isPaid).toBe(false);
   });
+
+  it.each(["before", "after"])("does not retry an aborted child that has begun %s it", async (when) => {
+    const hotel = saga("hotel", (ctx) => ctx.sleep(100).then(() => Promise.reject(new SagaAbort("full"))));
+    const trip = saga("trip", async (ctx) => {
+      const pivot = ctx.pivot("pay", () => 1);
+      if (when === "after") await pivot;
+      const reason = await ctx.child("hotel", hotel, undefined).catch((error: SagaAbort) => error.message);
+      await ctx.signal("end");
+      return reason;
+    });
+    const { rig, run, restart } = await begin([trip, hotel]);
+    await restart(() => run.signal("end"));
+    expect(await rig.until(run.result())).toBe("hotel: full");
+  });
+
+  it.each([
+    ["a deadlock", {}, "deadlock with another run"],
+    ["a timeout", { timeoutMs: 0 }, "for too long"],
+  ])("does not retry a lock request after %s, and parks a run that does not catch it", async (_, options, reason) => {
+    const undone: string[] = [];
+    const both = saga("both", async (ctx) => {
+      await ctx.lock(ctx.run);
+      await ctx.step("hold", () => 1, { compensate: () => void undone.push("hold") });
+      await ctx.pivot("pay", () => 1);
+      await ctx.sleep(2_000);
+      await (ctx.run === "r" ? ctx.lock("a", options) : ctx.sleep(500).then(() => ctx.lock("r")));
+    });
+    const { rig, run } = await begin([both]);
+    await rig.until((await rig.engine([])).start(both, undefined, { id: "a" }));
+    const message = expect.stringMatching(`after its pivot .*${reason}`);
+    expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message });
+    expect(undone).toEqual([]);
+  });
+
+  it("that is stuck does not suggest a cancellation, which would wait for it", async () => {
+    const { rig, run } = await begin([saga("order", (ctx) => ctx.pivot("pay", closed))], undefined, 90_000);
+    const note = expect.stringMatching(/fix the cause$/);
+    expect(await rig.until(run.status())).toMatchObject({ status: "stuck", note });
+  });
 });
 
 describe("saga-run/undo-after-replay: a compensation that another process continues", () => {

@@ -14,7 +14,7 @@ const mutant = (
 export const tmHttpMutants: readonly Mutant[] = [
   mutant(
     ["atomic-step-fails-without-its-key", "saga-atomic/final-failure", stepTest],
-    [step, "if (host.hasPivoted || attempt.signal.aborted ||", "if (attempt.number > 0 ||"],
+    [step, "if (hasPivoted || attempt.signal.aborted ||", "if (attempt.number > 0 ||"],
     "a run ends as aborted, although the transaction of a suspended worker has committed",
   ),
   mutant(

@@ -125,6 +125,21 @@ describe("with a crash at each point", () => {
     }));
 });
 
+it("saga-atomic/final-failure: a failure that is committed while the pivot completes ends the step", async () => {
+  const { rig, tm } = await open("memory");
+  const slow: AtomicManager<Tx> = {
+    run: (work, options) => tm.run(work, options).then((result) => sleep(rig.clock, 2_000).then(() => result)),
+    settle: (key, options) => tm.settle(key, options),
+  };
+  const order = saga("order", async (ctx) => {
+    const booked = ctx.atomic("book", slow, () => Promise.reject(new SagaAbort("full")));
+    await ctx.pivot("pay", () => sleep(rig.clock, 1_000));
+    return await booked.catch((error: SagaAbort) => error.message);
+  });
+  const run = await rig.until((await rig.engine([order])).start(order, undefined));
+  expect(await rig.until(run.result())).toBe("full");
+});
+
 it.each([
   ["a constraint of PostgreSQL", { code: "23505" }, "aborted", 1],
   ["a constraint of MariaDB", { code: "ER_DUP_ENTRY", sqlState: "23000" }, "aborted", 1],

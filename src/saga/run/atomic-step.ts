@@ -63,6 +63,7 @@ export function atomicStep<T, I, X>(
   work: (tx: X) => T | Promise<T>,
   { compensate, timeoutMs, maxAttempts = Number.POSITIVE_INFINITY }: Settings<T, I, X>,
 ): TxStep<T, I> {
+  const { hasPivoted } = host; // at the call: a failure may be committed just before a concurrent pivot completes
   const once = async ({ key, signal }: Attempt, inner: (tx: X) => Recorded | Promise<Recorded>): Promise<Recorded> => {
     try {
       return (await manager.run(inner, { key: keyOf(key), signal, timeoutMs })).value;
@@ -77,7 +78,7 @@ export function atomicStep<T, I, X>(
     } catch (error) {
       const failure = failureOfAttempt(error);
       const isLast = failure.type === "transient" && failure.afterMs === undefined && attempt.number >= maxAttempts;
-      if (host.hasPivoted || attempt.signal.aborted || !(failure.type === "abort" || isLast)) throw error;
+      if (hasPivoted || attempt.signal.aborted || !(failure.type === "abort" || isLast)) throw error;
       // saga-atomic/final-failure
       return await once(attempt, () => ({ failure })).catch((cause: unknown) => {
         if (cause instanceof UsageError || cause instanceof SagaAbort) throw cause;

@@ -63,7 +63,6 @@ const jobIdOf = (key: string): string => hexOf(sha256(utf8(key))).slice(0, 24);
 /** Checks a call of `ctx.job`. Fails with AlthingError REQUEST_INVALID. */
 export function jobFileOf(name: string, file: unknown, hasPivoted: boolean): string {
   const doing = `run the job ${name}`;
-  // Its retries would all find the same failed job.
   if (hasPivoted) throw invalid(doing, "a job can fail, so it must come before the pivot");
   if (file instanceof URL && file.protocol === "file:") return file.href;
   if (typeof file === "string" && file !== "") return file;

@@ -457,14 +457,17 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       if (options.retry?.maxAttempts !== undefined && this.#host.hasPivoted) {
         throw invalid(doing, "after the pivot a step is retried until it succeeds; remove retry.maxAttempts");
       }
-      const call: Call = { type: "step", owes: compensate !== undefined, role, retry: retryOf(doing, options) };
+      const isWait = role === "child" || role === "job" || role === "lock";
+      const hasFinalFailures = isWait || (role === "atomic" && !this.#host.hasPivoted); // saga-atomic/final-failure
+      const retry = retryOf(doing, options);
+      const call: Call = { type: "step", owes: compensate !== undefined, role, retry, hasFinalFailures };
       // The journal returns the step's own result, so the compensation's types are correct.
       const work: StepWork = {
         action: (attempt) => action(attempt, path),
         compensate:
           compensate === undefined ? undefined : (attempt, undo) => compensate(attempt, undo as Undo<T, I>, path),
         timeoutMs,
-        isWait: role === "child" || role === "job" || role === "lock",
+        isWait,
         countsTimeouts: role !== "atomic",
         confirm,
       };

@@ -33,7 +33,14 @@ export type StepRole = "plain" | "pivot" | "child" | "job" | "lock" | "atomic";
 export type RequestType = Extract<StepRole, "child" | "job" | "lock">;
 
 export type Call =
-  | { readonly type: "step"; readonly owes: boolean; readonly role: StepRole; readonly retry: RetryRule }
+  | {
+      readonly type: "step";
+      readonly owes: boolean;
+      readonly role: StepRole;
+      readonly retry: RetryRule;
+      /** No retry can change its failure, so it can fail even after the pivot (saga/pivot). */
+      readonly hasFinalFailures: boolean;
+    }
   | { readonly type: "sleep"; readonly forMs: number }
   | {
       readonly type: "signal";

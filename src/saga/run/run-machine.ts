@@ -12,7 +12,8 @@
  * saga/reverse-order. Compensations run sequentially, in reverse order of the steps' starts, for exactly those steps
  *     that may have started. Each is recorded before the next one starts.
  * saga/pivot. After the pivot nothing is compensated, and steps are retried until they succeed. While the pivot may be
- *     executing, a failure or cancellation waits for its outcome.
+ *     executing, a failure or cancellation waits for its outcome. A failure that every retry would meet again, such as
+ *     an aborted child or a deadlock, still ends its step. Unless the program catches it, the run is parked.
  * saga/divergence. New operations start only after the replay has requested all recorded ones. If the program does not
  *     request them, it has diverged: the run is parked, and none of the new operations is executed.
  * saga/await-child. A child that is no longer needed is cancelled, and its step ends only when the child has ended,
@@ -31,7 +32,7 @@ import { encodePayload } from "../payload.ts";
 import { announcementOf, isPatch, outcomeWhenClosed } from "./announcement.ts";
 import { divergenceMessage, noCompensationMessage, quote, uncaughtMessage } from "./divergence.ts";
 import { type CallOutcome, cancelled, lastFailure } from "./outcome.ts";
-import { type RetryRule, retryDelayMs, undoRetry } from "./retry-rule.ts";
+import { retryDelayMs, undoRetry } from "./retry-rule.ts";
 import type { Call, Message, RunEffect, RunEvent, RunMachineOptions, RunStatus } from "./run-events.ts";
 import { RunLedger } from "./run-ledger.ts";
 import type { RunOperation, RunRecord } from "./run-record.ts";
@@ -303,17 +304,19 @@ export class RunMachine {
     const isClosed = this.#isClosed(path);
     if (outcome.type === "done") this.#ledger.write({ type: "done", path, data: outcome.data });
     else if (isClosed) this.#abandon(operation);
-    else this.#actionFailed(operation, outcome.failure, call.retry);
+    else this.#actionFailed(operation, outcome.failure, call);
     if (isClosed) this.#undoAfter = this.#ledger.recorded;
     if (outcome.type === "done") this.#ledger.settle(operation, outcome);
   }
 
-  #actionFailed(operation: RunOperation, failure: Failure, retry: RetryRule): void {
+  #actionFailed(operation: RunOperation, failure: Failure, call: Extract<Call, { readonly type: "step" }>): void {
     const { path } = operation;
+    const { retry, hasFinalFailures } = call;
     const { afterMs } = failure;
     const number = operation.failures + (afterMs === undefined ? 1 : 0); // "not yet" does not count as a failure
     const isTooMany = afterMs === undefined && number >= retry.maxAttempts;
-    const isLast = !this.#record.hasPivoted && (failure.type === "abort" || isTooMany); // saga/pivot
+    const canFail = hasFinalFailures || !this.#record.hasPivoted; // saga/pivot
+    const isLast = canFail && (failure.type === "abort" || isTooMany);
     if (failure.type === "bug") this.#park(`the step ${quote(path)}: ${failure.message}`);
     else if (isLast) {
       const last = failure.type === "abort" ? failure : lastFailure(path, number, failure);
