@@ -50,7 +50,7 @@ import type { StoreResult } from "./store/store-result.ts";
 
 type Handle = Pick<
   GroupHandle<StoreResult, never, unknown>,
-  "submit" | "whenReadable" | "whenConfirmed" | "queuedCommands" | "applied" | "isReadyLeader" | "term" | "onChange"
+  "submit" | "whenReadable" | "queuedCommands" | "applied" | "isReadyLeader" | "term" | "onChange"
 >;
 
 export interface LessorOptions {
@@ -211,8 +211,7 @@ export class Lessor implements LeaseListener {
     const { handle } = this.#options;
     await new Promise<void>((resolve, reject) => {
       const ready = (error: unknown): void => (error === undefined ? resolve() : reject(etcdErrorOf(error)));
-      if (until === "queued") handle.whenConfirmed(ready);
-      else handle.whenReadable("linearizable", ready);
+      handle.whenReadable("linearizable", ready, { readsQueue: until === "queued" });
     });
     if (this.#state !== state) throw new EtcdError("NO_LEADER");
   }

@@ -174,10 +174,6 @@ export class AcceptorGroup<Result, Query, QueryResult> implements GroupHandle<Re
     this.#driver.ports.clock.afterIteration(() => ready(this.#stateless("read")));
   }
 
-  whenConfirmed(ready: (error: AlthingError | undefined) => void): void {
-    this.whenReadable("linearizable", ready);
-  }
-
   queuedCommands(): readonly never[] {
     return [];
   }

@@ -110,7 +110,9 @@ describe("an entry that takes long", () => {
     await rig.commit(command(1, 10), command(2, 20, 21));
     const ready: string[] = [];
     const grant = async (index: number): Promise<void> => {
-      rig.group.whenConfirmed((error) => ready.push(error?.code ?? `confirmed ${index}`));
+      rig.group.whenReadable("linearizable", (error) => ready.push(error?.code ?? `confirmed ${index}`), {
+        readsQueue: true,
+      });
       rig.group.whenReadable("linearizable", (error) => ready.push(error?.code ?? `read ${index}`));
       await rig.clock.advance(5);
       const request = rig.sent.findLast((frame) => frame.type === "read");

@@ -26,6 +26,7 @@ import type {
   GroupHandle,
   GroupStatus,
   QueuedCommand,
+  ReadWait,
   TermConfirmation,
 } from "./handle.ts";
 import { Housekeeping } from "./housekeeping.ts";
@@ -316,15 +317,9 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     });
   }
 
-  whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options: CallOptions = {}): void {
+  whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options: ReadWait = {}): void {
     const unavailable = level === "stale" ? undefined : this.#unavailable("read");
     if (unavailable === undefined) this.#reads.whenReadable(level, ready, options);
-    else this.#driver.ports.clock.afterIteration(() => ready(unavailable));
-  }
-
-  whenConfirmed(ready: (error: AlthingError | undefined) => void): void {
-    const unavailable = this.#unavailable("read");
-    if (unavailable === undefined) this.#reads.whenConfirmed(ready);
     else this.#driver.ports.clock.afterIteration(() => ready(unavailable));
   }
 

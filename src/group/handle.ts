@@ -38,6 +38,14 @@ export interface CallOptions {
 
 export const callOptionNames: readonly (keyof CallOptions)[] = ["signal", "timeoutMs", "urgent"];
 
+export interface ReadWait extends CallOptions {
+  /**
+   * A linearizable or lease read need not wait for applying: every write that was acknowledged before the call is then
+   * in the local state or in `queuedCommands`.
+   */
+  readonly readsQueue?: boolean;
+}
+
 export interface ChangeOptions extends CallOptions {
   /** The new quorums (Paxos). If absent, the current ones stay, minus the members that leave. */
   readonly quorums?: QuorumSpec;
@@ -125,11 +133,7 @@ export interface GroupHandle<Result, Query, QueryResult> extends ReplicatedGroup
    * A local read then includes every write that was acknowledged before the message was sent. If absent, false.
    */
   isConfirmedBy?(confirmation: TermConfirmation): boolean;
-  /**
-   * Like a linearizable `whenReadable`, but need not wait for applying: every write that was acknowledged before the
-   * call is then in the local state or in `queuedCommands`.
-   */
-  whenConfirmed(ready: (error: AlthingError | undefined) => void): void;
+  whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options?: ReadWait): void;
   /**
    * The commands of the committed entries after the index `after` that are not completely applied, in log order. Some
    * may already be executed, and retransmitted ones will not be.

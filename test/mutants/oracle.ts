@@ -131,9 +131,9 @@ export const oracleMutants: readonly Mutant[] = [
     edits: [
       {
         file: oracle,
-        find: "handle.whenReadable(proof, (error) => this.#confirmed(state, request, error), { timeoutMs: attemptMs });",
+        find: "handle.whenReadable(proof, (error) => this.#confirmed(state, request, error), options);",
         replace:
-          'handle.whenReadable(proof === "lease" || attemptMs > 0 ? "stale" : proof, (error) => this.#confirmed(state, request, error));',
+          'handle.whenReadable(proof === "lease" || attemptMs > 0 ? "stale" : proof, (error) => this.#confirmed(state, request, error), options);',
       },
     ],
     why: "a leader that was replaced and does not know it still responds",

@@ -7,7 +7,7 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type LogIndex, logIndex, type NodeId, nodeId, sessionId, type Term, term } from "../../base/ids.ts";
 import { EMPTY_CONFIGURATION, type Member } from "../../consensus/contract/configuration.ts";
-import type { CallOptions, GroupHandle, GroupStatus, QueuedCommand } from "../../group/handle.ts";
+import type { CallOptions, GroupHandle, GroupStatus, QueuedCommand, ReadWait } from "../../group/handle.ts";
 import type { Outcome, ReadLevel } from "../../group/outcome.ts";
 import type { StateMachine } from "../../group/state-machine.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -137,7 +137,7 @@ export class LocalGroup<Result, Query, Response> implements GroupHandle<Result, 
     return this.query(query);
   }
 
-  whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options: CallOptions = {}): void {
+  whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options: ReadWait = {}): void {
     if (level === "stale" || level === "session") {
       if (this.#isComplete) this.#clock.afterIteration(() => ready(undefined));
       else this.#stale.push(() => ready(undefined));
@@ -150,13 +150,10 @@ export class LocalGroup<Result, Query, Response> implements GroupHandle<Result, 
         ready(new AlthingError("ABORTED", "Cannot read: the operation was aborted")),
       );
     }
+    if (options.readsQueue === true && this.applyHeld && !this.readsHeld)
+      return this.#clock.afterIteration(() => ready(undefined));
     this.#reads.push(ready);
     this.#scheduleFlush();
-  }
-
-  whenConfirmed(ready: (error: AlthingError | undefined) => void): void {
-    if (this.applyHeld && this.#leading && !this.readsHeld) this.#clock.afterIteration(() => ready(undefined));
-    else this.whenReadable("linearizable", ready);
   }
 
   queuedCommands(after: number): readonly QueuedCommand[] {

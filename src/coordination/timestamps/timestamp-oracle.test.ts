@@ -30,7 +30,7 @@ class Rig {
   bound = 0;
   /** How far the clocks of the other two voters are ahead of the true time. Undefined: it does not respond. */
   peerErrorsMs: readonly (number | undefined)[] = [0, 0];
-  readonly levels: ReadLevel[] = [];
+  readonly proofs: (readonly [ReadLevel, readsQueue: boolean | undefined])[] = [];
   readonly reads: ((error: AlthingError | undefined) => void)[] = [];
   readonly proposals: Proposal[] = [];
   readonly #listeners = new Set<() => void>();
@@ -57,8 +57,8 @@ class Rig {
           return rig.term;
         },
         mayReadNow: () => this.mayReadNow,
-        whenReadable: (level, ready) => {
-          this.levels.push(level);
+        whenReadable: (level, ready, options) => {
+          this.proofs.push([level, options?.readsQueue]);
           this.reads.push(ready);
         },
         submit: (command, done, options) => void this.proposals.push({ command, done, options }),
@@ -334,10 +334,10 @@ describe("TimestampOracle", () => {
     expect(rig.oracle.takeNow(1)).toBeUndefined();
   });
 
-  test("proves its leadership with the configured read level", () => {
+  test("proves its leadership with the configured read level, without waiting for apply", () => {
     const rig = new Rig("lease");
     watch(rig.oracle.take(1));
-    expect(rig.levels).toEqual(["lease"]);
+    expect(rig.proofs).toEqual([["lease", true]]);
   });
 
   test("fails after close(), and removes its listener", async () => {

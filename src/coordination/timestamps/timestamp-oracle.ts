@@ -105,7 +105,9 @@ export class TimestampOracle {
       const { handle, proof, attemptMs } = this.#options;
       if (caller !== undefined && handle.leadsWith?.(caller, caller.term) === true)
         return this.#confirmed(state, request, undefined); // oracle/leadership-proof
-      handle.whenReadable(proof, (error) => this.#confirmed(state, request, error), { timeoutMs: attemptMs });
+      // The window is in memory, so a request need not wait until a large etcd deletion is applied.
+      const options = { timeoutMs: attemptMs, readsQueue: true };
+      handle.whenReadable(proof, (error) => this.#confirmed(state, request, error), options);
     });
   }
 

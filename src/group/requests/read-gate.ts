@@ -15,7 +15,7 @@ export interface Reader {
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
   /** It is enough that the granted index is queued for applying. */
-  readonly readsQueue?: boolean;
+  readonly readsQueue?: boolean | undefined;
 }
 
 interface Round {

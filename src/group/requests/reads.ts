@@ -16,7 +16,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
 import type { CoreDriver } from "../driver.ts";
 import { closedError } from "../group-errors.ts";
-import type { CallOptions } from "../handle.ts";
+import type { ReadWait } from "../handle.ts";
 import type { ReadLevel } from "../outcome.ts";
 import { LeaseGuard } from "./lease-guard.ts";
 import { hasExpired, type Reader, ReadGate } from "./read-gate.ts";
@@ -66,11 +66,11 @@ export class Reads {
     );
   }
 
-  whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options: CallOptions = {}): void {
+  whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options: ReadWait = {}): void {
     const { ports, settings } = this.#driver;
     const { clock } = ports;
     const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? settings.timings.callTimeoutMs);
-    const reader: Reader = { ready, deadlineMs, signal: options.signal };
+    const reader: Reader = { ready, deadlineMs, signal: options.signal, readsQueue: options.readsQueue };
     if (this.#driver.closed) {
       clock.afterIteration(() => ready(closedError()));
     } else if (level === "stale") {
@@ -84,14 +84,6 @@ export class Reads {
     } else {
       this.#confirm(reader);
     }
-  }
-
-  /** See `GroupHandle.whenConfirmed`. */
-  whenConfirmed(ready: (error: AlthingError | undefined) => void): void {
-    const { ports, settings, closed } = this.#driver;
-    const deadlineMs = ports.clock.monotonicMs() + settings.timings.callTimeoutMs;
-    if (closed) ports.clock.afterIteration(() => ready(closedError()));
-    else this.#confirm({ ready, deadlineMs, signal: undefined, readsQueue: true });
   }
 
   #whenInstalled(reader: Reader): void {
