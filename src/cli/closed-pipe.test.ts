@@ -4,7 +4,7 @@ import { exitCodes } from "./exit-codes.ts";
 
 const urlOf = (name: string): string => JSON.stringify(new URL(name, import.meta.url).href);
 
-test.each(["EIO", "EPIPE"])("a server keeps its exit code if its last line fails with %s", (code) => {
+test.each(["EIO", "EPIPE", "ENOSPC"])("a server keeps its exit code if its last line fails with %s", (code) => {
   const script = `
     import { endOnClosedPipe } from ${urlOf("./closed-pipe.ts")};
     import { runCommand } from ${urlOf("./context.ts")};
