@@ -215,6 +215,16 @@ describe("LmdbEngine on a damaged file", () => {
     await expect(open("marked")).rejects.toMatchObject({ code: "DATA_CORRUPT" });
   });
 
+  test("a checking process that aborts at its startup does not make the file count as damaged", async () => {
+    await (await open("aborted")).close();
+    writeFileSync(join(root, "aborted", "opening"), "");
+    const preloaded = join(root, "abort.cjs");
+    writeFileSync(preloaded, `if (process.argv[1]?.includes("lmdb-check")) process.kill(process.pid, "SIGABRT");`);
+    vi.stubEnv("NODE_OPTIONS", `--require ${JSON.stringify(preloaded)}`);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await expect(open("aborted").then((engine) => engine.close())).resolves.toBeUndefined();
+  });
+
   test("the checking process ends even if a preloaded module keeps it alive", async () => {
     await (await open("preloaded")).close();
     const [preloaded, outlived] = [join(root, "agent.cjs"), join(root, "outlived")];
