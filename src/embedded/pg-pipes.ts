@@ -101,7 +101,10 @@ export class PgPipes implements PgTransport {
     this.#pipes.set(connection, pipe);
     (this.#server ??= this.#load()).then(
       (server) => pipe.serverEnd.destroyed || server.take(pipe.serverEnd),
-      () => pipe.serverEnd.destroy(),
+      () => {
+        this.#server = undefined; // the next connection retries
+        pipe.serverEnd.destroy();
+      },
     );
     return pipe;
   }

@@ -26,6 +26,7 @@ import {
 } from "node:fs";
 import { delimiter, dirname, isAbsolute, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { AlthingError, messageOf } from "../base/errors.ts";
 import { hasErrno } from "./system-error.ts";
 
 /** Whether this machine can confine jobs. Plain data, for other processes. */
@@ -59,6 +60,9 @@ const NETWORK_PATHS = [
 ].map((name) => `/etc/${name}`);
 
 const PROBE_MS = 30_000;
+/** From `spawn`, a kill (also as bubblewrap's status 128 + 6 or 9), bubblewrap, and the dynamic loader. */
+const TRANSIENT =
+  /E[MN]FILE|EAGAIN|ENOMEM|SIG(TERM|KILL|ABRT)|status 13[47]|open files|temporarily unavailable|allocate memory|Error 2[34]/;
 const O_CLOEXEC = 0o2000000;
 
 /** The program and the arguments that precede `--` and the confined command. */
@@ -103,7 +107,10 @@ function flagsOf(fd: number): number {
   }
 }
 
-/** Starts Node.js in a sandbox, because kernels, containers and security modules can each forbid one. Never fails. */
+/**
+ * Starts Node.js in a sandbox, because kernels, containers and security modules can each forbid one. Fails with
+ * GROUP_OVERLOADED if the machine lacks the resources to find out: that is no reason to run jobs unconfined.
+ */
 export async function probeConfinement(path: string = process.env["PATH"] ?? ""): Promise<Confinement> {
   if (process.platform !== "linux") return { type: "none", reason: "only Linux can confine jobs" };
   const directories = path.split(delimiter).filter(isAbsolute);
@@ -113,18 +120,24 @@ export async function probeConfinement(path: string = process.env["PATH"] ?? "")
   // Nested user namespaces expose more of the kernel. The flag needs bubblewrap 0.8, and a writable /proc/sys.
   for (const command of [[program, "--disable-userns"], [program]]) {
     failure = await failureOf([...sandboxCommand({ command, hasNetwork: false }), "--", process.execPath, "--version"]);
+    if (failure !== undefined && TRANSIENT.test(failure)) {
+      const next = "retry, or raise the node's limits on open files, processes and memory";
+      const message = `Cannot check whether jobs can be confined: ${failure}; no task has started; ${next}`;
+      throw new AlthingError("GROUP_OVERLOADED", message);
+    }
     if (failure === undefined) return { type: "bubblewrap", command };
   }
   return { type: "none", reason: `bubblewrap fails here (${failure})` };
 }
 
 function failureOf([program = "", ...args]: readonly string[]): Promise<string | undefined> {
-  return new Promise((done) => {
+  return new Promise<string | undefined>((done) => {
     execFile(program, args, { timeout: PROBE_MS, env: {} }, (error, _, stderr) => {
       if (error === null) done(undefined);
-      else done(stderr.trim() === "" ? `exit status ${error.signal ?? error.code}` : stderr.trim().split("\n")[0]);
+      else if (error.killed === true || stderr.trim() === "") done(`exit status ${error.signal ?? error.code}`);
+      else done(stderr.trim().split("\n")[0]);
     });
-  });
+  }).catch(messageOf);
 }
 
 /** Node.js, this package's code, and the directories in which its dependencies are resolved. */

@@ -1,6 +1,7 @@
 /** Lets a node run the tasks of jobs, whether it is a process or embedded. */
 import { rm } from "node:fs/promises";
 import path from "node:path";
+import { lazy } from "../base/lazy.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
 import { localAuthorityDirectories } from "../host/tls/local-authority.ts";
 import { KEY_FILE } from "../host/tls/node-certificates.ts";
@@ -11,14 +12,12 @@ import type { Server, ServerOptions } from "./server.ts";
 /** Tasks leave this multiple of the disk reserve free. Below half of that, the node starts to reject row writes. */
 const JOB_RESERVES = 16;
 
-/** Returns `jobConfinement` for a node with job slots. Its first call starts a process. */
+/** Returns `jobConfinement` for a node with job slots. Each call starts a process, until one has a result. */
 export function confinementProbe(setting: "auto" | "off" = "auto"): () => Promise<Confinement> {
-  let probed: Promise<Confinement> | undefined;
-  const probe = async (): Promise<Confinement> => {
+  return lazy(async (): Promise<Confinement> => {
     if (setting === "off") return { type: "none", reason: "its setting jobConfinement is off" };
     return await (await import("../host/job-sandbox.ts")).probeConfinement();
-  };
-  return () => (probed ??= probe());
+  });
 }
 
 /** A node without job slots runs no user code. An acceptor has no data, and runs no jobs either. */

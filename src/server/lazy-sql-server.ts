@@ -24,6 +24,10 @@ export class LazySqlServer implements SqlServer {
     if (this.#server === undefined) this.#options.beforeLoad?.();
     return (this.#server ??= import("../sql/session/sql-server.ts").then(
       (module) => (this.#loaded = new module.LocalSqlServer(this.#options)),
+      (error: unknown) => {
+        this.#server = undefined; // the import fails while no file descriptor is free
+        throw error;
+      },
     ));
   }
 

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { NodeBackups } from "../backup/node-backups.ts";
 import { assert } from "../base/assert.ts";
 import { AlthingError } from "../base/errors.ts";
+import { lazy } from "../base/lazy.ts";
 import { Scope } from "../base/scope.ts";
 import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
@@ -401,10 +402,8 @@ function dataServices(
   const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
   const self = node.group.nodeId;
   const queryPeers = activityCalls({ self, calls: keyspace.calls, nodes, report: (it) => sql.report(it) });
-  let sagas: Promise<SqlSagas> | undefined;
   const loadSagas = async (): Promise<SqlSagas> =>
     new (await import("../protocols/api/sql-sagas.ts")).NodeSqlSagas(keyspace.database, node.access, ports);
-  let sqlFiles: Promise<SqlFiles> | undefined;
   const loadFiles = async (): Promise<SqlFiles> =>
     new (await import("../protocols/api/sql-files.ts")).NodeSqlFiles(files.objects, node.access);
   const sql: LazySqlServer = scope.own(
@@ -428,8 +427,8 @@ function dataServices(
       observer,
       tasks: node.tasks,
       roles: users.sqlRoles,
-      files: () => (sqlFiles ??= loadFiles()),
-      sagas: () => (sagas ??= loadSagas()),
+      files: lazy(loadFiles),
+      sagas: lazy(loadSagas),
       placement: (range) =>
         keyspace.descriptors
           .filter((tablet) => rangesOverlap(tablet.range, range))

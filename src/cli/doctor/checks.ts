@@ -3,6 +3,7 @@
 import { mkdtemp, open, rm, statfs } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
+import { messageOf } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
 import { defaultLimits, defaultTimings } from "../../config/limits.ts";
 import { probeConfinement } from "../../host/job-sandbox.ts";
@@ -168,7 +169,8 @@ export async function checkClock(): Promise<Finding> {
 
 export async function checkConfinement(): Promise<Finding> {
   const { ok, warn } = findingsOf("job sandbox");
-  const confinement = await probeConfinement();
+  const confinement = await probeConfinement().catch(messageOf);
+  if (typeof confinement === "string") return warn(confinement, "run this command again");
   if (confinement.type !== "none") return ok("jobs are confined with bubblewrap");
   const next = "install the package bubblewrap, and allow unprivileged user namespaces";
   return warn(`jobs cannot be confined, so only administrators may submit them: ${confinement.reason}`, next);

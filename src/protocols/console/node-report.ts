@@ -94,7 +94,7 @@ export class NodeReport {
   async #report(second: number, event: number): Promise<object> {
     const { id, name, cluster, version, invocation, traffic, events, dev } = this.#options;
     const [status, members] = await Promise.all([this.#options.status(), this.#options.members()]);
-    const confinement = await this.#options.jobConfinement?.();
+    const confinement = await this.#options.jobConfinement?.().catch(() => undefined); // not known yet
     return {
       id,
       name,
