@@ -54,7 +54,8 @@ function takeWorker(): Worker {
     return worker;
   }
   const resourceLimits = { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 4 };
-  return new Worker(siblingModule(import.meta.url, "bcrypt-thread"), { execArgv: [], resourceLimits });
+  const worker = new Worker(siblingModule(import.meta.url, "bcrypt-thread"), { execArgv: [], resourceLimits });
+  return worker.on("error", () => undefined); // its start may fail after the call was canceled
 }
 
 function keep(worker: Worker): void {

@@ -7,9 +7,9 @@ import { execFile } from "node:child_process";
 /** Sends one assignment, such as `READY=1` or `STOPPING=1`. Never rejects, even if it cannot be sent. */
 export function notifySystemd(state: string): Promise<void> {
   if (process.env["NOTIFY_SOCKET"] === undefined) return Promise.resolve();
-  return new Promise((resolve) => {
+  return new Promise<void>((resolve) => {
     execFile("systemd-notify", [state], { timeout: 5_000 }, () => resolve());
-  });
+  }).catch(() => undefined); // without memory, `execFile` throws
 }
 
 /** Sends `WATCHDOG=1` at half the unit's `WatchdogSec`, as long as the event loop runs. */

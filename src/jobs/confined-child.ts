@@ -13,6 +13,7 @@ import type { Duplex, Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { setTimeout as pause } from "node:timers/promises";
 import { messageOf } from "../base/errors.ts";
+import { withPipes } from "../host/child-pipes.ts";
 import { type SandboxOptions, sandboxCommand } from "../host/job-sandbox.ts";
 import { CHANNEL_FD, CONFINED_FLAG, onReports, sendCommand } from "./confined-channel.ts";
 import type { ExecutorCommand, ExecutorReport } from "./executor-messages.ts";
@@ -41,7 +42,7 @@ const POLL_MS = 10;
 export class ConfinedChild {
   readonly process: ChildProcess;
   readonly #options: ConfinedOptions;
-  readonly #channel: Duplex | undefined;
+  readonly #channel: Duplex;
   /** The id of the sandbox's init process on the host. Undefined: bubblewrap failed before it started one. */
   readonly #init: Promise<number | undefined>;
   #pendingCommands = 0;
@@ -55,22 +56,21 @@ export class ConfinedChild {
     const paths = { temporary, writable: [...writable, directory], readable: [...readable, runsDirectory] };
     const [program = "", ...flags] = sandboxCommand({ ...sandbox, ...paths });
     const command = [...flags, "--chdir", directory, "--info-fd", String(INFO_FD), "--", process.execPath];
-    this.process = spawn(program, [...command, ...args, CONFINED_FLAG], {
+    const child = spawn(program, [...command, ...args, CONFINED_FLAG], {
       env,
       stdio: ["ignore", "pipe", "pipe", "pipe", "pipe"],
       detached: true, // also removes the controlling terminal, into which a job could otherwise inject input
     });
-    // Both are sockets, unless the process could not be started.
-    const pipes = (this.process.stdio as readonly (Duplex | null | undefined)[] | undefined) ?? [];
-    this.#channel = pipes[CHANNEL_FD] ?? undefined;
-    this.#init = initIn(pipes[INFO_FD] ?? undefined);
-    this.#channel?.on("error", () => undefined); // its exit is reported
-    if (this.#channel !== undefined) onReports(this.#channel, (report) => this.#receive(report));
+    this.process = withPipes(child);
+    this.#channel = child.stdio[CHANNEL_FD] as Duplex; // a pipe is a socket
+    this.#init = initIn(child.stdio[INFO_FD] as Duplex);
+    this.#channel.on("error", () => undefined); // its exit is reported
+    onReports(this.#channel, (report) => this.#receive(report));
   }
 
   send(command: ExecutorCommand): void {
     this.#pendingCommands++;
-    if (this.#channel?.writable === true) sendCommand(this.#channel, command);
+    if (this.#channel.writable) sendCommand(this.#channel, command);
   }
 
   /** The file with the executor's memory usage. It is process 2 of the sandbox. */
@@ -87,7 +87,7 @@ export class ConfinedChild {
   #receive(report: ExecutorReport | undefined): void {
     const { sandbox, directory, onReport, onViolation } = this.#options;
     const reject = (reason: string): void => {
-      this.#channel?.destroy();
+      this.#channel.destroy();
       onViolation(reason);
     };
     if (report === undefined) return reject("It sent an invalid report");
@@ -106,8 +106,8 @@ export class ConfinedChild {
 }
 
 /** Bubblewrap writes this descriptor before it starts the command, which does not inherit it. */
-async function initIn(info: Readable | undefined): Promise<number | undefined> {
-  const json = info === undefined ? "" : await text(info).catch(() => "");
+async function initIn(info: Readable): Promise<number | undefined> {
+  const json = await text(info).catch(() => "");
   const [, pid] = /"child-pid": *(\d+)/.exec(json) ?? [];
   return pid === undefined ? undefined : Number(pid);
 }

@@ -9,6 +9,8 @@ import { mkdirSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import type { Readable } from "node:stream";
 import { fileURLToPath } from "node:url";
+import { messageOf } from "../base/errors.ts";
+import { withPipes } from "../host/child-pipes.ts";
 import { siblingModule } from "../host/sibling-module.ts";
 import { childEnvironment } from "./child-environment.ts";
 import { ConfinedChild, type ExecutorSandbox } from "./confined-child.ts";
@@ -44,17 +46,27 @@ const PAGE_BYTES = 4096;
 const YOUNG_MB = 16;
 
 export class ExecutorProcess {
-  readonly #child: ChildProcess;
-  readonly #confined: ConfinedChild | undefined;
+  /** Undefined: it could not be started. */
+  #child: ChildProcess | undefined;
+  #confined: ConfinedChild | undefined;
   readonly #heapMb: number;
   #lastLine = "";
   #lines = 0;
   /** Why we killed it. */
   #reason: string | undefined;
 
-  constructor(options: ExecutorOptions, { onReport, onLine, onExit }: ExecutorHandlers) {
+  /** Never throws: `onExit` also reports a failure to start. */
+  constructor(options: ExecutorOptions, handlers: ExecutorHandlers) {
+    this.#heapMb = options.heapMb;
+    try {
+      this.#start(options, handlers);
+    } catch (error) {
+      setImmediate(handlers.onExit, `Its process did not start: ${messageOf(error)}`);
+    }
+  }
+
+  #start(options: ExecutorOptions, { onReport, onLine, onExit }: ExecutorHandlers): void {
     const { directory, heapMb, sandbox, compileCache } = options;
-    this.#heapMb = heapMb;
     mkdirSync(directory, { recursive: true });
     const env = { ...childEnvironment(compileCache), TMPDIR: directory };
     const execArgv = [
@@ -63,21 +75,23 @@ export class ExecutorProcess {
       "--disable-warning=ExperimentalWarning",
       "--disable-warning=MODULE_TYPELESS_PACKAGE_JSON", // it would name a package.json that `unpackProgram` wrote
     ];
+    let child: ChildProcess;
     if (sandbox === undefined) {
-      this.#child = fork(executorModule, [], {
+      child = fork(executorModule, [], {
         ...{ cwd: directory, env, execArgv },
         serialization: "advanced",
         stdio: ["ignore", "pipe", "pipe", "ipc"],
         // Its own process group: for executor/kills-descendants, and so that Ctrl-C does not end it before its master
         detached: true,
       });
-      this.#child.on("message", (report) => onReport(report as ExecutorReport)); // our own program sends them
+      withPipes(child).on("message", (report) => onReport(report as ExecutorReport)); // our own program sends them
     } else {
       const onViolation = (reason: string): void => this.kill(reason);
       const args = [...execArgv, executorModule];
       this.#confined = new ConfinedChild({ sandbox, directory, args, env, onReport, onViolation });
-      this.#child = this.#confined.process;
+      child = this.#confined.process;
     }
+    this.#child = child;
     const lines = (stream: Readable | null): void => {
       if (stream === null) return;
       eachLine(stream, (line) => {
@@ -87,9 +101,9 @@ export class ExecutorProcess {
         else if (this.#lines === LINES_MAX + 1) onLine("… more lines are not shown");
       });
     };
-    lines(this.#child.stdout);
-    lines(this.#child.stderr);
-    this.#child.on("error", (error) => {
+    lines(child.stdout);
+    lines(child.stderr);
+    child.on("error", (error) => {
       this.#reason ??= error.message;
     });
     let hasEnded = false;
@@ -101,21 +115,21 @@ export class ExecutorProcess {
       if (this.#confined === undefined) onExit(reason);
       else void this.#confined.ended().then(() => onExit(reason)); // executor/dead-before-cleanup
     };
-    this.#child.on("close", end);
-    this.#child.on("exit", () => {
+    child.on("close", end);
+    child.on("exit", () => {
       this.#killGroup(); // executor/kills-descendants: processes that a function started and left running
       // A program that has left the group may keep the pipes open, and `close` would wait for it.
       const closePipes = (): void => {
-        for (const stream of this.#child.stdio) stream?.destroy();
+        for (const stream of child.stdio) stream?.destroy();
       };
       setTimeout(closePipes, LAST_LINES_MS).unref();
     });
-    if (this.#child.pid === undefined) queueMicrotask(() => end(null, null));
+    if (child.pid === undefined) setImmediate(end, null, null);
   }
 
   send(command: ExecutorCommand): void {
     if (this.#confined !== undefined) this.#confined.send(command);
-    else if (this.#child.connected) this.#child.send(command, () => undefined); // `onExit` reports an exit
+    else if (this.#child?.connected === true) this.#child.send(command, () => undefined); // `onExit` reports an exit
   }
 
   kill(reason: string): void {
@@ -125,7 +139,7 @@ export class ExecutorProcess {
 
   /** Buffers do not count toward the Node.js heap limit. Only Linux reports a process's memory usage. */
   async checkMemory(): Promise<void> {
-    const { pid } = this.#child;
+    const pid = this.#child?.pid;
     if (pid === undefined || process.platform !== "linux") return;
     try {
       const path = (await this.#confined?.statmPath()) ?? `/proc/${pid}/statm`;
@@ -139,12 +153,12 @@ export class ExecutorProcess {
   }
 
   #killGroup(): void {
-    const { pid } = this.#child;
+    const pid = this.#child?.pid;
     if (pid === undefined) return;
     try {
       process.kill(-pid, "SIGKILL");
     } catch {
-      this.#child.kill("SIGKILL"); // the group is gone, or this system has no process groups
+      this.#child?.kill("SIGKILL"); // the group is gone, or this system has no process groups
     }
   }
 

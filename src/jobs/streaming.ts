@@ -18,6 +18,7 @@ import { Deferred } from "../base/deferred.ts";
 import { AlthingError, messageOf } from "../base/errors.ts";
 import { LineBlocks } from "../formats/text/line-blocks.ts";
 import { RECORD_BYTES_MAX, WHOLE_FILE } from "../formats/text/record-reader.ts";
+import { withPipes } from "../host/child-pipes.ts";
 import { errnoOf } from "../host/disk-error.ts";
 import { Arena } from "../mapreduce/engine/arena.ts";
 import { type EngineOptions, MapOutput } from "../mapreduce/engine/map-output.ts";
@@ -68,7 +69,7 @@ class Program {
   constructor({ command, directory, variables, counters, heartbeat, onLine }: ProgramOptions) {
     const [file = "", ...args] = splitCommand(command);
     const child = spawn(file, args, { cwd: directory, env: { ...process.env, ...variables }, stdio: "pipe" });
-    this.#child = child;
+    this.#child = withPipes(child);
     this.#heartbeat = heartbeat;
     const fail = (detail: string, cause?: unknown): void => {
       this.#ended.reject(new Error(`Cannot finish ${command}: ${detail}`, { cause }));
@@ -100,6 +101,7 @@ class Program {
       }
     });
     child.on("error", (error) => {
+      if (errnoOf(error) === "EAGAIN") return fail(error.message, error); // too many processes for now
       // It cannot be started, and another attempt would not change that.
       const detail = startErrors.get(errnoOf(error)) ?? error.message;
       this.#ended.reject(new AlthingError("REQUEST_INVALID", `Cannot run ${command}: ${detail}`, { cause: error }));

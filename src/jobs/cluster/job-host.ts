@@ -12,6 +12,7 @@ import { NODE, type Permission } from "../../access/principal.ts";
 import { fromBase64 } from "../../base/base64.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
+import { withPipes } from "../../host/child-pipes.ts";
 import type { Confinement } from "../../host/job-sandbox.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { siblingModule } from "../../host/sibling-module.ts";
@@ -142,17 +143,23 @@ export class JobHost {
     const confinement = await this.#options.confinement();
     const token = access.issueToken(NODE, { ttlMs: WORKER_TOKEN_MS, isLocal: true });
     const sockets = await JobSockets.in(directory, this.#options.serve);
-    const workerSocket = await sockets.listen().catch(async (error: unknown) => {
+    let workerSocket: string;
+    let worker: ChildProcess;
+    try {
+      workerSocket = await sockets.listen();
+      if (this.#stop.signal.aborted) return await sockets.close();
+      worker = withPipes(
+        fork(fileURLToPath(siblingModule(import.meta.url, "worker-process")), [], {
+          cwd: directory,
+          env: childEnvironment(),
+          execArgv: ["--max-old-space-size=512", "--disable-warning=ExperimentalWarning"],
+          stdio: ["ignore", "ignore", "pipe", "ipc"],
+        }),
+      );
+    } catch (error) {
       await sockets.close();
       throw error;
-    });
-    if (this.#stop.signal.aborted) return await sockets.close();
-    const worker = fork(fileURLToPath(siblingModule(import.meta.url, "worker-process")), [], {
-      cwd: directory,
-      env: childEnvironment(),
-      execArgv: ["--max-old-space-size=512", "--disable-warning=ExperimentalWarning"],
-      stdio: ["ignore", "ignore", "pipe", "ipc"],
-    });
+    }
     this.#worker = worker;
     if (worker.stderr !== null)
       createInterface({ input: worker.stderr }).on("line", (why) =>

@@ -11,6 +11,7 @@ import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { AlthingError } from "../../base/errors.ts";
+import { withPipes } from "../../host/child-pipes.ts";
 import { driverProgram, REASON_PATTERN } from "./spark-driver.ts";
 import type { DriverCommand, DriverReport } from "./spark-messages.ts";
 
@@ -68,7 +69,7 @@ export class SparkSubmit {
     const command = home === "" ? "spark-submit" : join(home, "bin", "spark-submit");
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !SECRET_VARIABLE.test(name)));
     // Its own process group, so that Ctrl-C does not end it before it has cancelled its tasks.
-    const child = spawn(command, [...this.#arguments(), script, directory], { env, detached: true });
+    const child = withPipes(spawn(command, [...this.#arguments(), script, directory], { env, detached: true }));
     child.stdin.end();
     for (const input of [child.stdout, child.stderr]) createInterface({ input }).on("line", (line) => this.#note(line));
     child.once("error", (cause) => {
