@@ -50,10 +50,10 @@ export class Attributes {
     this.#files = files;
   }
 
-  get({ nodeId }: Request): Reply | Promise<Reply> {
+  get({ nodeId }: Request, mayBeStale: boolean): Reply | Promise<Reply> {
     const inode = this.#cache.get(nodeId);
     const reply = (): Reply => [attributesReply(this.#cache.stat(inode))];
-    return this.#cache.isFresh(inode) ? reply() : this.#cache.refresh(inode).then(reply);
+    return mayBeStale || this.#cache.isFresh(inode) ? reply() : this.#cache.refresh(inode).then(reply);
   }
 
   async set(request: Request): Promise<Reply> {

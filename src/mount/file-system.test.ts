@@ -1,7 +1,7 @@
 /** Requests of the kernel against a cluster whose responses the test holds back: races that a real mount rarely shows. */
 import { constants } from "node:fs";
 import { setImmediate as turn } from "node:timers/promises";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
 import {
@@ -168,20 +168,26 @@ describe("the mount's file system", () => {
     expect(rig.completed.filter((call) => call === "setattr")).toHaveLength(reports);
   });
 
-  it("reports the close of a file that was written during a slow open by another process", async () => {
-    const rig = Object.assign(new Rig(), { isWatched: true });
-    await rig.send("lookup", Buffer.from("a\0"), ROOT_ID);
-    const response = rig.hold("response to getattr for writing");
-    const opened = rig.send("open", message(8, { 0: constants.O_RDWR }));
-    await turn();
-    rig.hold("response to getattr for writing").resolve();
-    await rig.send("open", message(8, { 0: constants.O_RDWR }));
-    await rig.send("write", message(41, { 0: HANDLE + 1, 16: 1, 32: constants.O_DSYNC }));
-    response.resolve();
-    await opened;
-    for (const handle of [HANDLE, HANDLE + 1]) await rig.send("release", message(24, { 0: handle }));
-    expect(rig.completed).toContain("setattr");
-  });
+  it.for([false, true])(
+    "reports a write during a slow open by another process (closed before it ends: %s)",
+    async (isClosed) => {
+      const rig = Object.assign(new Rig(), { isWatched: true });
+      await rig.send("lookup", Buffer.from("a\0"), ROOT_ID);
+      const response = rig.hold("response to getattr for writing");
+      const opened = rig.send("open", message(8, { 0: constants.O_RDWR }));
+      await turn();
+      rig.hold("response to getattr for writing").resolve();
+      await rig.send("open", message(8, { 0: constants.O_RDWR }));
+      await rig.send("write", message(41, { 0: HANDLE + 1, 16: 1, 32: constants.O_DSYNC }));
+      const release = (handle: number): Promise<unknown> => rig.send("release", message(24, { 0: handle }));
+      if (isClosed) await release(HANDLE + 1);
+      response.resolve();
+      await opened;
+      await release(HANDLE);
+      if (!isClosed) await release(HANDLE + 1);
+      expect(rig.completed).toContain("setattr");
+    },
+  );
 
   it("mount/lock-coherence: shows the last holder's writes while another process's write is in flight", async () => {
     const rig = await Rig.withOpenFile();
@@ -389,6 +395,14 @@ describe("the mount's file system", () => {
     expect([syncs, rig.completed.at(-1), rig.fileSystem.unreportedFiles]).toEqual([3, "write", 0]);
     await rig.fileSystem.storeMappings(() => Promise.resolve(false));
     expect(rig.fileSystem.unreportedFiles).toBe(1);
+  });
+
+  it("mount/mappings-stored: the sync opens the root without the cluster", async () => {
+    const rig = await Rig.withOpenFile();
+    using _ = vi.spyOn(performance, "now").mockReturnValue(performance.now() + 120_000); // the cache has expired
+    const calls = rig.completed.length;
+    await rig.fileSystem.storeMappings(async () => (await rig.send("getattr", message(16, {}), ROOT_ID)) !== undefined);
+    expect([rig.completed.slice(calls), rig.fileSystem.unreportedFiles]).toEqual([[], 0]);
   });
 
   it("mount/errors-reach-writers: a rejected page of a mapping informs no program of lost writes", async () => {

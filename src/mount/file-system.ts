@@ -7,7 +7,7 @@ import { Directories } from "./directories.ts";
 import { FileLocks } from "./file-locks.ts";
 import type { KernelCache, Reply, Request, RequestHandler } from "./fuse/channel.ts";
 import { errnoOf, namedErrno, SyscallError } from "./fuse/errno.ts";
-import { initReply, type Operation, opcodes, readU64, statfsReply } from "./fuse/protocol.ts";
+import { initReply, type Operation, opcodes, ROOT_ID, readU64, statfsReply } from "./fuse/protocol.ts";
 import { type CacheOptions, InodeCache } from "./inode-cache.ts";
 import { Listings } from "./listings.ts";
 import { OpenFiles } from "./open-files.ts";
@@ -34,6 +34,7 @@ export class FileSystem implements RequestHandler {
   readonly #cache: InodeCache;
   readonly #files: OpenFiles;
   readonly #handlers: Readonly<Record<Exclude<Operation, "interrupt">, RequestHandler["handle"]>>;
+  #isClosing = false;
 
   constructor(options: FileSystemOptions) {
     const { cluster, kernel, root } = options;
@@ -76,7 +77,8 @@ export class FileSystem implements RequestHandler {
       opendir: () => listings.open(),
       readdirplus: (request) => listings.read(request),
       releasedir: (request) => listings.release(request),
-      getattr: (request) => attributes.get(request),
+      // `sync -f` opens the root, which must not need the cluster if no page is dirty.
+      getattr: (request) => attributes.get(request, this.#isClosing && request.nodeId === ROOT_ID),
       setattr: (request) => attributes.set(request),
       readlink: (request) => attributes.readlink(request),
       getxattr: (request) => attributes.getXattr(request),
@@ -116,6 +118,7 @@ export class FileSystem implements RequestHandler {
   }
 
   storeMappings(syncfs: () => Promise<boolean>): Promise<void> {
+    this.#isClosing = true;
     return this.#files.storeMappings(syncfs);
   }
 

@@ -63,7 +63,8 @@ export async function mount(point: MountPoint, options: MountOptions): Promise<M
   await Promise.race([fileSystem.initialized, ended]);
   point.raiseReadAhead();
   const syncfs = async (): Promise<boolean> => {
-    const failure = await point.sync();
+    // The first call also fails after an earlier rejected page, which is already recorded for its file.
+    const failure = (await point.sync()) === undefined ? undefined : await point.sync();
     if (failure === undefined || !isAttached) return true; // the connection ends after the last mapping
     warn(`Cannot write back the shared mappings of open files: ${failure}`);
     return false;

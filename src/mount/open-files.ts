@@ -48,6 +48,8 @@ export class OpenFile implements OpenState {
   isKept = false;
   /** Handles that are open, or still being released. */
   users = 0;
+  /** Handles that were ever created. */
+  opens = 0;
   /** The failure of a write-back that no application has been informed of. */
   unreportedError: ErrnoName | undefined;
   /** The ETag when it was opened or last reported to subscribers. Undefined: it is new. */
@@ -153,7 +155,7 @@ export class OpenFiles {
       await this.#validate(handle); // mount/close-to-open
       checkNotMoved(inode, request.pid);
       // A handle that was opened meanwhile may have changed the file already.
-      if (isFirst && handle.file.users === 1) handle.file.reportedEtag = inode.attributes.etag;
+      if (isFirst && handle.file.opens === 1) handle.file.reportedEtag = inode.attributes.etag;
       await inode.invalidation;
     } catch (error) {
       request.undo();
@@ -182,6 +184,7 @@ export class OpenFiles {
       isFenced: false,
     };
     file.users++;
+    file.opens++;
     file.handles.add(handle);
     this.#handles.set(handle.id, handle);
     return handle;
