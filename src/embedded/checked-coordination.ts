@@ -7,6 +7,7 @@
  * Messages are copied in both directions. A node in the application's thread responds with the bytes of its store, so
  * an application that wipes a secret after use would otherwise change the value on this replica.
  */
+import { endedByReturn } from "../base/ended-by-return.ts";
 import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions, withKnownOptions } from "../base/known-options.ts";
 import { notify } from "../base/notify.ts";
@@ -14,7 +15,7 @@ import type { FieldInfo, Message } from "../base/protobuf.ts";
 import { NESTING_MAX } from "../base/protobuf-wire.ts";
 import * as m from "../coordination/messages.ts";
 import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
-import { callOptionNames } from "../group/handle.ts";
+import { type CallOptions, callOptionNames } from "../group/handle.ts";
 import { checkWaitOptions } from "../ports/deadline.ts";
 import type { CoordinationServices } from "./services.ts";
 
@@ -84,18 +85,21 @@ function withRequests<T extends object>(service: T, schemas: { readonly [Name in
   for (const [name, schema] of Object.entries<Schema | undefined>(schemas)) {
     if (schema === undefined) continue;
     const action = `call ${name}()`;
-    const call = (request: unknown, options: unknown): unknown => {
+    const prepare = (request: unknown, options: unknown): ((options: unknown) => unknown) => {
       checkKnownOptions(action, options, callOptionNames);
       checkWaitOptions(action, options ?? {});
       checkMessage({ action, path: "request", depth: 0 }, schema, request);
       const method = Reflect.get(service, name) as (...args: readonly unknown[]) => unknown; // a key of `schemas`
-      return method.call(service, schema.make(copyOf(request) as never), options); // just checked
+      return method.bind(service, schema.make(copyOf(request) as never)); // just checked
     };
     // `observe` returns an iterator, and so throws.
     checked[name] =
       name === "observe"
-        ? (...args: Parameters<typeof call>) => copiesOf(call(...args) as AsyncIterator<unknown>)
-        : async (...args: Parameters<typeof call>) => copyOf(await call(...args));
+        ? (request: unknown, options?: CallOptions) => {
+            const open = prepare(request, options);
+            return endedByReturn((returned) => copiesOf(open, options, returned));
+          }
+        : async (request: unknown, options: unknown) => copyOf(await prepare(request, options)(options));
   }
   const others = withKnownOptions(service, {}); // binds the methods
   return new Proxy(others, {
@@ -134,10 +138,17 @@ function copyOf<T>(message: T): T {
 }
 
 /** Changes the iterator itself, so that its other methods remain. */
-function copiesOf(messages: AsyncIterator<unknown>): AsyncIterator<unknown> {
-  const next = messages.next.bind(messages);
-  messages.next = async () => copyOf(await next());
-  return messages;
+async function* copiesOf(
+  open: (options: CallOptions) => unknown,
+  options: CallOptions | undefined,
+  returned: AbortSignal,
+): AsyncGenerator<unknown, void, undefined> {
+  const signal = options?.signal === undefined ? returned : AbortSignal.any([options.signal, returned]);
+  try {
+    for await (const message of open({ ...options, signal }) as AsyncIterable<unknown>) yield copyOf(message);
+  } catch (error) {
+    if (!returned.aborted) throw error;
+  }
 }
 
 interface Place {

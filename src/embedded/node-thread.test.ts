@@ -326,6 +326,9 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
     const next = failureOf(observed.next());
     abort.abort();
     expect(await next).toMatchObject({ code: "ABORTED" });
+    const left = elections.observe(m.LeaderRequest.make({ name }));
+    await left.next();
+    expect(await Promise.all([left.next(), left.return()])).toMatchObject([{ done: true }, { done: true }]);
     let bytes = 0;
     for await (const { blob } of maintenance.snapshot()) bytes += blob.length;
     expect(bytes).toBeGreaterThan(1_000);

@@ -62,6 +62,11 @@ export class Deadline {
     });
   }
 
+  /** Acts like the caller's signal. */
+  abort(): void {
+    this.#onAbort();
+  }
+
   close(): void {
     this.#timer?.cancel();
     this.#callerSignal?.removeEventListener("abort", this.#onAbort);

@@ -181,6 +181,15 @@ test("saga-stream/same-run: a slow reader receives no update of a later run with
   expect(await rig.failureOf(stream.next())).toMatchObject({ code: "NOT_FOUND" });
 });
 
+test("return() ends a stream whose next() waits for an update", async () => {
+  const rig = new SagaRig();
+  const waits = saga("waits", (ctx) => ctx.signal("go"));
+  const engine = await rig.engine([waits]);
+  const stream = (await rig.until(engine.start(waits, undefined))).stream();
+  const ends = await rig.until(Promise.all([stream.next(), stream.return()]));
+  expect(ends).toMatchObject([{ done: true }, { done: true }]);
+});
+
 test("each attempt of a step reports its progress, and new calls in a deployment leave the others alone", async () => {
   const rig = new SagaRig();
   rig.services = { attempts: attemptScope };

@@ -2,7 +2,9 @@
  * The `KeyValue` interface of `node.kv` and `connect().kv`: etcd's keys and values as UTF-8 strings.
  * Source  etcd documentation, "API guarantees" (linearizable reads; ordered, gapless and resumable watches).
  */
+
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { endedByReturn } from "../../base/ended-by-return.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { EtcdError } from "../../coordination/etcd-error.ts";
@@ -122,15 +124,8 @@ export class KvClient implements KeyValue {
     // The revision fixes the start, so no change is lost although the stream opens only when the iteration begins.
     const request = m.RangeRequest.make({ key: range.key, countOnly: true });
     const { header } = await this.#call("watch", this.#service.range, request, options);
-    const returned = new AbortController();
-    const events = this.#events(range, fromRevision ?? (header?.revision ?? 0) + 1, signal, returned.signal);
-    // A generator queues `return` behind a pending `next`, which waits for a change that may never come.
-    const end = events.return.bind(events);
-    events.return = (value) => {
-      returned.abort();
-      return end(value);
-    };
-    return events;
+    const from = fromRevision ?? (header?.revision ?? 0) + 1;
+    return endedByReturn((returned) => this.#events(range, from, signal, returned));
   }
 
   async *#events(

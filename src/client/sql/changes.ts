@@ -7,6 +7,7 @@
  *     neither repeats nor skips an item.
  */
 
+import { endedByReturn } from "../../base/ended-by-return.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Change, ChangeFeed, ChangeFeedOptions } from "../../database/change-feed-api.ts";
@@ -69,24 +70,18 @@ export function openChangeFeed<Row>(context: FeedContext, options: ChangeFeedOpt
   };
 }
 
-/** A generator queues `return` behind a pending `next`, which waits for a change that may never come. */
 function iteratorOf<Row>(context: Feed, options: ChangeFeedOptions): AsyncGenerator<Change<Row>> {
-  const returned = new AbortController();
-  const signal = options.signal === undefined ? returned.signal : AbortSignal.any([options.signal, returned.signal]);
-  const changes = changesOf<Row>(context, { ...options, signal }, returned.signal);
-  const end = changes.return.bind(changes);
-  changes.return = (value) => {
-    returned.abort();
-    return end(value);
-  };
-  return changes;
+  return endedByReturn((returned) => {
+    const signal = options.signal === undefined ? returned : AbortSignal.any([options.signal, returned]);
+    return changesOf<Row>(context, { ...options, signal }, returned);
+  });
 }
 
 async function* changesOf<Row>(
   context: Feed,
   options: ChangeFeedOptions,
   returned: AbortSignal,
-): AsyncGenerator<Change<Row>> {
+): AsyncGenerator<Change<Row>, void, undefined> {
   const { clock } = context.ports;
   const connection = new FeedConnection(context, options);
   let acknowledgedMs = clock.monotonicMs();

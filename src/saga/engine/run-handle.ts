@@ -1,4 +1,5 @@
 /** The handle of a run: its result and the operator actions. */
+import { endedByReturn } from "../../base/ended-by-return.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
@@ -239,16 +240,23 @@ export class Run<O = unknown> {
    * Yields what the run has published with `ctx.setState` and `ctx.progress`, in order, until the run has ended. Fails
    * with `AlthingError` NOT_FOUND, or with SNAPSHOT_TOO_OLD if the next update is no longer retained.
    */
-  async *stream<T = unknown>(options: StreamOptions = {}): AsyncGenerator<RunUpdate<T>, void> {
+  stream<T = unknown>(options: StreamOptions = {}): AsyncGenerator<RunUpdate<T>, void> {
+    return endedByReturn((returned) => this.#updates<T>(options, returned));
+  }
+
+  async *#updates<T>(options: StreamOptions, returned: AbortSignal): AsyncGenerator<RunUpdate<T>, void, undefined> {
     const action = `read the stream of the run ${this.id}`;
     checkKnownOptions(action, options, ["after", ...waitOptionNames]);
     if (options.after !== undefined && !isCount(options.after)) throw invalid(action, "after must be an update's id");
     const deadline = new Deadline(this.#access.clock, action, options);
+    returned.addEventListener("abort", () => deadline.abort(), { once: true });
     const pages = updatePages(this.#access, this.id, options.after, deadline.signal);
     try {
       for (let page; (page = await deadline.race(pages.next())).done !== true; ) {
         for (const { id, type, data } of page.value) yield { id, type, data: decodePayload<T>(data) };
       }
+    } catch (error) {
+      if (!returned.aborted) throw error;
     } finally {
       deadline.close();
     }
