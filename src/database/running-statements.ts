@@ -1,5 +1,5 @@
 /**
- * The statements that an application's function runs on a borrowed client of `pg` or `mysql2`.
+ * The statements that an application's function runs in a transaction, such as on a client of `pg` or `mysql2`.
  *
  * A missing `await` must not commit half of the function's work. So the transaction waits for the statements that are
  * still running when the function returns, and for those that start immediately after them.
@@ -7,13 +7,18 @@
 import { Deferred } from "../base/deferred.ts";
 
 /**
- * No simulation has such a client, so there is no port. It is read once, because tests may install fake timers. A
+ * Simulations await their statements, so there is no port. It is read once, because tests may install fake timers. A
  * browser lacks it, and loads this module without using it.
  */
 const afterIteration = Reflect.get(globalThis, "setImmediate") as (callback: () => void) => unknown;
 
+/** Resolves after all promise continuations that are due, however long their chains are. */
+export const nextIteration = (): Promise<void> => new Promise((resolve) => afterIteration(resolve));
+
 /** Ends the wait for a loop that never stops. */
 const WAITS_MAX = 1_000;
+/** Ends such a loop if it never yields to the event loop: a node in the caller's thread can respond in microtasks. */
+export const LATE_CALLS_MAX = 10_000;
 
 type Callback = (...results: unknown[]) => void;
 
@@ -30,6 +35,20 @@ export function failCall(error: Error, args: readonly unknown[]): undefined {
 export class RunningStatements {
   #count = 0;
   #idle: Deferred<void> | undefined;
+
+  get isIdle(): boolean {
+    return this.#count === 0;
+  }
+
+  /** Returns `statement` itself, so its caller resumes no later than without this call. */
+  add<T>(statement: Promise<T>): Promise<T> {
+    const end = (): void => {
+      if (--this.#count === 0) this.#idle?.resolve();
+    };
+    this.#count++;
+    statement.then(end, end);
+    return statement;
+  }
 
   /** Returns the result of `send`. Its statement runs until that promise settles, or its callback is called. */
   track(args: readonly unknown[], send: (args: readonly unknown[]) => unknown): unknown {
@@ -53,7 +72,7 @@ export class RunningStatements {
   async drain(check?: () => void): Promise<void> {
     for (let waits = 0; waits < WAITS_MAX; waits++) {
       // A query builder sends a statement, or closes a stream, some microtasks or ticks after its call.
-      await new Promise<void>((resolve) => afterIteration(resolve));
+      await nextIteration();
       check?.();
       if (this.#count === 0) return;
       this.#idle = new Deferred();

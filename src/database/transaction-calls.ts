@@ -8,12 +8,15 @@
  * txn-calls/writes-first. Buffered writes are sent with the next call or with the commit, and are applied before it.
  *     Many writes are sent by themselves, so no call exceeds the limit. If that fails, the transaction does not commit.
  * txn-calls/commit-awaits-all. The commit waits for every call, including those that the function did not await. If one
- *     of these fails, the transaction does not commit, because the function could not handle the failure.
+ *     of these fails, the transaction does not commit, because the function could not handle the failure. With a
+ *     `SavepointScope`, it also waits for calls that start immediately after them: the rest of an unawaited function.
  * txn-calls/failure-is-final. When the transaction as a whole has failed, nothing more is sent, and the commit fails
  *     too, even if the function caught the error.
  * txn-calls/savepoints-alone. A call between `savepoint()` and the start of its function fails the transaction. It
  *     comes from concurrent code, and a rollback would silently undo it. With a `SavepointScope`, so does the rollback
  *     of a later write or lock that the savepoint's function has not made.
+ * txn-calls/undone-stays-undone. With a `SavepointScope`, a call from the function of a savepoint that was rolled back
+ *     is rejected. `Promise.all` rejects while its other branches still run, and their later writes would commit.
  *
  * If the first call is a locking read, the lock is acquired before the snapshot is taken. Otherwise the snapshot would
  * be older than the write of the previous lock holder, and the function would always be retried.
@@ -31,6 +34,7 @@ import type {
   TransactionStep,
 } from "../txn/transaction-service.ts";
 import { errorOf, type Failure, invalid, tooLarge } from "./database-errors.ts";
+import { LATE_CALLS_MAX, nextIteration } from "./running-statements.ts";
 
 export type StepSuccess = Exclude<StepResult, { readonly type: "rejected" | "failed" }>;
 export type ScanResult = Extract<StepSuccess, { readonly type: "rows" }>;
@@ -39,6 +43,11 @@ export type ScanResult = Extract<StepSuccess, { readonly type: "rows" }>;
 const KEYS_MAX = 256;
 /** The maximum number of writes (txn-calls/writes-first) or locks in one call. */
 const BATCH_ROWS = 10_000;
+/**
+ * A node in the caller's thread can respond within microtasks, so an unawaited function may be between two calls when
+ * the commit begins. Waiting for the event loop instead would delay every transaction (txn-calls/commit-awaits-all).
+ */
+const GRACE_MICROTASKS = 32;
 const NO_WRITES: readonly PlainWrite[] = [];
 const ignore = (): void => undefined;
 
@@ -46,6 +55,7 @@ const ignore = (): void => undefined;
 export interface SavepointScope {
   within<T>(savepoint: object, work: () => T): T;
   isInside(savepoint: object): boolean;
+  enclosing(): readonly object[];
 }
 
 interface Savepoint {
@@ -85,9 +95,13 @@ export class TransactionCalls {
   #savepoints = 0;
   /** Open savepoints, the newest last. */
   readonly #openSavepoints: Savepoint[] = [];
+  /** Savepoints that were rolled back. */
+  #undone: WeakSet<object> | undefined;
   readonly #scope: SavepointScope | undefined;
   #isSavepointStarting = false;
   #pending = 0;
+  /** The number of calls outside savepoints since the function has returned. */
+  #lateCalls = 0;
   #whenDone: (() => void) | undefined;
   /** txn-calls/failure-is-final: the transaction as a whole has failed. */
   #failure: AlthingError | undefined;
@@ -153,10 +167,15 @@ export class TransactionCalls {
   /** Fails with the transaction's failure, or with that of an unawaited call (txn-calls/commit-awaits-all). */
   async commit(): Promise<void> {
     this.#phase = "returned";
+    if (this.#scope !== undefined && !this.#isReadOnly)
+      for (let i = 0; i < GRACE_MICROTASKS && this.#pending === 0; i++) await Promise.resolve();
     while (this.#pending > 0) {
-      await new Promise<void>((resolve) => {
-        this.#whenDone = resolve;
-      });
+      while (this.#pending > 0) {
+        await new Promise<void>((resolve) => {
+          this.#whenDone = resolve;
+        });
+      }
+      if (this.#scope !== undefined) await nextIteration();
     }
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#unhandled !== undefined) throw this.#unhandled.error;
@@ -231,6 +250,7 @@ export class TransactionCalls {
           new AlthingError("REQUEST_INVALID", `Cannot roll back a savepoint: ${why}`, { cause: error }),
         );
       }
+      (this.#undone ??= new WeakSet()).add(savepoint);
       this.#writes = []; // all of them are newer than the savepoint, because older ones were sent with it
       this.#bytes = 0;
       await this.#call("roll back to a savepoint", () => ({ type: "roll-back-to", number }));
@@ -299,6 +319,8 @@ export class TransactionCalls {
   #tracked<R>(work: Promise<R>): Promise<R> {
     const { promise, resolve, reject } = Promise.withResolvers<R>();
     this.#pending++;
+    if (this.#phase === "returned" && this.#openSavepoints.length === 0 && ++this.#lateCalls > LATE_CALLS_MAX)
+      this.#failed(invalid("commit", "calls keep starting after the function has returned; await them all"));
     const ended = (): void => {
       if (--this.#pending === 0) this.#whenDone?.();
     };
@@ -337,6 +359,9 @@ export class TransactionCalls {
   #checkOpen(action: string): void {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#phase === "over") throw invalid(action, "the transaction has ended; await all its calls in the function");
+    // txn-calls/undone-stays-undone
+    if (this.#undone !== undefined && this.#scope?.enclosing().some((it) => this.#undone?.has(it)) === true)
+      throw invalid(action, "its savepoint was rolled back; await all calls in the savepoint's function");
     if (!this.#isSavepointStarting) return;
     throw this.#failed(invalid(action, "a savepoint is open; await each savepoint before the next call"));
   }

@@ -207,6 +207,48 @@ test("sql-block/whole-savepoints: a savepoint that is not awaited commits or rol
   expect(outcome).toEqual([5, 6]);
 });
 
+test("sql-block/undone-stays-undone: the rest of a failed savepoint's function changes nothing", async () => {
+  let rest: Promise<unknown> | undefined;
+  const outcome = await outcomeOf(async (sql, add) => {
+    const failing = sql.transaction(() => {
+      rest = add(sql, 1).then(() => add(sql, 2));
+      return Promise.all([rest, fail()]);
+    });
+    await failing.catch(ignore);
+    await rest?.catch(ignore);
+    await add(sql, 3);
+  });
+  expect(outcome).toEqual([3]);
+  await expect(rest).rejects.toMatchObject({ code: "25P01" });
+});
+
+test.each([false, true])(
+  "sql-block/awaits-all: an unawaited function commits whole, in a savepoint: %s",
+  async (isInner) => {
+    const outcome = await outcomeOf(async (outer, add) => {
+      const addAll = async (sql: Sql, first: number): Promise<void> => {
+        await add(sql, first);
+        await sql.transaction((inner) => add(inner, first + 1));
+        await add(sql, first + 2);
+      };
+      const work = (sql: Sql): Promise<void> =>
+        Promise.resolve([1, 4].forEach((id) => void addAll(sql, id).catch(ignore)));
+      await (isInner ? outer.transaction(work) : work(outer));
+    });
+    expect(outcome).toEqual([1, 2, 3, 4, 5, 6]);
+  },
+);
+
+test("an unawaited loop that never stops fails its transaction", async () => {
+  const forever = async (call: () => Promise<unknown>): Promise<never> => {
+    for (;;) await call().then(() => new Promise((resolve) => process.nextTick(resolve)));
+  };
+  const outcome = await outcomeOf((sql) => Promise.resolve(void forever(() => sql`select 1`).catch(ignore)));
+  expect(outcome).toContain("statements keep starting");
+  const work = node.db.transaction((tx) => void forever(() => tx.get("key")).catch(ignore));
+  await expect(work).rejects.toThrow("calls keep starting");
+});
+
 test.each(["commit", "select 1; /* */ END", "rollback"])("%s in a transaction changes nothing", async (script) => {
   const outcome = await outcomeOf((sql, add) => add(sql, 1).then(() => sql.exec(script).catch(ignore)));
   expect(outcome).toContain("the transaction ends with its function");
@@ -264,6 +306,38 @@ test.each([false, true])("txn-calls/savepoints-alone: a later concurrent put, wi
   expect(await work.catch(String)).toEqual(isUndone ? expect.stringContaining("undo a concurrent write") : undefined);
   expect(await node.db.get(key)).toBe(isUndone ? undefined : 1);
 });
+
+test("txn-calls/undone-stays-undone: the rest of a failed savepoint's function changes nothing", async () => {
+  let rest: Promise<unknown> | undefined;
+  await node.db.transaction(async (tx) => {
+    const failing = tx.savepoint(() => {
+      rest = tx.get("x").then(() => tx.put("undone", 1));
+      return Promise.all([rest, fail()]);
+    });
+    await failing.catch(ignore);
+    await rest?.catch(ignore);
+    tx.put("kept", 1);
+  });
+  expect(await node.db.getMany(["undone", "kept"])).toEqual([undefined, 1]);
+  await expect(rest).rejects.toThrow("its savepoint was rolled back");
+});
+
+test.each([0, 10])(
+  "txn-calls/commit-awaits-all: an unawaited function commits whole, %i microtasks late",
+  async (delay) => {
+    const [debit, credit] = [`debit-${delay}`, `credit-${delay}`];
+    await node.db.transaction((tx) => {
+      const add = async (key: string): Promise<void> => tx.put(key, (await tx.get(key)) ?? 1);
+      const both = async (): Promise<void> => {
+        for (let i = 0; i < delay; i++) await Promise.resolve();
+        await add(debit);
+        await add(credit);
+      };
+      both().catch(ignore);
+    });
+    expect(await node.db.getMany([debit, credit])).toEqual([1, 1]);
+  },
+);
 
 test("a transaction that is open when the node closes fails with CLOSED", async () => {
   const other = await start({ memory: true, listen: false });

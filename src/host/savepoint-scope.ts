@@ -6,4 +6,5 @@ const enclosing = new AsyncLocalStorage<readonly object[]>();
 export const savepointScope = {
   within: <T>(savepoint: object, work: () => T): T => enclosing.run([...(enclosing.getStore() ?? []), savepoint], work),
   isInside: (savepoint: object): boolean => enclosing.getStore()?.includes(savepoint) === true,
+  enclosing: (): readonly object[] => enclosing.getStore() ?? [],
 };

@@ -8,8 +8,13 @@
  *     fails. Otherwise it would commit without a write that was acknowledged.
  * sql-block/whole-savepoints. A block ends after its savepoints, even if its function has not awaited them. Otherwise
  *     the first half of a savepoint would commit, or a rollback would go to the wrong savepoint.
+ * sql-block/awaits-all. If statements still run when a block's function returns, the block waits for them, and for
+ *     those that start immediately after them. Otherwise a missing `await` would commit half of a function's work.
+ * sql-block/undone-stays-undone. A statement from the function of a savepoint that was rolled back is rejected, also on
+ *     an outer `sql`. `Promise.all` rejects while its other branches still run, and their later writes would commit.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { LATE_CALLS_MAX, RunningStatements } from "../../database/running-statements.ts";
 import { savepointScope } from "../../host/savepoint-scope.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
@@ -24,6 +29,8 @@ export interface TransactionState {
 /** An open transaction or savepoint. */
 export class SqlBlock {
   readonly session: number;
+  /** The statements and savepoints of this block's `sql`. */
+  readonly calls: RunningStatements = new RunningStatements();
   readonly #state: TransactionState;
   readonly #parent: SqlBlock | undefined;
   /** The open savepoints of the transaction, each inside the one before it. */
@@ -36,6 +43,9 @@ export class SqlBlock {
   #hasLibraryTransaction = false;
   #hasForeignStatement = false;
   #hasEnded = false;
+  #isUndone = false;
+  /** The number of statements since the function has returned. Undefined: it has not. */
+  #lateStatements: number | undefined;
 
   constructor(session: number, state: TransactionState, parent?: SqlBlock) {
     this.session = session;
@@ -50,9 +60,12 @@ export class SqlBlock {
     return this.#admitted.count;
   }
 
-  /** Call before each statement of this block's `sql`. Throws 25P01 if the block has ended. */
+  /** Call before each statement of this block's `sql`. Throws 25P01 if its block or savepoint has ended. */
   admit(): void {
     if (this.#hasEnded) throw transactionEnded();
+    if (savepointScope.enclosing().some((it) => this.#isUndoneSavepoint(it))) throw transactionEnded();
+    if (this.#lateStatements !== undefined && ++this.#lateStatements > LATE_CALLS_MAX)
+      throw this.fail(endlessStatements());
     this.#admitted.count++;
     for (const savepoint of this.#open) savepoint.#hasForeignStatement ||= !this.#belongsTo(savepoint);
   }
@@ -70,8 +83,10 @@ export class SqlBlock {
     return true;
   }
 
-  /** Call when the block's function has returned. Throws if its changes must not be kept. */
+  /** Call when the block's function has returned. Throws if its changes must not be kept (sql-block/awaits-all). */
   async finish(): Promise<void> {
+    this.#lateStatements = 0;
+    if (!this.calls.isIdle) await this.calls.drain().catch(() => this.fail(endlessStatements()));
     await this.#end();
     if (this.#hasLibraryTransaction) {
       const why = "its function has returned while a transaction of sql.pg() was open; add the missing await";
@@ -89,7 +104,7 @@ export class SqlBlock {
     const done = Promise.resolve(parent.#lastSavepoint).then(() => block.#run(run, work));
     parent.#lastSavepoint = done.catch(() => undefined);
     this.#state.running++;
-    return await done.finally(() => this.#state.running--);
+    return await this.calls.add(done.finally(() => this.#state.running--));
   }
 
   async #run<T>(run: (text: string) => Promise<unknown>, work: (block: SqlBlock) => Promise<T>): Promise<T> {
@@ -103,6 +118,7 @@ export class SqlBlock {
         return result;
       } catch (error) {
         await this.#end();
+        this.#isUndone = true;
         if (this.#hasForeignStatement) this.fail(foreignStatementUndone(error)); // sql-block/no-silent-undo
         await run("ROLLBACK TO SAVEPOINT inner_transaction");
         await run("RELEASE SAVEPOINT inner_transaction"); // an enclosing savepoint has the same name
@@ -119,6 +135,11 @@ export class SqlBlock {
     this.#hasEnded = true;
   }
 
+  /** sql-block/undone-stays-undone */
+  #isUndoneSavepoint(savepoint: object): boolean {
+    return savepoint instanceof SqlBlock && savepoint.#isUndone && savepoint.#state === this.#state;
+  }
+
   #belongsTo(savepoint: SqlBlock): boolean {
     return this.#isWithin(savepoint) || savepointScope.isInside(savepoint);
   }
@@ -130,6 +151,11 @@ export class SqlBlock {
 
 export const transactionEnded = (): SqlError =>
   new SqlError("25P01", "Cannot run the statement: its transaction has ended");
+
+function endlessStatements(): AlthingError {
+  const why = "statements keep starting after its function has returned; add the missing await";
+  return new AlthingError("REQUEST_INVALID", `Cannot commit the transaction: ${why}. Nothing was changed`);
+}
 
 export function foreignStatementUndone(cause?: unknown): AlthingError {
   const why = "the rollback of an inner transaction has also undone a concurrent statement of the outer one";

@@ -69,9 +69,10 @@ function sqlOf(context: Context): Sql {
     if (parameters !== undefined && parameters.length > PARAMETERS_MAX) throw tooManyParameters(parameters.length);
     if (block === undefined) checkNotSessionOnly(text);
     else block.admit();
-    return withDeadline(ports.clock, "run the statement", options, (signal) =>
+    const response = withDeadline(ports.clock, "run the statement", options, (signal) =>
       service.run({ session: block?.session, text, parameters }, signal),
     );
+    return block?.calls.add(response) ?? response;
   };
   const query = async <Row extends object>(
     text: string,
