@@ -243,6 +243,19 @@ describe("while committed commands wait to be applied (lessor/renewal-before-app
     expect([answers.get(1n), answers.get(3n)]).toEqual([0, 7]);
   });
 
+  test("a renewal waits for a grant that follows the expiry of a lease with the same id", async () => {
+    const f = new LeaseFixture();
+    await f.grant(1n, 5);
+    f.group.applyHeld = true;
+    await f.clock.advance(5_500);
+    const granted = f.grant(1n, 7);
+    const renewed = f.renew(1n);
+    await settle();
+    f.group.releaseApply();
+    await granted;
+    expect(await renewed).toBe(7);
+  });
+
   test("a lease whose keys are being deleted is reported as ended", async () => {
     const f = new LeaseFixture();
     await f.grant(1n, 5);

@@ -143,7 +143,8 @@ export class Lessor implements LeaseListener {
     this.#extend(state, id, owner, fromMs); // the lease must not expire during the confirmation
     await this.#proveLeadership(state, "queued"); // lessor/confirmed-renewal
     let extended = this.#extend(state, id, owner, fromMs);
-    if (this.#isQueued(state, extended === undefined ? `grant ${id}` : `revoke ${id}`)) {
+    const isEnding = extended === undefined || extended.deadline.waiters !== undefined;
+    if (this.#isQueued(state, isEnding ? `grant ${id}` : `revoke ${id}`)) {
       await this.#proveLeadership(state, "applied"); // lessor/renewal-before-apply
       extended = this.#extend(state, id, owner, fromMs);
     }
