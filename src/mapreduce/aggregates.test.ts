@@ -73,6 +73,20 @@ test("distinct() estimates large numbers", () => {
   expect(Math.abs(estimated - 10_000)).toBeLessThan(600); // 1.6 % is the typical error
 });
 
+test("distinct() ignores the order of properties", () => {
+  expect(distinct()([[{ a: 1, b: 2 }], [{ b: 2, a: 1 }], [{ a: 2, b: 1 }]])).toBe(2);
+});
+
+test("topK() ranks a value as it was emitted, although its stored form differs", () => {
+  const latest = topK(1, (at: Date) => Number(at));
+  const [a, b] = [1, 2].map((ms) => {
+    const arena = new Arena(1);
+    latest.state.write(arena, latest.start(new Date(ms)), true);
+    return latest.state.read(new ArenaCursor(arena.bytes, 0, arena.length), true);
+  });
+  expect(latest.finish(latest.merge(a, b))).toEqual(["1970-01-01T00:00:00.002Z"]);
+});
+
 test("an aggregate of nothing is an error", () => {
   expect(() => sum()([])).toThrow(/Cannot compute sum/);
 });

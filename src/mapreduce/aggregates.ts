@@ -6,7 +6,7 @@
  *     values are split, if the parts are merged in order. Rounding makes floating-point sums depend on the split.
  */
 import { utf8 } from "../base/bytes.ts";
-import { bytes, type Codec, f64, json, losslessJson, wrongType } from "./codecs.ts";
+import { bytes, type Codec, f64, isPlainObject, json, losslessJson, wrongType } from "./codecs.ts";
 
 export interface Aggregate<V, R> {
   (values: Iterable<NoInfer<V>>): NoInfer<R>;
@@ -107,16 +107,17 @@ export function topK<V>(count: number, by?: (value: V) => number | bigint): Aggr
     const actual = rank === null ? "null" : typeof rank;
     throw new TypeError(`Cannot rank by a value of type ${actual}: give topK a function that returns a number`);
   };
-  return aggregate<V, readonly V[], readonly V[]>({
+  // The rank is stored, because the codec can change a value: a Date becomes a string.
+  return aggregate<V, readonly (readonly [rank: number | bigint, value: V])[], readonly V[]>({
     tag: "topK",
     state: json(),
     start(value) {
       if (!(count >= 0)) throw new TypeError("Cannot rank: topK needs the number of values first, as in topK(10)");
-      rankOf(value); // fails at the record, and also in a group of one
-      return count > 0 ? [value] : [];
+      const rank = rankOf(value);
+      return count > 0 ? [[rank, value]] : [];
     },
-    merge: (a, b) => [...a, ...b].sort((x, y) => descending(rankOf(x), rankOf(y))).slice(0, count),
-    finish: same,
+    merge: (a, b) => [...a, ...b].sort((x, y) => descending(x[0], y[0])).slice(0, count),
+    finish: (ranked) => ranked.map(([, value]) => value),
   });
 }
 
@@ -168,7 +169,7 @@ export function distinct(): Aggregate<unknown, number> {
   return aggregate<unknown, Sketch, number>({
     tag: "distinct",
     state: sketchCodec,
-    start: (value) => [hash53(utf8(value === undefined ? "" : losslessJson(value)))],
+    start: (value) => [hash53(utf8(value === undefined ? "" : losslessJson(sorted(value))))],
     merge(a, b) {
       if (!(a instanceof Uint8Array) && !(b instanceof Uint8Array)) {
         const all = [...new Set([...a, ...b])];
@@ -179,6 +180,14 @@ export function distinct(): Aggregate<unknown, number> {
     },
     finish: (sketch) => (sketch instanceof Uint8Array ? estimate(sketch) : sketch.length),
   });
+}
+
+/** Objects that differ only in the order of their properties are equal. */
+function sorted(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(sorted);
+  if (!isPlainObject(value)) return value;
+  const entries = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
+  return Object.fromEntries(entries.map(([name, one]) => [name, sorted(one)]));
 }
 
 /** An extra byte after the registers makes their length differ from that of any list. */
