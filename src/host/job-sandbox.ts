@@ -121,7 +121,7 @@ export async function probeConfinement(path: string = process.env["PATH"] ?? "")
   for (const command of [[program, "--disable-userns"], [program]]) {
     failure = await failureOf([...sandboxCommand({ command, hasNetwork: false }), "--", process.execPath, "--version"]);
     if (failure !== undefined && TRANSIENT.test(failure)) {
-      const next = "retry, or raise the node's limits on open files, processes and memory";
+      const next = "retry, raise the node's limits on open files, processes and memory, or use --job-confinement off";
       const message = `Cannot check whether jobs can be confined: ${failure}; no task has started; ${next}`;
       throw new AlthingError("GROUP_OVERLOADED", message);
     }

@@ -71,7 +71,10 @@ export class Storages {
     if (type === "local") return this.#local;
     const opened = this.#remote.get(type) ?? this.#open(type);
     this.#remote.set(type, opened);
-    return await opened;
+    return await opened.catch((error: unknown) => {
+      if (this.#remote.get(type) === opened) this.#remote.delete(type); // the failure may be transient
+      throw error;
+    });
   }
 
   /** Unless it was given, it is found again for each call, because temporary credentials expire. */
