@@ -309,7 +309,8 @@ export interface SagaContext<I = unknown> extends CommonContext {
   scope<R>(name: string, work: (ctx: SagaContext<I>) => Promise<R>): Promise<R>;
   /**
    * Executes the step that is the point of no return, such as a payout. After it succeeds, earlier steps are never
-   * compensated. Continue with the returned context, which has no compensations. Not allowed in a branch or scope.
+   * compensated, except by their own scope or race if that is still running. Continue with the returned context, which
+   * has no compensations. Not allowed in a branch or scope.
    */
   pivot<T>(
     name: string,

@@ -202,6 +202,8 @@ it("a program that catches its cancellation and tries again does not stop its pr
 });
 
 describe("saga/pivot: a pivot", () => {
+  const hotel = saga("hotel", (ctx) => ctx.sleep(100).then(() => Promise.reject(new SagaAbort("full"))));
+
   it("that is in flight is waited for when a step concurrent with it fails", async () => {
     const rig = new SagaRig();
     const undone: string[] = [];
@@ -228,7 +230,6 @@ describe("saga/pivot: a pivot", () => {
   });
 
   it.each(["before", "after"])("does not retry an aborted child that has begun %s it", async (when) => {
-    const hotel = saga("hotel", (ctx) => ctx.sleep(100).then(() => Promise.reject(new SagaAbort("full"))));
     const trip = saga("trip", async (ctx) => {
       const pivot = ctx.pivot("pay", () => 1);
       if (when === "after") await pivot;
@@ -258,6 +259,54 @@ describe("saga/pivot: a pivot", () => {
     const message = expect.stringMatching(`after its pivot .*${reason}`);
     expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message });
     expect(undone).toEqual([]);
+  });
+
+  it.each(["scope", "race", "any"] as const)("lets a concurrent %s compensate only its own steps", async (kind) => {
+    const undone: string[] = [];
+    let isOpen = false;
+    const room = async (c: SagaContext): Promise<void> => {
+      await c.step("room", () => 1, { compensate: () => (isOpen ? void undone.push("room") : closed()) });
+      await c.sleep(500);
+      await c.child("hotel", hotel, undefined);
+    };
+    const trip = saga("trip", async (ctx) => {
+      await ctx.step("flight", () => 1, { compensate: () => void undone.push("flight") });
+      const late = (c: SagaContext) => c.sleep(550);
+      const stay = kind === "scope" ? ctx.scope("stay", room) : ctx[kind]({ room, late });
+      await ctx.pivot("pay", () => 1);
+      await stay.catch(() => undefined);
+    });
+    const { rig, run, restart } = await begin([trip, hotel], undefined, 120_000);
+    expect(await rig.until(run.status())).toMatchObject({ status: "stuck", note: expect.stringMatching(/skip it$/) });
+    await restart(() => Promise.resolve((isOpen = true)));
+    await rig.until(run.result());
+    expect(undone).toEqual(["room"]);
+  });
+
+  it.each([
+    ["has succeeded", 0],
+    ["is in flight", 900],
+  ])("that %s keeps a failed `all` from cancelling a step, but not a signal", async (_, payMs) => {
+    const rig = new SagaRig();
+    let [isOpen, sent] = [false, 0];
+    const trip = saga("trip", async (ctx) => {
+      const pivot = ctx.pivot("pay", () => new Promise<void>((resolve) => void rig.clock.timer(payMs, resolve)));
+      if (payMs === 0) await pivot;
+      const all = ctx.all({
+        a: (c) => c.child("hotel", hotel, undefined),
+        b: (c) => c.step("receipt", () => (isOpen ? ++sent : closed())),
+        c: (c) => c.signal("never"),
+      });
+      const end = await all.catch((error: SagaAbort) => [error.message, sent]);
+      await ctx.signal("end");
+      return end;
+    });
+    const { run, restart, status } = await begin([trip, hotel], rig, 120_000);
+    expect(await status()).toBe("stuck");
+    await restart(() => Promise.resolve((isOpen = true)));
+    await rig.clock.advance(120_000);
+    await restart(() => run.signal("end"));
+    expect(await rig.until(run.result())).toEqual(["hotel: full", 1]);
   });
 
   it("that is stuck does not suggest a cancellation, which would wait for it", async () => {

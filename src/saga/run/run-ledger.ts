@@ -63,8 +63,7 @@ export class RunLedger {
       const what = entry.type === "retry" ? "the step" : "the compensation of";
       const next = entry.type === "retry" ? "cancel the run" : "undo the step manually and skip it";
       const reason = `${what} ${quote(entry.path)} failed ${entry.attempt} times: ${entry.reason}`;
-      const isCancelIgnored = entry.type === "retry" && [...this.record.open].some(({ pivot }) => pivot); // saga/pivot
-      const other = this.record.hasPivoted || isCancelIgnored ? "" : `, or ${next}`;
+      const other = entry.type === "retry" && this.record.mayHavePivoted ? "" : `, or ${next}`; // saga/pivot
       this.setStatus("stuck", undefined, `${reason}; it is still being retried; fix the cause${other}`);
     }
   }

@@ -11,9 +11,10 @@
  *     step starts.
  * saga/reverse-order. Compensations run sequentially, in reverse order of the steps' starts, for exactly those steps
  *     that may have started. Each is recorded before the next one starts.
- * saga/pivot. After the pivot nothing is compensated, and steps are retried until they succeed. While the pivot may be
- *     executing, a failure or cancellation waits for its outcome. A failure that every retry would meet again, such as
- *     an aborted child or a deadlock, still ends its step. Unless the program catches it, the run is parked.
+ * saga/pivot. After the pivot the run is not compensated, and steps are retried until they succeed, also in a failed
+ *     `all` or `map`. Only a failed scope or a losing branch still cancels and compensates its own steps. While the
+ *     pivot may be executing, a failure or cancellation waits for its outcome. A failure that every retry would meet
+ *     again, such as an aborted child or a deadlock, still ends its step. If it is not caught, the run is parked.
  * saga/divergence. New operations start only after the replay has requested all recorded ones. If the program does not
  *     request them, it has diverged: the run is parked, and none of the new operations is executed.
  * saga/await-child. A child that is no longer needed is cancelled, and its step ends only when the child has ended,
@@ -53,7 +54,7 @@ export class RunMachine {
   readonly #random: () => number;
   /** Recorded operations that the replay has not requested yet. */
   readonly #uncalled = new Set<string>();
-  /** Calls that wait for the end of the replay (saga/divergence). */
+  /** Calls that wait for the end of the replay (saga/divergence), or for steps (saga/pivot). */
   #held: { readonly path: string; readonly call: Call }[] = [];
   /** Steps that wait for the journal (saga/write-ahead). */
   #ready: RunOperation[] = [];
@@ -189,7 +190,16 @@ export class RunMachine {
     else if (this.#isClosed(path)) this.#reject(path, call);
     else if (this.#uncalled.size > 0 && call.type !== "value")
       this.#held.push({ path, call }); // saga/divergence
+    else if (this.#wouldStrandStep(path, call)) this.#held.push({ path, call });
     else this.#begin(path, call);
+  }
+
+  /** saga/pivot: a failed `all` would cancel a step that nothing compensates. A request is withdrawn, so it may. */
+  #wouldStrandStep(path: string, call: Call): boolean {
+    if (call.type !== "choice" || call.undoes || !this.#record.mayHavePivoted) return false;
+    return [...this.#record.open].some(
+      (one) => one.type === "step" && one.request === undefined && one.path.startsWith(`${path}/`),
+    );
   }
 
   #reject(path: string, call: Call): void {

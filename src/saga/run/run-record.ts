@@ -95,6 +95,11 @@ export class RunRecord {
     }
   }
 
+  /** The pivot has succeeded, or has begun and has no outcome yet. */
+  get mayHavePivoted(): boolean {
+    return this.hasPivoted || [...this.open].some(({ pivot }) => pivot);
+  }
+
   /** The recorded winner of a race, or the branch of `all` that failed first. A replay must choose it again. */
   chosen(path: string): string | undefined {
     return this.#chosen.get(path);
