@@ -384,6 +384,8 @@ test("a job whose options do not fit is rejected", () => {
   expect(() => job({ input, map, reduce: sum(), partitions: 0 })).toThrow("from 1 to 10000");
   const counted = job({ input, map, combine: count() as never, reduce: sum() });
   expect(() => runInline(counted, { input: "a" })).toThrow("Cannot combine with count()");
+  const combined = job({ input, map: (line, emit) => emit(line, 1), combine: () => 1, reduce: count() });
+  expect(() => runInline(combined, { input: "a" })).toThrow("Cannot use another combiner: the aggregate count()");
   const astray = job({ input, map: (line, emit) => emit(line, 1), reduce: sum(), partitions: 2, partition: () => 2 });
   expect(() => runInline(astray, { input: "a" })).toThrow("Cannot send a record to partition 2");
 });

@@ -34,8 +34,12 @@ export function shufflePlan(job: AnyJob): ShufflePlan {
       `Cannot combine with ${combiner.tag}(): its result has another type than its input. Use it only as reduce; the engine combines automatically`,
     );
   }
-  // An aggregate defines its own partial results. Another combiner works on raw values, before the aggregate.
-  if (reducer !== undefined && (combine === undefined || combiner?.tag === reducer.tag)) {
+  if (reducer !== undefined) {
+    if (combine !== undefined && combiner?.tag !== reducer.tag) {
+      const next = "Remove `combine`, or write `reduce` as a function";
+      const why = `the aggregate ${reducer.tag}() in \`reduce\` combines values itself`;
+      throw new AlthingError("REQUEST_INVALID", `Cannot use another combiner: ${why}. ${next}`);
+    }
     return {
       key,
       value: reducer.state,
