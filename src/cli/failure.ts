@@ -149,3 +149,9 @@ function systemProblem(code: string, where: string | undefined): Problem {
       return { exit: "failure" };
   }
 }
+
+/** An unset shell variable must not delete everything. `all`: the arguments that do so. */
+export const emptyPrefix = (all: string): CliFailure =>
+  new CliFailure("usage", "Cannot delete with an empty prefix; nothing was deleted", {
+    next: `if that is intended, use ${all}`,
+  });

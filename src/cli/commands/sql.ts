@@ -45,6 +45,7 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
     if (scripts.length === 0 && !process.stdin.isTTY) scripts.push(await readStdinText(signal));
     if (scripts.length === 0) await runInteractive(shell, client, context);
     for (const text of scripts) await (isCommand(text) ? runCommand(shell, text.trim(), output) : shell.runAll(text));
+    if (client.transaction === "open") output.note("The open transaction is rolled back, because it has no COMMIT");
   } finally {
     signal.removeEventListener("abort", onAbort);
     await client.close();

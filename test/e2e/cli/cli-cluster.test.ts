@@ -5,7 +5,7 @@
  */
 import { spawnSync } from "node:child_process";
 import { readFile } from "node:fs/promises";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { startAlthing } from "../../../src/cli/testing/real-althing.ts";
 import { hasEtcd, type RealServer, startEtcd } from "../../../src/cli/testing/real-etcd.ts";
 import { type CliResult, jsonLines, type RunningCli, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
@@ -61,6 +61,10 @@ describe.each(makes)("against $make", ({ make, open }) => {
       kvs: [{ key: "one/a", value: "first", version: 1 }],
     });
     expect(await json("kv", "put", "one/a", "third", "--prev")).toMatchObject({ previous: { value: "first" } });
+    for (const store of ["kv", "db"]) {
+      const { code, stderr } = await run(store, "delete", "", "--prefix");
+      expect([code, stderr]).toEqual([2, expect.stringContaining("Cannot delete with an empty prefix")]);
+    }
     expect((await run("kv", "delete", "one/", "--prefix")).stdout).toBe("2 deleted\n");
     expect((await run("kv", "delete", "one/", "--prefix")).stdout).toBe("0 deleted\n");
   });
@@ -321,4 +325,13 @@ test("status counts keys, SQL rows and files in the data size", async () => {
   } finally {
     await node.close();
   }
+});
+
+test("a script that leaves a transaction open reports its rollback", async () => {
+  const node = await startAlthing();
+  onTestFinished(() => node.close());
+  const notesOf = async (script: string): Promise<string> =>
+    (await runCli(["sql", "-c", script, "--endpoints", node.endpoint])).stderr;
+  expect(await notesOf("begin")).toContain("The open transaction is rolled back");
+  expect(await notesOf("begin; commit")).toBe("BEGIN\nCOMMIT\n");
 });
