@@ -265,8 +265,8 @@ export class OpenFiles {
   }
 
   /**
-   * mount/mappings-stored. `syncfs` returns whether it has succeeded. It is repeated until no pages arrive, because
-   * older kernels only queue them.
+   * `syncfs` returns whether it has succeeded. It is repeated until no pages arrive, because older kernels only queue
+   * them (mount/mappings-stored).
    */
   async storeMappings(syncfs: () => Promise<boolean>): Promise<void> {
     let files = [...this.#files.values()].filter(({ handles }) => [...handles].some(({ isMappable }) => isMappable));

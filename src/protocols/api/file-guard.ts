@@ -137,7 +137,7 @@ export class FileGuard {
     return this.#http.access.ownerOf(principal);
   }
 
-  /** For an upload or download, which is aborted if one of its permissions is revoked. Fails as `check` and `authorize` do. */
+  /** For an upload or download, which ends if one of its permissions is revoked. Fails as `check` and `authorize`. */
   async checkTransfer(
     response: ServerResponse,
     fileAccess: FileAccess,
