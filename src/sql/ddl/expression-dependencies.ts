@@ -1,5 +1,5 @@
 /** The objects that stored SQL needs, found by binding it. Those that only its views or functions need are left out. */
-import type { Column, Oid, StoredExpression } from "../catalog/relation.ts";
+import type { Column, Oid, StoredExpression, Table, View } from "../catalog/relation.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { coerce } from "../query/bind/coercion.ts";
@@ -20,7 +20,13 @@ interface RowSource {
   readonly oid: Oid;
   readonly name: string;
   readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod">[];
+  /** Gives a whole-row reference its type. Without it, the type is `record`. */
+  readonly relation?: Table;
 }
+
+/** The row that a policy or the condition of a trigger reads. Its type takes part in the choice of a function. */
+export const typedRow = (source: Table | View): RowSource =>
+  source.kind === "table" ? { ...source, relation: source } : source;
 
 /** The types, functions, relations and columns that an expression uses. */
 export function expressionDependencies(
@@ -41,9 +47,10 @@ export function expressionDependencies(
     const scope = tableScope(table.name, variables);
     const rows = ["old", "new"].filter((name) => name !== table.name);
     const currentSchema = context.catalog.schemaOf(context.catalog.tableOf(table.oid)?.schema ?? 0)?.name;
+    const typed = table.relation && { relation: table.relation };
     scope.tables = scope.tables.flatMap((own) => [
-      { ...own, currentSchema },
-      ...rows.map((name) => ({ ...own, name, hasPlainColumns: false })),
+      { ...own, ...typed, currentSchema },
+      ...rows.map((name) => ({ ...own, ...typed, name, hasPlainColumns: false })),
     ]);
     const bound = binders.expression(binding, scope, node);
     // A literal for a column of a type such as regclass names an object.

@@ -3,6 +3,7 @@ import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import { installedExtensions } from "../catalog/extensions.ts";
 import type { LoadedExtension } from "../extensions/loaded-extension.ts";
+import { functionsNamed, operatorsNamed } from "../functions/function-catalog.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 
 /** `from` and `to` are the names of its schema. */
@@ -24,16 +25,6 @@ export function extensionMoves(before: Catalog, after: Catalog): readonly Extens
   });
 }
 
-/** Appends the new schemas to the path `now`, if the path `old` has found unqualified names in the former ones. */
-export function pathAfterMoves(
-  moves: readonly ExtensionMove[],
-  old: readonly string[],
-  now: readonly string[],
-): readonly string[] {
-  const added = moves.filter(({ from, to }) => (from === "pg_catalog" || old.includes(from)) && !now.includes(to));
-  return added.length === 0 ? now : [...new Set([...now, ...added.map(({ to }) => to)])];
-}
-
 /** Corrects the schema in a qualified name of a moved object. `typeNames`: the name, if the node is a type name. */
 export function followMoves(moves: readonly ExtensionMove[], node: Node, typeNames: Node[] | undefined): boolean {
   const range = as(node, "RangeVar");
@@ -43,10 +34,12 @@ export function followMoves(moves: readonly ExtensionMove[], node: Node, typeNam
   const names = typeNames ?? as(node, "FuncCall")?.funcname ?? as(node, "A_Expr")?.name ?? [];
   const [name = "", schema] = moves.length === 0 ? [] : namesOf(names).toReversed();
   const has = (contents: LoadedExtension): boolean =>
-    contents.named(name).length > 0 || contents.types.some((type) => type.name === name);
+    (typeNames === undefined && contents.named(name).length > 0) || contents.types.some((type) => type.name === name);
   const move = moves.find(({ from, contents }) => from === schema && has(contents));
   // Only binding tells whose call it is (routines/stored-calls-stable).
   if (move === undefined || ("FuncCall" in node && move.isShared(name))) return false;
+  // The same holds for a built-in name. `checkSameObjects` rejects the move if the call is one of the extension.
+  if (schema === "pg_catalog" && functionsNamed(name).length + operatorsNamed(name).length > 0) return false;
   names.splice(-2, 1, { String: { sval: move.to } });
   return true;
 }

@@ -16,6 +16,7 @@ import { nameOf, nodesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { extensionWithFunction } from "./extension-members.ts";
 import { dependsOn, type NamedKind, type ObjectKind, visibleName } from "./object-kind.ts";
+import { preserveCallsInMove } from "./routines/moved-calls.ts";
 import { preserveCallsOfRoutines } from "./routines/stored-calls.ts";
 
 function optionsOf(ddl: DdlContext, options: readonly Node[] | undefined): ReadonlyMap<string, string> {
@@ -126,10 +127,10 @@ export const extensionKind: ObjectKind<Extension> & NamedKind<Extension> = {
       throw ddl.error("0A000", `extension "${extension.name}" does not support SET SCHEMA`);
     const where = ddl.schemaName(schema);
     checkTypeNames(ddl, available, schema, (type) => `type "${type}" already exists in schema "${where}"`);
-    const before = ddl.change.catalog;
-    ddl.change.put({ ...extension, schema });
-    checkFunctionNames(ddl, extension.name, schema);
-    preserveCallsOfRoutines(ddl, before, extension.name);
+    preserveCallsInMove(ddl, extension, schema, () => {
+      ddl.change.put({ ...extension, schema });
+      checkFunctionNames(ddl, extension.name, schema);
+    });
   },
 };
 

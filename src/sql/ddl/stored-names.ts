@@ -5,7 +5,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import { findCollation } from "../catalog/collations.ts";
 import { installedExtensions } from "../catalog/extensions.ts";
 import type { CatalogObject, Oid, StoredExpression, Table } from "../catalog/relation.ts";
-import { systemRelations, withSystemSchema } from "../catalog/system-relations.ts";
+import { systemRelation, systemRelations, withSystemSchema } from "../catalog/system-relations.ts";
 import { functionsNamed } from "../functions/function-catalog.ts";
 import { quotedName } from "../functions/quote.ts";
 import { columnName } from "../query/bind/column-names.ts";
@@ -18,9 +18,9 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { RewriteContext } from "./ddl-context.ts";
-import { extensionMoves, followMoves, pathAfterMoves } from "./extension-moves.ts";
+import { extensionMoves, followMoves } from "./extension-moves.ts";
 import { followingReferences } from "./stored-references.ts";
-import { bindSql, putChanged, type SqlOwner, statementText } from "./stored-sql.ts";
+import { bindSql, putChanged, type SqlOwner, statementText, storedSqlOf } from "./stored-sql.ts";
 
 /** Returns whether it changed the node. `ctes`: the names that WITH defines anywhere in the text. */
 type ChangeNode = (node: Node, ctes: ReadonlySet<string>) => boolean;
@@ -138,6 +138,7 @@ function typeOfName(catalog: Catalog, names: readonly string[], path: readonly s
   for (const each of schema === undefined ? path : [schema]) {
     const found = catalog.userType(name, [each]) ?? catalog.relation(name, [each]);
     if (found !== undefined && found.kind !== "sequence") return found;
+    if (catalog.types.byName(name, each) !== undefined) return undefined; // an array type, or that of an extension
   }
   return undefined;
 }
@@ -160,9 +161,14 @@ const systemTableOf = (
 
 function relationOfText(catalog: Catalog, text: string, path: readonly string[]): CatalogObject | undefined {
   const [name = "", schema] = partsOf(text);
-  return /^\d+$/.test(text)
-    ? catalog.relationOf(Number(text))
-    : catalog.relation(name, schema === undefined ? path : [schema]);
+  if (/^\d+$/.test(text)) return catalog.relationOf(Number(text));
+  if (schema !== undefined) return catalog.relation(name, [schema]);
+  // A system relation or a composite type hides the relations later in the path.
+  const schemas = withSystemSchema(path);
+  const end = schemas.findIndex(
+    (it) => catalog.userType(name, [it])?.kind === "composite" || systemRelation(it, name) !== undefined,
+  );
+  return catalog.relation(name, end < 0 ? schemas : schemas.slice(0, end));
 }
 
 /** Types, tables and sequences that an expression names. */
@@ -347,6 +353,7 @@ export function followingRenames(ddl: RewriteContext, before: Catalog): FollowRe
       const { relname = "", schemaname } = range ?? {};
       if (range === undefined) return false;
       if (schemaname === undefined && !ctes.has(relname) && followSystemTable(range, path)) return true;
+      if (schemaname === undefined && systemTableOf(ddl, before, relname, path) !== undefined) return false;
       const now = nowOf(
         (catalog, where) => catalog.relation(relname, schemaname === undefined ? where : [schemaname]),
         path,
@@ -366,7 +373,7 @@ export function followingRenames(ddl: RewriteContext, before: Catalog): FollowRe
     const stored = given.searchPath.some(isReused)
       ? { ...given, searchPath: given.searchPath.filter((name) => !isReused(name)) }
       : given;
-    const searchPath = pathAfterMoves(moves, stored.searchPath, stored.searchPath.map(schemaNow));
+    const searchPath = stored.searchPath.map(schemaNow);
     const isSame = searchPath.every((name, i) => name === stored.searchPath[i]);
     const kind = owner.table === undefined ? "query" : "expression";
     const [followName, followLiteral] = [change(stored, owner), references(stored, owner, searchPath)];
@@ -462,20 +469,54 @@ function isRelationAt(
   return locations.has(location);
 }
 
-/** A new relation or type, also of an extension, may shadow one later in a search path. Qualifies the old one. */
+/** A new relation, index or type, also of an extension, may shadow one later in a path. Qualifies the old one. */
 export function qualifyShadowed(ddl: RewriteContext, before: Catalog): void {
-  const objects = [...ddl.change.catalog.objects()].filter((object) => object.kind !== "schema");
-  const added = objects.filter(({ oid }) => before.objectOf(oid) === undefined);
-  const extensions = installedExtensions(ddl.change.catalog);
-  const namesIn = ({ oid, name }: CatalogObject): readonly string[] =>
-    extensions.find(({ object }) => object.oid === oid)?.contents.types.map((type) => type.name) ?? [name];
+  const after = ddl.change.catalog;
+  const added = [...after.objects()].flatMap((object) => {
+    const old = before.objectOf(object.oid);
+    if (old === object || object.kind === "schema") return [];
+    const known = new Set(old && namedParts(before, old).map(({ oid }) => oid));
+    return namedParts(after, object).flatMap(({ oid, name }) =>
+      known.has(oid) ? [] : { name, schema: object.schema },
+    );
+  });
   if (added.length === 0) return;
-  const names = new Set(added.flatMap(namesIn));
-  const isTaken =
-    objects.some((it) => before.objectOf(it.oid) !== undefined && namesIn(it).some((name) => names.has(name))) ||
-    [...systemRelations()].some(({ name }) => names.has(name));
-  if (!isTaken) return;
-  // With one schema per tenant, names repeat constantly. Parse only SQL with that schema in its search path.
-  const schemas = new Set(added.map(({ schema }) => ddl.change.catalog.schemaOf(schema)?.name));
-  propagateRenames(ddl, before, ({ searchPath }) => searchPath.some((name) => schemas.has(name)));
+  const names = new Set(added.map(({ name }) => elementName(name)));
+  const isRival = ({ name }: { readonly name: string }): boolean => names.has(elementName(name));
+  const rivals = [...before.objects()].flatMap((it) =>
+    it.kind !== "schema" && namedParts(before, it).some(isRival) ? it : [],
+  );
+  const isSystemName = [...systemRelations()].some(isRival);
+  if (rivals.length === 0 && !isSystemName) return;
+  const searches = (objects: readonly { readonly schema: Oid }[]): ((path: readonly string[]) => boolean) => {
+    const schemas = new Set(objects.map(({ schema }) => after.schemaOf(schema)?.name));
+    // Every path searches pg_catalog, which has no object.
+    return (path) => schemas.has(undefined) || path.some((name) => schemas.has(name));
+  };
+  // With one schema per tenant, names repeat constantly. Parse only SQL with both schemas in its search path.
+  const [findsNew, findsOld] = [searches(added), searches(rivals)];
+  // The table `_mood` also takes the qualified name of the array type of `mood` in its own schema.
+  const arrays = added.flatMap(({ name }) => (name.startsWith("_") ? name.replaceAll('"', '""') : []));
+  const isAffected = ({ sql, searchPath }: StoredExpression): boolean =>
+    (findsNew(searchPath) && (isSystemName || findsOld(searchPath))) || arrays.some((name) => sql.includes(name));
+  if ([...after.objects()].some((it) => textsOf(it).some(isAffected))) propagateRenames(ddl, before, isAffected);
 }
+
+/** Objects are immutable, and most are shared between the versions of a catalog. */
+const texts = new WeakMap<CatalogObject, readonly StoredExpression[]>();
+
+function textsOf(object: CatalogObject): readonly StoredExpression[] {
+  const found = texts.get(object) ?? storedSqlOf(object).map(([stored]) => stored);
+  texts.set(object, found);
+  return found;
+}
+
+/** The objects with a name in a schema: a table and its indexes, or the types of an extension. */
+function namedParts(catalog: Catalog, object: CatalogObject): readonly Pick<CatalogObject, "oid" | "name">[] {
+  if (object.kind === "table") return [object, ...object.indexes];
+  if (object.kind !== "extension") return [object];
+  return installedExtensions(catalog).find((it) => it.object.oid === object.oid)?.contents.types ?? [];
+}
+
+/** Each type has an array type with the prefix `_`. */
+const elementName = (name: string): string => (name.startsWith("_") ? name.replace(/^_+/, "") : name);

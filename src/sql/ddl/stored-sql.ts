@@ -159,7 +159,8 @@ export function statementText({ catalog }: PlanContext, { sql }: StoredExpressio
 
 /** Binds the text for the callbacks of `given`. Returns its parse tree, or undefined if this catalog cannot bind it. */
 export function bindSql(given: PlanContext, stored: StoredExpression, owner: SqlOwner): Node | undefined {
-  const { table, column, part, body } = owner;
+  const { table, column, part } = owner;
+  const body = owner.body && withPath(owner.body, stored.searchPath);
   const context = { ...given, searchPath: stored.searchPath, authority: undefined };
   const text = statementText(context, stored, owner);
   try {
@@ -181,6 +182,9 @@ export function bindSql(given: PlanContext, stored: StoredExpression, owner: Sql
     return undefined;
   }
 }
+
+const withPath = ({ standardBody, ...routine }: Routine, searchPath: readonly string[]): Routine =>
+  standardBody === undefined ? routine : { ...routine, standardBody: { ...standardBody, searchPath } };
 
 /** Returns the typed literals by location. Empty if the expression cannot be bound with this catalog. */
 export function literalsOf(

@@ -4,7 +4,7 @@ import { ancestorsOf } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { Trigger } from "../catalog/trigger.ts";
 import type { DdlContext } from "./ddl-context.ts";
-import { expressionDependencies } from "./expression-dependencies.ts";
+import { expressionDependencies, typedRow } from "./expression-dependencies.ts";
 import type { Dependency } from "./object-kind.ts";
 import { tablePartKind } from "./table-parts.ts";
 
@@ -16,7 +16,7 @@ export const triggerKind: ReturnType<typeof tablePartKind<Trigger>> = tablePartK
   dependencies: ({ routine, columns, condition, constraint, inheritedFrom }, relation, context): Dependency[] => [
     { oid: routine },
     ...columns.map((column) => ({ oid: relation.oid, column })),
-    ...(condition === undefined ? [] : expressionDependencies(context, condition, relation)),
+    ...(condition === undefined ? [] : expressionDependencies(context, condition, typedRow(relation))),
     ...(constraint?.referenced === undefined ? [] : [{ oid: constraint.referenced, type: "auto" as const }]),
     ...(inheritedFrom === undefined ? [] : [{ oid: inheritedFrom, type: "partition" as const }]),
   ],

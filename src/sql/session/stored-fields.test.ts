@@ -238,6 +238,17 @@ it("routines/stored-calls-stable: rejects an extension that would take the call 
   expect(await session.rows("create extension unaccent")).toMatch(/^0A000 function "unaccent" would replace /);
 });
 
+it.each([
+  ["citext", "pg_catalog", "pg_catalog.strpos('a'::citext, 'A'::citext)"],
+  ["pg_trgm", "public", "public.show_trgm(1)"],
+])("routines/stored-calls-stable: rejects a move of %s that would change a call", async (name, from, call) => {
+  const session = await new MemoryServer().connect();
+  const domains = "create schema other; create domain show_trgm as int; create domain other.show_trgm as int";
+  const view = `create view v as select ${call}`;
+  expect(await session.rows(`${domains}; create extension ${name} schema ${from}; ${view}`)).toEqual([]);
+  expect(await session.rows(`alter extension ${name} set schema other`)).toMatch(/^0A000 moving extension /);
+});
+
 it("rejects a type change that leaves an index predicate without a boolean", async () => {
   const session = await new MemoryServer().connect();
   expect(await session.rows("create table t (a bool); create index on t (a) where a")).toEqual([]);

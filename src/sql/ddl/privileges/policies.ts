@@ -22,7 +22,7 @@ import type { PlanContext } from "../../query/query-plan.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, nodesOf, visit } from "../../syntax/node-tag.ts";
 import type { DdlContext } from "../ddl-context.ts";
-import { expressionDependencies } from "../expression-dependencies.ts";
+import { expressionDependencies, typedRow } from "../expression-dependencies.ts";
 import type { NamedKind, ObjectKind } from "../object-kind.ts";
 import { type FollowRenames, followingRenames } from "../stored-names.ts";
 import { withOwnNames } from "../stored-references.ts";
@@ -34,7 +34,9 @@ export const policyKind: ObjectKind & NamedKind = tablePartKind<Policy>({
   partsOf: (relation) => (relation.kind === "table" ? relation.policies : undefined),
   withParts: (relation, policies) => (relation.kind === "table" ? { ...relation, policies } : relation),
   dependencies: ({ using, check }, table, context) =>
-    [using, check].flatMap((stored) => (stored === undefined ? [] : expressionDependencies(context, stored, table))),
+    [using, check].flatMap((stored) =>
+      stored === undefined ? [] : expressionDependencies(context, stored, typedRow(table)),
+    ),
 });
 
 /** Undefined: the command is not about row security. */

@@ -22,14 +22,14 @@ import { SqlError } from "../../sql-error.ts";
 import { as, firstTarget, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import type { DdlContext } from "../ddl-context.ts";
-import { expressionDependencies, queryDependencies } from "../expression-dependencies.ts";
+import { expressionDependencies, queryDependencies, typedRow } from "../expression-dependencies.ts";
 import { followingRenames, rewritten } from "../stored-names.ts";
 import { bindSql, putChanged, type SqlOwner, statementText } from "../stored-sql.ts";
 
 /** routines/stored-calls-stable. `names`: the old and the new name of the routine that has been put. */
 export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly string[]): void {
   if (!names.some((name) => isCallable(ddl, before, name)) && installedExtensions(before).length === 0) return;
-  pinCalls(ddl, before, names);
+  putChanged(ddl, pinningCalls(ddl, before, names));
 }
 
 /** routines/stored-calls-stable, after the extension has been created or moved. */
@@ -37,7 +37,7 @@ export function preserveCallsOfRoutines(ddl: DdlContext, before: Catalog, extens
   const installed = installedExtensions(ddl.change.catalog).find(({ object }) => object.name === extension);
   const names = new Set(installed?.contents.functions.map(({ name }) => name));
   const shared = [...names].filter((name) => before.routines(name).length > 0);
-  if (shared.length > 0) pinCalls(ddl, before, shared, installed);
+  if (shared.length > 0) putChanged(ddl, pinningCalls(ddl, before, shared, installed));
 }
 
 /** routines/stored-calls-stable, after any DDL. A range type has constructors with its name. */
@@ -54,11 +54,20 @@ const newConstructors = ({ change }: DdlContext, before: Catalog): readonly stri
     return old?.kind === it.kind && old.name === it.name && old.schema === it.schema ? [] : [it.name];
   });
 
-function pinCalls(ddl: DdlContext, before: Catalog, names: readonly string[], extension?: InstalledExtension): void {
-  const follow = (stored: StoredExpression, owner: SqlOwner): StoredExpression => {
+/** The result takes the search path that the text will have. `constructors`: those that it will newly find. */
+export function pinningCalls(
+  ddl: DdlContext,
+  before: Catalog,
+  names: readonly string[],
+  extension?: InstalledExtension,
+  constructors: readonly string[] = newConstructors(ddl, before),
+): (stored: StoredExpression, owner: SqlOwner, searchPath?: readonly string[]) => StoredExpression {
+  return (stored, owner, searchPath = stored.searchPath) => {
     if (!names.some((name) => stored.sql.includes(name.replaceAll('"', '""')))) return stored;
-    const beforeAndAfter = (text: StoredExpression): readonly Calls[] =>
-      [before, ddl.change.catalog].map((catalog) => callsIn({ ...ddl.plan, catalog }, text, owner));
+    const beforeAndAfter = (text: StoredExpression): readonly Calls[] => [
+      callsIn({ ...ddl.plan, catalog: before }, text, owner),
+      callsIn(ddl.plan, { ...text, searchPath }, owner),
+    ];
     const [old, now] = beforeAndAfter(stored);
     const isAffected = (call: FuncCall | undefined): call is FuncCall => {
       if (call === undefined || !names.includes(namesOf(call.funcname).at(-1) ?? "")) return false;
@@ -68,8 +77,7 @@ function pinCalls(ddl: DdlContext, before: Catalog, names: readonly string[], ex
       // A routine may hide the function in its new schema, and `followMoves` leaves a name that a routine shares.
       if (was === 0 && extension !== undefined) return callsExtension(ddl, before, call, stored.searchPath, extension);
       const [name = "", schema] = namesOf(call.funcname).toReversed();
-      if (was === 0 && schema === undefined && isBuiltin(ddl.plan, name) && newConstructors(ddl, before).includes(name))
-        return true;
+      if (was === 0 && schema === undefined && isBuiltin(ddl.plan, name) && constructors.includes(name)) return true;
       // Any routine of its name hides a file function, even one that does not match the call.
       return was !== undefined && (was !== is || isFileFunction(name));
     };
@@ -94,7 +102,6 @@ function pinCalls(ddl: DdlContext, before: Catalog, names: readonly string[], ex
       throw replacedError(names.findLast((name) => pinned.sql.includes(name)) ?? names.at(-1) ?? "");
     return pinned;
   };
-  putChanged(ddl, follow);
 }
 
 /** Whether a call that is not one of a routine has found a function of the extension, by schema or through `path`. */
@@ -106,7 +113,7 @@ function callsExtension(
   { object }: InstalledExtension,
 ): boolean {
   const [name = "", schema] = namesOf(call.funcname).toReversed();
-  if (schema === undefined && isBuiltin(ddl.plan, name)) return false;
+  if ((schema ?? "pg_catalog") === "pg_catalog" && isBuiltin(ddl.plan, name)) return false;
   return visibleExtensions(before, path, schema).some((it) => it.object.oid === object.oid);
 }
 
@@ -155,7 +162,7 @@ const nameNodes = (names: readonly string[]): Node[] => names.map((sval) => ({ S
 
 /** By location. A built-in function is undefined. */
 function callsIn(context: PlanContext, stored: StoredExpression, owner: SqlOwner): Calls {
-  const { table, body } = owner;
+  const { table, body, part } = owner;
   const found = new Map<number | undefined, ResolvedRoutine | undefined>();
   const own =
     table === undefined || body !== undefined ? statementText(context, stored, owner) : `SELECT ${stored.sql}`;
@@ -164,7 +171,7 @@ function callsIn(context: PlanContext, stored: StoredExpression, owner: SqlOwner
   };
   if (body !== undefined) bindSql({ ...context, onCall }, stored, owner);
   else if (table === undefined) queryDependencies({ ...context, onCall }, stored);
-  else expressionDependencies({ ...context, onCall }, stored, table);
+  else expressionDependencies({ ...context, onCall }, stored, part === undefined ? table : typedRow(table));
   return found;
 }
 
