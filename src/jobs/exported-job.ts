@@ -89,6 +89,9 @@ function inputOf({ input: inputs }: AnyJob, given: string | undefined, file: str
 }
 
 async function map(job: AnyJob, given: string | undefined): Promise<Counters> {
+  // The error of each write to a named output would count as a bad record.
+  if (job.badRecords.max > 0 && Object.keys(job.outputs).length > 0)
+    throw invalid("Cannot run the job: an exported job has no named outputs; remove `outputs`");
   const identity = identityOf(job);
   const path = identity.params["mapreduce_map_input_file"] ?? "stdin";
   const input = inputOf(job, given, path);

@@ -39,6 +39,11 @@ export async function inputsOf(
     throw invalid(
       `Cannot read ${unused}: the job names its own input; remove that path from the job, or omit this one`,
     );
+  for (const [i, { output }] of stages.entries()) {
+    const later = stages.slice(i + 1).flatMap(({ inputs }) => inputs.flatMap(({ paths }) => paths));
+    if (output !== undefined && later.some((path) => path === output || path.startsWith(`${output}/`)))
+      throw invalid(`Cannot read ${output}: only the last stage writes its output path; omit the path in both stages`);
+  }
   return await Promise.all(stages.map((stage, i) => locationsOf(storages, stage, given, i > 0)));
 }
 

@@ -351,6 +351,15 @@ test("an input is rejected if the job names its own", { timeout: SLOW_MS }, asyn
   await expect(outputOf("own-input", "a\n", {}, file)).rejects.toThrow("the job names its own input");
 });
 
+test("a stage that reads the output path of an earlier one is rejected", { timeout: SLOW_MS }, async () => {
+  const file = join(directory, "stale-stage.mjs");
+  const code = `import { job, lines, text } from "althing/mapreduce";
+    const [map, path] = [(line, emit) => emit(line, 1), ${JSON.stringify(file)}];
+    export default [job({ input: lines(), map, output: text(path) }), job({ input: lines(path), map })];`;
+  await writeFile(file, code);
+  await expect(outputOf("stale-stage", "a\n", {}, file)).rejects.toThrow("only the last stage writes its output path");
+});
+
 test("an output that exists is left alone", async () => {
   const output = join(directory, "there");
   await writeFile(output, "mine");

@@ -22,6 +22,8 @@ export async function targetFrom(
   options: TargetOptions,
 ): Promise<TargetInput> {
   const key = options.encryptionKeyFile === undefined ? undefined : keyIn(options.encryptionKeyFile);
+  // An unset shell variable must not name the working directory.
+  if (location === "") throw new CliFailure("usage", "Cannot use an empty backup target: name a directory or a URL");
   if (/^s3:(?!\/\/)/i.test(location))
     throw new CliFailure("usage", `Cannot use the backup target ${location}: an S3 location is s3://BUCKET/PREFIX`);
   if (!/^\w+:\/\//.test(location)) return { url: path.resolve(location), key };
