@@ -19,6 +19,15 @@ export function nameOf(text: string): string {
   return Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join("");
 }
 
+/** Encodes a key typed over `formatName(prefix)`. Folders that were left as shown keep their bytes. */
+export function keyIn(prefix: string, typed: string): string {
+  const [folders, shown] = [prefix.split("/"), formatName(prefix).split("/")];
+  return typed
+    .split("/")
+    .map((part, i) => (part === shown[i] ? folders[i] : nameOf(part)))
+    .join("/");
+}
+
 /** Formats a database key. */
 export function formatKey(key: KeyJson): string {
   if ("text" in key) return key.text;

@@ -6,7 +6,7 @@ import { Alert, ConfirmButton, Pager } from "../components/basics.tsx";
 import { Icon } from "../components/icon.tsx";
 import { formatBytes, formatCount } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
-import { formatName, nameOf } from "../data/names.ts";
+import { formatName, keyIn, nameOf } from "../data/names.ts";
 import { request } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
 
@@ -163,6 +163,11 @@ interface FoundKey {
   readonly kvs?: readonly { readonly value?: string; readonly mod_revision: string }[];
 }
 
+interface TxnResult {
+  readonly header: { readonly revision: string };
+  readonly succeeded?: boolean;
+}
+
 interface KeyPanelProps {
   /** Empty for a new key. */
   readonly name: string;
@@ -181,29 +186,42 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
   const [found, setFound] = useState<{ readonly bytes: number; readonly isText: boolean }>();
   const { isBusy, error, run } = useAction();
   const field = useRef<HTMLTextAreaElement>(null);
+  /** The `mod_revision` of the value shown. That of a key that does not exist is 0. */
+  const revision = useRef("0");
 
   useEffect(() => {
     if (isNew) return;
     run(async () => {
       const { kvs = [] } = await request<FoundKey>("/v3/kv/range", { body: { key: btoa(name) } });
-      const value = atob(kvs[0]?.value ?? "");
+      if (kvs[0] === undefined) throw new Error("Cannot read the key: it was deleted");
+      revision.current = kvs[0].mod_revision;
+      const value = atob(kvs[0].value ?? "");
       const shown = formatName(value.slice(0, EDITABLE_BYTES_MAX));
       setText(shown);
       setFound({ bytes: value.length, isText: value.length <= EDITABLE_BYTES_MAX && nameOf(shown) === value });
     });
   }, [name]);
 
-  const key = isNew ? nameOf(newName) : name;
+  const key = isNew ? keyIn(prefix, newName) : name;
+  const writeIfUnchanged = async (verb: string, operation: object): Promise<void> => {
+    const compare = [{ key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: revision.current }];
+    const { succeeded, header } = await request<TxnResult>("/v3/kv/txn", { body: { compare, success: [operation] } });
+    onChanged();
+    if (succeeded !== true) {
+      const reason = isNew ? "it already exists" : "it was changed or deleted after it was opened";
+      throw new Error(`Cannot ${verb} the key: ${reason}; nothing was changed. Close this panel and open the key`);
+    }
+    revision.current = header.revision;
+  };
   const save = (): void =>
     run(async () => {
-      await request("/v3/kv/put", { body: { key: btoa(key), value: btoa(nameOf(text)) } });
-      onChanged();
+      const put = { key: btoa(key), value: btoa(nameOf(text)), ignore_lease: !isNew };
+      await writeIfUnchanged("save", { request_put: put });
       if (isNew) onClose();
     });
   const remove = (): void =>
     run(async () => {
-      await request("/v3/kv/deleterange", { body: { key: btoa(key) } });
-      onChanged();
+      await writeIfUnchanged("delete", { request_delete_range: { key: btoa(key) } });
       onClose();
     });
   const canEdit = isNew || found?.isText === true;

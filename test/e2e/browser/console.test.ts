@@ -175,6 +175,44 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByText("No keys with this prefix.").waitFor();
     });
 
+    test("saving a key keeps its lease and the bytes of its folder, and overwrites no unseen write", async () => {
+      const key = btoa("\xff/a");
+      const stored = async (): Promise<unknown> => await api("/v3/kv/range", { key });
+      const page = await at("data/keys");
+      const value = page.getByRole("textbox", { name: "Value" });
+      const save = async (text: string): Promise<void> => {
+        await value.fill(text);
+        await Promise.all([page.waitForResponse(/v3\/kv\//), page.getByRole("button", { name: "Save" }).click()]);
+      };
+      const create = async (name: string): Promise<void> => {
+        await page.getByRole("button", { name: "New key" }).click();
+        await page.getByLabel("Name", { exact: true }).fill(`\\xff/${name}`);
+        await save("new");
+      };
+      await api("/v3/lease/grant", { ID: "77", TTL: 600 });
+      await api("/v3/kv/put", { key, value: btoa("0"), lease: "77" });
+      await page.getByRole("link", { name: "\\xff/" }).click();
+      await create("b");
+      await page.getByRole("button", { name: "b", exact: true }).waitFor();
+      await create("a");
+      await page.getByText("it already exists").waitFor();
+      await page.getByRole("button", { name: "a", exact: true }).click();
+      await expect.poll(() => value.inputValue()).toBe("0");
+      await save("1");
+      await save("2");
+      expect(await stored()).toMatchObject({ kvs: [{ value: btoa("2"), lease: "77" }] });
+      await api("/v3/kv/put", { key, value: btoa("newer"), lease: "77" });
+      await save("3");
+      await page.getByRole("button", { name: "Delete" }).click();
+      await page.getByRole("button", { name: "Confirm: Delete" }).click();
+      await page.getByText("Cannot delete the key: it was changed or deleted").waitFor();
+      expect(await stored()).toMatchObject({ kvs: [{ value: btoa("newer") }] });
+      await api("/v3/lease/revoke", { ID: "77" });
+      await save("4");
+      expect(await stored()).not.toHaveProperty("kvs");
+      await api("/v3/kv/deleterange", { key: btoa("\xff/b") });
+    });
+
     test("leases, locks and tablets match the API", async () => {
       const lease = (await api("/v3/lease/grant", { TTL: "600" })) as { readonly ID: string };
       await api("/v3/lock/lock", { name: Buffer.from("door").toString("base64"), lease: lease.ID });
