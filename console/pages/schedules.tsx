@@ -1,6 +1,7 @@
 /** The schedules of sagas: their next times and missed starts, and a form that creates or changes one. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { parseJsonWith } from "../../src/formats/text/json-lines.ts";
 import type { SchedulePage } from "../../src/protocols/console/schedule-routes.ts";
 import type { OverlapPolicy, ScheduleView } from "../../src/saga/schedules/schedule-rows.ts";
 import { Alert, ConfirmButton, Pager, State } from "../components/basics.tsx";
@@ -149,8 +150,12 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
 /** As on the command line: JSON, or else a plain string. */
 function jsonOrText(text: string): unknown {
   try {
-    return JSON.parse(text);
-  } catch {
-    return text;
+    return parseJsonWith(text, (source) => {
+      const reason = "it is too large for JavaScript to keep its digits; nothing was changed";
+      throw new Error(`Cannot use the number ${source}: ${reason}. Write it as a JSON string, in double quotes`);
+    });
+  } catch (error) {
+    if (error instanceof SyntaxError) return text;
+    throw error;
   }
 }

@@ -568,6 +568,10 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("button", { name: "Create schedule" }).click();
       await page.getByRole("button", { name: "Edit" }).click();
       await page.getByLabel("Overlap policy").selectOption("skip");
+      await page.getByLabel("Input (JSON)").fill('{"account":9007199254740993}');
+      await page.getByRole("button", { name: "Save" }).click();
+      await page.getByText("Cannot use the number 9007199254740993").waitFor();
+      await page.getByLabel("Input (JSON)").fill(JSON.stringify(HTML));
       await page.getByRole("button", { name: "Save" }).click();
       await page.getByRole("cell", { name: "skip" }).waitFor();
       await page.getByRole("button", { name: "Pause" }).click();
