@@ -19,8 +19,8 @@ interface UserRow extends Holder {
   readonly tokens: readonly unknown[];
 }
 
-/** Sends a POST, and calls `then` if it succeeds. */
-type Post = (path: string, body: object, then?: () => void) => void;
+/** Sends a POST, and calls `then` if it succeeds. A string is a change of permissions, for `changeOf`. */
+type Post = (path: string, body: object | string, then?: () => void) => void;
 
 export function Users(): JSX.Element {
   const [starts, setStarts] = useState<readonly string[]>([""]);
@@ -30,7 +30,7 @@ export function Users(): JSX.Element {
   const { error: failure, run } = useAction();
   const post: Post = (path, body, then) =>
     run(async () => {
-      await request(path, { body });
+      await request(path, { body: typeof body === "string" ? changeOf(body) : body });
       then?.();
       users.refresh();
       roles.refresh();
@@ -149,7 +149,7 @@ function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow
   ];
   const grant = (event: Event): void => {
     event.preventDefault();
-    post(`${path}/grant`, changeOf(text.trim()), () => setText(""));
+    post(`${path}/grant`, text.trim(), () => setText(""));
   };
   return (
     <tr>
@@ -162,7 +162,7 @@ function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow
             <ConfirmButton
               label="Revoke"
               of={`${one} from ${row.name}`}
-              onConfirm={() => post(`${path}/revoke`, changeOf(one))}
+              onConfirm={() => post(`${path}/revoke`, one)}
             />
           </div>
         ))}
@@ -191,7 +191,11 @@ function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow
 /** The request for `admin`, `role NAME` or `ACTIONS RESOURCE`. The node validates it. */
 function changeOf(text: string): object {
   const [, first = "", rest = ""] = /^\s*(\S*) *(.*)$/s.exec(text) ?? [];
-  if (first === "admin") return { admin: true };
+  if (first === "admin") {
+    if (rest === "") return { admin: true };
+    const reason = "an administrator has access to all resources; nothing was changed";
+    throw new Error(`Cannot use admin with a resource: ${reason}. For all actions on it, grant: all ${rest}`);
+  }
   return first === "role" ? { roles: [rest] } : { permissions: [{ actions: first.split(","), resource: rest }] };
 }
 

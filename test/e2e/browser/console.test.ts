@@ -613,6 +613,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByLabel("Name of the new user").fill("anna");
       await page.getByLabel("Password of the new user").fill("pässword");
       await page.getByRole("button", { name: "Create user" }).click();
+      await page.getByLabel("Grant to anna").fill("admin database:shop");
+      await page.getByLabel("Grant to anna").press("Enter");
+      await page.getByText("Cannot use admin with a resource").waitFor();
       for (const grant of ["monitor cluster", "read etcd:<b>*"]) {
         await page.getByLabel("Grant to anna").fill(grant);
         await page.getByLabel("Grant to anna").press("Enter");
