@@ -237,7 +237,7 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
             isOver={hasEnded(run.status)}
             isBusy={isBusy}
             onSkip={(step) => act("skip", { path: step })}
-            onDecide={(name, ok) => act("decide", { name, ok })}
+            onDecide={(step, ok) => act("decide", { path: step, ok })}
           />
         )}
       </section>
@@ -256,7 +256,7 @@ interface TimelineProps {
   readonly isOver: boolean;
   readonly isBusy: boolean;
   readonly onSkip: (path: string) => void;
-  readonly onDecide: (name: string, ok: boolean) => void;
+  readonly onDecide: (path: string, ok: boolean) => void;
 }
 
 /** A Gantt chart with one bar per operation. */
@@ -298,20 +298,10 @@ function Timeline({ rows, isOver, isBusy, onSkip, onDecide }: TimelineProps): JS
                 <td class="actions">
                   {row.type === "signal" && row.state === "open" && row.reason !== undefined && (
                     <>
-                      <button
-                        type="button"
-                        class="small"
-                        disabled={isBusy}
-                        onClick={() => onDecide(signalOf(row), true)}
-                      >
+                      <button type="button" class="small" disabled={isBusy} onClick={() => onDecide(row.path, true)}>
                         Approve
                       </button>
-                      <button
-                        type="button"
-                        class="small"
-                        disabled={isBusy}
-                        onClick={() => onDecide(signalOf(row), false)}
-                      >
+                      <button type="button" class="small" disabled={isBusy} onClick={() => onDecide(row.path, false)}>
                         Reject
                       </button>
                     </>
@@ -333,9 +323,6 @@ function Timeline({ rows, isOver, isBusy, onSkip, onDecide }: TimelineProps): JS
     </div>
   );
 }
-
-/** Returns the signal name in a step path: `orders/2/manager#2` is the second wait for `manager`. */
-const signalOf = ({ path }: TimelineRow): string => path.slice(path.lastIndexOf("/") + 1).replace(/#\d+$/, "");
 
 const undone: Readonly<Record<TimelineRow["undo"], string>> = {
   none: "",

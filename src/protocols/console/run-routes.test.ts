@@ -22,7 +22,7 @@ import { sagaPageRoutes } from "./run-routes.ts";
 const isLong = process.env["ALTHING_LONG"] === "1";
 /** The number of corrupt values tried per row. Long runs try all of them. */
 const CASES = 4;
-const inputs: Readonly<Record<string, object>> = { skip: { path: "reserve" }, answer: { name: "ok", ok: true } };
+const inputs: Readonly<Record<string, object>> = { skip: { path: "reserve" }, decide: { path: "ok", ok: true } };
 
 function parsed(value: Uint8Array): unknown {
   try {
@@ -86,4 +86,44 @@ test("garbage in a row of a saga fails at most the request that reads it", async
   }
   expect(valid.length).toBeGreaterThan(4);
   expect(answered).toBeGreaterThan(2 * valid.length * CASES);
+});
+
+test("a decision applies only to the approval that the page showed", async () => {
+  const cluster = new MemoryCluster();
+  const ports = { clock: cluster.link.clock, random: fakeRandom() };
+  const pay = saga("pay", async (ctx) => {
+    const first = await ctx.approve("manager");
+    const others = await ctx.map([0, 1], (branch) => branch.approve("manager", { timeoutMs: 600_000 }));
+    return [first, ...others].map(({ ok }) => ok);
+  });
+  const settings = { sagas: [pay], maxRuns: 10, retentionMs: RETENTION_MS, onEvent: () => undefined };
+  const open = async (): Promise<SagaEngine> => {
+    const engine = new SagaEngine({ journal: new DatabaseJournal(cluster.db), ...ports }, settings);
+    await cluster.until(engine.open());
+    await cluster.pass(30_000);
+    return engine;
+  };
+  const routes = sagaPageRoutes(new SagaAccess(cluster.db, memoryAccess().access), ports);
+  const route = routes.find(({ path }) => path.endsWith("/decide"));
+  const call = { names: ["r"], request: {} as IncomingMessage, signal: new AbortController().signal, principal: NODE };
+  const decide = (path: string, ok: boolean): Promise<unknown> =>
+    cluster.until(Promise.resolve(route?.handle({ ...call, input: { path, ok } })));
+
+  let engine = await open();
+  await cluster.until(engine.start(pay, undefined, { id: "r" }));
+  await cluster.pass(1_000);
+  await cluster.until(engine.close());
+  await decide("manager", true);
+  for (const ok of [true, false]) await expect(decide("manager", ok)).rejects.toThrow("already has a decision");
+  engine = await open();
+  await expect(decide("manager", true)).rejects.toThrow("no longer waits");
+  await expect(decide("map/1/manager", true)).rejects.toThrow("decide map/0/manager first");
+  await decide("map/0/manager", false);
+  await cluster.pass(5_000);
+  await cluster.until(engine.close());
+  await cluster.pass(600_000);
+  await expect(decide("map/1/manager", true)).rejects.toThrow("no longer waits");
+  engine = await open();
+  expect(await cluster.until(engine.run("r").result())).toEqual([true, false, false]);
+  await cluster.until(engine.close());
 });

@@ -1,5 +1,8 @@
 /** The console's routes for jobs and sagas, equivalent to `althing job` and `althing saga`. */
 import * as v from "valibot";
+import { hexOf, utf8 } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
+import { sha256 } from "../../base/sha256.ts";
 import { type JobSummary, type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Run } from "../../saga/engine/run-handle.ts";
@@ -11,7 +14,7 @@ import type { JobAccess } from "../api/job-access.ts";
 import type { ApiCall, ApiRoute } from "../api/route.ts";
 import { plainJson, runQueryOf } from "../api/run-json.ts";
 import { runHandles } from "../api/run-routes.ts";
-import type { RunPage, SagaAccess } from "../api/saga-access.ts";
+import type { PermittedRuns, RunPage, SagaAccess } from "../api/saga-access.ts";
 
 export interface JobRow extends Pick<JobView["state"], "status" | "reason" | "counters" | "endedMs"> {
   readonly id: string;
@@ -48,7 +51,7 @@ const jobsFields = fields({ limit: v.exactOptional(integerText(1)) });
 const namespace = v.exactOptional(text);
 const runFields = fields({ namespace });
 const stepFields = fields({ namespace, path: text });
-const approvalFields = fields({ namespace, name: text, ok: flag });
+const approvalFields = fields({ namespace, path: text, ok: flag });
 
 export function jobPageRoutes(jobs: JobAccess): readonly ApiRoute[] {
   return [
@@ -82,14 +85,15 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
   const change = <T extends { readonly namespace?: string }>(
     path: string,
     schema: Schema<T>,
-    work: (run: Run, given: T) => Promise<void>,
+    work: (run: Run, given: T, runs: PermittedRuns) => Promise<void>,
   ): ApiRoute => ({
     method: "POST",
     path: `console/sagas/{}/${path}`,
     rule: "handler",
     handle: async (call) => {
       const given = parseRequest(schema, call.input, `${path} the run`);
-      await work(runOf(sagas.runsOf(call.principal, given.namespace), runIdOf(call)), given);
+      const runs = sagas.runsOf(call.principal, given.namespace);
+      await work(runOf(runs, runIdOf(call)), given, runs);
       return {};
     },
   });
@@ -123,11 +127,31 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
     change("pause", runFields, (run) => run.pause("paused from the console")),
     change("compensate", runFields, (run) => run.cancel("cancelled from the console")),
     change("skip", stepFields, (run, { path }) => run.skip(path)),
-    change("decide", approvalFields, (run, { name, ok }) =>
-      ok ? run.approve(name, { by: "the console" }) : run.reject(name, { by: "the console" }),
-    ),
+    change("decide", approvalFields, async (run, { path, ok }, runs) => {
+      // With one id for each approval, only the first of two concurrent decisions is delivered.
+      const id = hexOf(sha256(utf8(path)));
+      const obstacle = (await runs.hasMessage(run.id, id))
+        ? "it already has a decision, which a worker has yet to receive"
+        : obstacleTo(path, (await runs.newestEntries(run.id)).entries, ports.clock.wallMs());
+      if (obstacle !== undefined)
+        throw new AlthingError("CONFLICT", `Cannot decide ${path} in the run ${run.id}: ${obstacle}; nothing was sent`);
+      await run.signal(signalOf(path), { by: "the console", ok }, { id });
+    }),
   ];
 }
+
+/** A signal goes to the oldest wait for its name, or else to a future one. Undefined: that wait is `path`. */
+function obstacleTo(path: string, entries: readonly string[], nowMs: number): string | undefined {
+  const waits = timelineOf(entries.flatMap(decodeEntries))
+    .filter(({ type, state, untilMs = Infinity }) => type === "signal" && state === "open" && untilMs > nowMs)
+    .map((row) => row.path);
+  if (!waits.includes(path)) return "the run no longer waits for it";
+  const oldest = waits.find((other) => signalOf(other) === signalOf(path));
+  return oldest === path ? undefined : `decide ${oldest} first, which has the same name`;
+}
+
+/** Returns the signal name in a step path: `orders/2/manager#2` is the second wait for `manager`. */
+const signalOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1).replace(/#\d+$/, "");
 
 function jobOf({ header, state, summary }: JobView): JobRow {
   const { id, name, createdMs, stages } = header;

@@ -212,7 +212,7 @@ export const rows: Readonly<Record<string, Row>> = {
     ...under("console/sagas/{}/", {
       ...each("tenant", "retry resume pause skip"), // they first read the run, and then use `send` or `resume`
       compensate: ["writer", {}, "console/sagas/run/compensate"],
-      decide: ["writer", { name: "go", ok: true }, "console/sagas/run/decide"],
+      decide: ["writer", { path: "go", ok: true }, "console/sagas/run/decide"],
     }),
     ...under("console/schedules/", {
       ...each(["writer", { id: "none", cron: "0 8 * * *", saga: "aaa" }], "create update"),
