@@ -309,6 +309,20 @@ describe("saga/pivot: a pivot", () => {
     expect(await rig.until(run.result())).toEqual(["hotel: full", 1]);
   });
 
+  it("does not let branches with overlapping steps delay a failed `all` forever", async () => {
+    const rig = new SagaRig();
+    const loop = (stepMs: number) => async (c: SagaContext) => {
+      for (;;) await c.step("work", () => new Promise<void>((resolve) => void rig.clock.timer(stepMs, resolve)));
+    };
+    const trip = saga("trip", async (ctx) => {
+      await ctx.pivot("pay", () => 1);
+      const all = ctx.all({ a: (c) => c.child("hotel", hotel, undefined), b: loop(1_009), c: loop(1_499) });
+      return await all.catch((error: SagaAbort) => error.message);
+    });
+    const { status } = await begin([trip, hotel], rig, 10_000);
+    expect(await status()).toBe("completed");
+  });
+
   it("that is stuck does not suggest a cancellation, which would wait for it", async () => {
     const { rig, run } = await begin([saga("order", (ctx) => ctx.pivot("pay", closed))], undefined, 90_000);
     const note = expect.stringMatching(/fix the cause$/);

@@ -190,7 +190,8 @@ export class RunMachine {
     else if (this.#isClosed(path)) this.#reject(path, call);
     else if (this.#uncalled.size > 0 && call.type !== "value")
       this.#held.push({ path, call }); // saga/divergence
-    else if (this.#wouldStrandStep(path, call)) this.#held.push({ path, call });
+    else if (this.#wouldStrandStep(path, call) || this.#wouldProlongFailure(path, call))
+      this.#held.push({ path, call });
     else this.#begin(path, call);
   }
 
@@ -199,6 +200,13 @@ export class RunMachine {
     if (call.type !== "choice" || call.undoes || !this.#record.mayHavePivoted) return false;
     return [...this.#record.open].some(
       (one) => one.type === "step" && one.request === undefined && one.path.startsWith(`${path}/`),
+    );
+  }
+
+  /** saga/pivot: while a failed `all` waits for steps, its branches start no others, or it could wait forever. */
+  #wouldProlongFailure(path: string, call: Call): boolean {
+    return (
+      call.type === "step" && this.#held.some((one) => one.call.type === "choice" && path.startsWith(`${one.path}/`))
     );
   }
 
