@@ -249,6 +249,13 @@ it.each([
   expect(await session.rows(`alter extension ${name} set schema other`)).toMatch(/^0A000 moving extension /);
 });
 
+it("routines/stored-calls-stable: rejects a move of an extension into a path that would change an operator", async () => {
+  const session = await new MemoryServer().connect();
+  const view = "create table t (c ext.citext); create view v as select c = 'A' as is_equal from t";
+  expect(await session.rows(`create schema ext; create extension citext schema ext; ${view}`)).toEqual([]);
+  expect(await session.rows("alter extension citext set schema public")).toMatch(/^0A000 moving extension /);
+});
+
 it("rejects a type change that leaves an index predicate without a boolean", async () => {
   const session = await new MemoryServer().connect();
   expect(await session.rows("create table t (a bool); create index on t (a) where a")).toEqual([]);

@@ -22,7 +22,7 @@ export function preserveCallsInMove(ddl: DdlContext, extension: Extension, schem
   extendPaths(ddl, extension, schema);
   move();
   preserveCallsOfRoutines(ddl, before, extension.name);
-  checkSameObjects(ddl, before, extension);
+  checkSameObjects(ddl, before, extension, ddl.schemaName(schema));
 }
 
 function extendPaths(ddl: DdlContext, { oid }: Extension, schema: Oid): void {
@@ -51,8 +51,8 @@ function extendPaths(ddl: DdlContext, { oid }: Extension, schema: Oid): void {
   });
 }
 
-/** Fails with 0A000 if a definition that the move rewrites would use other objects than in `before`. */
-function checkSameObjects(ddl: DdlContext, before: Catalog, extension: Extension): void {
+/** Fails with 0A000 if a definition would use other objects than in `before` the move to the schema `to`. */
+function checkSameObjects(ddl: DdlContext, before: Catalog, extension: Extension, to: string): void {
   const after = ddl.change.catalog;
   const follow = followingRenames(ddl, before);
   // Pinning adds casts, and with them types.
@@ -63,7 +63,9 @@ function checkSameObjects(ddl: DdlContext, before: Catalog, extension: Extension
     for (const [i, [stored, owner]] of storedSqlOf(object).entries()) {
       const [pinned, ownerNow] = current[i] ?? [stored, owner];
       const followed = follow(pinned, ownerNow);
-      if (followed.sql === stored.sql && followed.searchPath.length === stored.searchPath.length) continue;
+      const seesExtension = to === "pg_catalog" || followed.searchPath.includes(to);
+      const isSame = followed.sql === stored.sql && followed.searchPath.length === stored.searchPath.length;
+      if (isSame && !seesExtension) continue;
       const [old, now] = [usedObjects(ddl, before, stored, owner), usedObjects(ddl, after, followed, ownerNow)];
       if (withoutTypes(old) === withoutTypes(now) && old.every((oid) => now.includes(oid))) continue;
       throw new SqlError("0A000", `moving extension "${extension.name}" would change a call in "${object.name}"`, {
