@@ -26,7 +26,7 @@ export function keyRange(key: string, end: string | undefined, options: RangeOpt
     return { key: ZERO, rangeEnd: end === undefined ? ZERO : utf8(end) };
   }
   if (bytes.length === 0)
-    throw new CliFailure("usage", "Cannot use an empty key", { next: "--prefix '' means every key" });
+    throw new CliFailure("usage", "Cannot use an empty key", { next: "'' --from-key means every key" });
   if (options.prefix === true) return { key: bytes, rangeEnd: prefixEnd(bytes) };
   if (options.fromKey === true) return { key: bytes, rangeEnd: ZERO };
   return { key: bytes, rangeEnd: utf8(end ?? "") };
