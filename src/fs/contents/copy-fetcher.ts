@@ -43,9 +43,11 @@ export class CopyFetcher {
   readonly #failed: Wanted[] = [];
   readonly #task: BackgroundTask;
   #working = 0;
+  /** A fetch has failed since the backlog was last empty. */
+  #hasFailed = false;
   /** The number of replicas fetched since the start. */
   fetchedCount = 0;
-  /** The number of replicas that were left to an audit after too many attempts. */
+  /** The number of replicas that were left to an audit after too many attempts, or because the queue was full. */
   abandonedCount = 0;
 
   constructor(options: CopyFetcherOptions) {
@@ -67,15 +69,21 @@ export class CopyFetcher {
     return this.#working + this.#failed.length > 0;
   }
 
+  /** The size of the backlog if a fetch of it has failed, otherwise 0: first attempts are normal under write load. */
+  get overdueCount(): number {
+    return this.#hasFailed ? this.#working + this.#waiting.size + this.#failed.length : 0;
+  }
+
   add(ids: readonly BlobId[]): void {
+    this.#hasFailed &&= this.hasBacklog;
     this.#queue(ids.map((id) => ({ id, attempts: 0 })));
   }
 
   #queue(all: readonly Wanted[]): void {
     if (this.#task.signal.aborted) return; // no worker would take them, and the loop below would never end
     for (const wanted of all) {
-      if (this.#waiting.size + this.#failed.length >= QUEUE_MAX) break; // blob-fetch/bounded-retry
-      this.#waiting.set(blobIdText(wanted.id), wanted);
+      if (this.#waiting.size + this.#failed.length < QUEUE_MAX) this.#waiting.set(blobIdText(wanted.id), wanted);
+      else this.abandonedCount++; // blob-fetch/bounded-retry
     }
     while (this.#working < CONCURRENCY && this.#waiting.size > 0) void this.#work();
   }
@@ -113,6 +121,7 @@ export class CopyFetcher {
         if (this.#task.signal.aborted) return;
         this.#waiting.delete(text);
         if ((await this.fetch(id)) !== "retry") continue;
+        this.#hasFailed = true;
         if (attempts + 1 < ATTEMPTS_MAX) this.#failed.push({ id, attempts: attempts + 1 });
         else this.abandonedCount++;
         this.#task.wake(RETRY_MS);

@@ -47,7 +47,7 @@ export interface UpkeepState {
 export interface SlotCopies extends Pick<UpkeepState, "auditedVersion" | "damaged" | "lost"> {
   /**
    * The blobs that the node has, and those that its last audit found missing. Slots with neither are omitted.
-   * Shards have their own slots (`erasure/shard-ids.ts`), and a damaged one counts as missing.
+   * Shards have their own slots (`erasure/shard-ids.ts`). A damaged copy or shard counts as missing.
    */
   readonly slots: ReadonlyMap<number, { readonly held: number; readonly missing: number }>;
 }

@@ -1,5 +1,5 @@
 /** Audits of four nodes with real blob stores. The test says what metadata name, who owns a slot, and who is silent. */
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
@@ -7,10 +7,10 @@ import { FakeObserver, fakeKernels, fakeRandom } from "../../sim/testing/fake-po
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import { BlobWorld, contentOf } from "../../storage/blobs/testing/blob-world.ts";
-import type { SessionProgress } from "../contents/blob-nodes.ts";
+import { type SessionProgress, slotOfBlob } from "../contents/blob-nodes.ts";
 import { FIRST_RUN, RUN_BLOBS } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
-import { CopyFetcher } from "../contents/copy-fetcher.ts";
+import { CopyFetcher, QUEUE_MAX } from "../contents/copy-fetcher.ts";
 import { LocalPieces } from "../erasure/local-pieces.ts";
 import { combinePlain } from "../erasure/reed-solomon.ts";
 import { ShardUpkeep } from "../erasure/shard-upkeep.ts";
@@ -227,6 +227,24 @@ it("blob-fetch/bounded-retry: after many attempts, an audit decides whether a bl
   await clock.advance(200_000);
   expect([fetcher.hasBacklog, fetcher.abandonedCount]).toEqual([false, 1]);
   expect((await upkeep.slotCopies()).auditedVersion).toBeGreaterThan(0);
+  expect((await upkeep.state()).missing).toBe(0);
+});
+
+it("blob-fetch/bounded-retry: blobs that do not fit in the queue are missing until the next audit", async () => {
+  await untilAudited();
+  const { upkeep, fetcher } = site(1);
+  fetcher.add(Array.from({ length: QUEUE_MAX + 1 }, (_, counter) => blob(counter)));
+  expect((await upkeep.state()).missing).toBe(1);
+  await untilAudited();
+  expect((await upkeep.state()).missing).toBe(0);
+});
+
+it("survey/real-copies: a damaged copy counts as missing", async () => {
+  await putDamaged(1, blob(1));
+  const { slots } = await site(1).upkeep.slotCopies();
+  const counts = [...slots.values()];
+  expect(counts.reduce((sum, { held }) => sum + held, 0)).toBe(site(1).world.store.stats.blobs - 1);
+  expect(slots.get(slotOfBlob(blob(1)))?.missing).toBe(1);
 });
 
 it("blob-upkeep/disk-change: a blob that returns during an audit is no orphan, and a lost one is fetched", async () => {
@@ -386,6 +404,29 @@ describe("FilesReporter", () => {
     site(4).absentDisks = 1;
     await expect(reporter(1).checkRemovable(nodeId(4))).rejects.toThrow("is not mounted may have the only copies");
     expect(await rejection(4)).toBe("removable");
+  });
+
+  it("blob-upkeep/failed-fetches: a missed write is a problem from its first failed fetch until it ends", async () => {
+    for (let i = 0; i < 2; i++) await untilAudited();
+    await put(4, blob(2, 99));
+    const verdicts = async () => [(await reporter().report()).problems, await rejection(4)];
+    const { fetcher } = site(1);
+    const stalled = new Deferred<"not-found">();
+    const fetch = vi.spyOn(fetcher, "fetch").mockResolvedValueOnce("retry").mockReturnValue(stalled.promise);
+    fetcher.add([blob(1)]);
+    for (const ms of [100, 6_000]) {
+      await clock.advance(ms); // before and during the second attempt
+      expect(await verdicts()).toEqual([
+        ["node 1: missing copies that are being fetched: 1"],
+        expect.stringContaining("node 1 is still getting copies"),
+      ]);
+    }
+    stalled.resolve("not-found"); // the file was deleted
+    await clock.advance(100);
+    expect(await verdicts()).toEqual([[], "removable"]);
+    fetch.mockReturnValue(new Deferred<"fetched">().promise);
+    fetcher.add([blob(2)]); // a first attempt is normal under write load
+    expect(await verdicts()).toEqual([[], "removable"]);
   });
 
   it("names an irreparable blob as the reason that a node stays", async () => {

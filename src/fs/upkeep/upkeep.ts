@@ -31,6 +31,8 @@
  *     second for the files that were being written.
  * blob-upkeep/undecided-session. If a node does not report which blobs of its session are settled, and this disk has
  *     unreferenced ones, the audit is repeated as soon as that node reports.
+ * blob-upkeep/failed-fetches. A write that this node has missed since its audit counts as missing once a fetch has
+ *     failed. It counts until the blob is here or on no node, or, if the fetch is abandoned, until the next audit.
  * blob-upkeep/lost. A blob is lost if all nodes respond, none can deliver it intact, and the next audit still finds a
  *     reference to it. Audits are repeated meanwhile, so the count falls when the file is deleted or replaced.
  *
@@ -71,7 +73,7 @@ export interface UpkeepOptions {
   readonly losses: () => number;
   readonly store: () => Promise<StoredBlobs | undefined>;
   readonly absentDisks?: () => number;
-  readonly fetcher: Pick<CopyFetcher, "fetch" | "hasBacklog" | "abandonedCount">;
+  readonly fetcher: Pick<CopyFetcher, "fetch" | "hasBacklog" | "overdueCount" | "abandonedCount">;
   /** All blobs that metadata reference, at one snapshot. */
   readonly references: () => AsyncIterable<readonly Extent[]>;
   /** The sessions that can still commit, each with its node. */
@@ -235,7 +237,8 @@ export class Upkeep {
       bytes: stats?.liveBytes ?? 0,
       damaged: stats?.damaged ?? 0,
       absentDisks: this.#options.absentDisks?.() ?? 0,
-      missing: this.#missing.size,
+      // blob-upkeep/failed-fetches. Not the sum: an audit may have found the same blobs.
+      missing: Math.max(this.#missing.size, this.#options.fetcher.overdueCount, Number(this.#hasAbandoned)),
       lost: this.#lost,
       // Not the sum: the audit also finds the blobs that this node has released and a backup or a reader retains.
       orphanBytes: Math.max(this.#orphanBytes, this.#options.releasedBytes()),
@@ -249,14 +252,14 @@ export class Upkeep {
   async slotCopies(): Promise<SlotCopies> {
     const store = await this.#options.store();
     const slots = new Map([...(store?.slotCounts ?? [])].map(([slot, held]) => [slot, { held, missing: 0 }]));
-    const damagedShards = (store?.damagedBlobs ?? []).filter((id) => slotOfPiece(id) >= BLOB_SLOTS);
+    const damaged = store?.damagedBlobs ?? [];
     // The others are damaged, or have arrived since the audit
     const absent = [...this.#missing.values()].filter((id) => store?.find(id) === undefined);
-    for (const [at, id] of [...damagedShards, ...absent].entries()) {
+    for (const [at, id] of [...damaged, ...absent].entries()) {
       const slot = slotOfPiece(id);
       const count = slots.get(slot) ?? { held: 0, missing: 0 };
       count.missing++;
-      if (at < damagedShards.length) count.held--;
+      if (at < damaged.length) count.held--;
       slots.set(slot, count);
     }
     const hasGaps = this.#options.fetcher.hasBacklog || this.#hasAbandoned; // survey/known-gaps

@@ -106,7 +106,7 @@ function blobCounts(survey: Survey): ReplicationCounts {
     if (stripes.absent > stripes.layout.parityShards) unavailable += stripes.blobs;
     else lacking += Math.max(...shardGaps(stripes, () => true));
   }
-  const degraded = Math.round(lacking) + survey.damagedBlobs;
+  const degraded = Math.round(lacking);
   // A lost blob of which a shard or a damaged copy remains has been counted above, as unavailable or as degraded.
   const otherLost = Math.max(0, survey.lostBlobs - Math.ceil(unavailable));
   const degradedLost = Math.min(otherLost, degraded);

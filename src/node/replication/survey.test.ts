@@ -171,9 +171,16 @@ describe("erasure-coded blobs", () => {
 });
 
 test.each([
-  ["no copy", 10, 0],
-  ["three damaged copies", 11, 1],
-])("a lost blob with %s counts once", (_, held, damaged) => {
-  const report = withLost(blobs(held), damaged);
-  expect(judge({ 1: report, 2: report, 3: report }).blobs).toMatchObject({ total: 11, unavailable: 1 });
+  ["no copy", 0],
+  ["three damaged copies", 1],
+])("a lost blob with %s counts once", (_, damaged) => {
+  const report = withLost(blobs(10, damaged), damaged);
+  expect(judge({ 1: report, 2: report, 3: report }).blobs).toEqual({ total: 11, underReplicated: 0, unavailable: 1 });
+});
+
+test("a blob with two damaged copies counts once, and the node with the intact one may not stop", () => {
+  const report = { blobs: { ...blobs(9, 1).blobs, damaged: 1 } };
+  const { blobs: counts, stop } = judge({ 2: report, 3: report });
+  expect(counts).toEqual({ total: 10, underReplicated: 1, unavailable: 0 });
+  expect(stop(1)).toEqual(["1 of the blobs of files would have fewer than 2 copies"]);
 });

@@ -68,8 +68,7 @@ export interface Survey {
   readonly blobBytes: number;
   /** Every live node has audited its disk under the current slot table. */
   readonly areBlobsAudited: boolean;
-  /** Replicas of blobs with wrong checksums, and referenced blobs that no node has. */
-  readonly damagedBlobs: number;
+  /** Referenced blobs that no node has intact. */
   readonly lostBlobs: number;
 }
 
@@ -129,7 +128,6 @@ export function combineReports(input: SurveyInput): Survey {
     stripes,
     blobBytes: meanBytes * (sum(slots.map((slot) => slot.blobs)) + shards / factor),
     areBlobsAudited: blobs.every(({ auditedVersion }) => auditedVersion === placement.version),
-    damagedBlobs: sum(blobs.map(({ damaged }) => damaged)),
     lostBlobs: Math.max(0, ...blobs.map(({ lost }) => lost)), // every owner reports the same blob
   };
 }

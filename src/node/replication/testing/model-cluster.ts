@@ -72,7 +72,7 @@ export class ModelCluster {
       const leader = node === undefined ? undefined : { node, tablet, term: 1, bytes, work, members };
       return { descriptor: { tablet, replicas, pinned, ...rest }, leader, copies };
     });
-    const blobs = { slots: [], stripes: [], blobBytes: 0, areBlobsAudited: true, damagedBlobs: 0, lostBlobs: 0 };
+    const blobs = { slots: [], stripes: [], blobBytes: 0, areBlobsAudited: true, lostBlobs: 0 };
     return { factor: this.factor, nodes, tablets, inconsistent: [], ...blobs };
   }
 
