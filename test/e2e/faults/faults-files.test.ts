@@ -154,7 +154,9 @@ whenLong(() => {
       };
       const [clientPort = 0, peerPort = 0] = await freePorts(2);
       const plan = { id: 4, host: "127.0.0.1", folder: join(folder, "node-4"), clientPort, peerPort };
-      const fourth = new NodeProcess(althingJoin(plan), `${plan.folder}.log`);
+      const command = althingJoin(plan);
+      const args = [...command.args, "--certs-dir", site.certificates.node(4)];
+      const fourth = new NodeProcess({ ...command, args }, `${plan.folder}.log`);
       let isOver = false;
       const load = Promise.all(
         [patient(2), patient(3)].map(async (client) => {

@@ -17,6 +17,7 @@ const FIRST_USER_MS = 60_000;
 export class S3Site {
   readonly cluster: Cluster;
   readonly key: Credentials;
+  readonly certificates: ClusterCertificates;
   /** The CA that verifies the nodes at `tlsEndpoint`. */
   readonly caFile: string;
   /** For files of the tests. It is deleted at the end. */
@@ -43,15 +44,16 @@ export class S3Site {
       const { signal } = new AbortController();
       const endpoints = cluster.endpoints.map((one) => `http://${one}`);
       const client = new ApiClient(endpoints, { timeoutMs: FIRST_USER_MS, signal });
-      return new S3Site(cluster, await firstUserKey(client, cluster.folder), certificates.caFile);
+      return new S3Site(cluster, await firstUserKey(client, cluster.folder), certificates);
     } catch (error) {
       await cluster.close();
       throw error;
     }
   }
 
-  private constructor(cluster: Cluster, key: Credentials, caFile: string) {
-    this.caFile = caFile;
+  private constructor(cluster: Cluster, key: Credentials, certificates: ClusterCertificates) {
+    this.certificates = certificates;
+    this.caFile = certificates.caFile;
     this.cluster = cluster;
     this.key = key;
     this.scratch = mkdtempSync(join(tmpdir(), "althing-s3-"));
