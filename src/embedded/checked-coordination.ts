@@ -137,7 +137,7 @@ function copyOf<T>(message: T): T {
   return Object.fromEntries(Object.entries(message).map(([name, value]) => [name, copyOf(value)])) as T;
 }
 
-/** Changes the iterator itself, so that its other methods remain. */
+/** Copies each message of a stream, which ends without an error when `returned` is aborted. */
 async function* copiesOf(
   open: (options: CallOptions) => unknown,
   options: CallOptions | undefined,

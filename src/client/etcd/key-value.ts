@@ -2,7 +2,6 @@
  * The `KeyValue` interface of `node.kv` and `connect().kv`: etcd's keys and values as UTF-8 strings.
  * Source  etcd documentation, "API guarantees" (linearizable reads; ordered, gapless and resumable watches).
  */
-
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { endedByReturn } from "../../base/ended-by-return.ts";
 import { AlthingError } from "../../base/errors.ts";
