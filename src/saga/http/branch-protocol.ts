@@ -49,8 +49,8 @@ export function branchHeaders(
   const trace = hex(run).slice(0, 32);
   return {
     "idempotency-key": `"${headerText(key)}"`,
-    "saga-run": headerText(run),
-    "saga-branch": headerText(branch),
+    "saga-run": unquotedText(run),
+    "saga-branch": unquotedText(branch),
     "saga-op": op,
     "saga-timeout-ms": String(Math.min(timeoutMs, RETRY_AFTER_MS_MAX)),
     traceparent: `00-${trace}-${hex(key).slice(0, 16)}-01`,
@@ -60,6 +60,9 @@ export function branchHeaders(
 /** Header fields are ASCII only, but saga and step names may be in any language. */
 export const headerText = (text: string): string =>
   text.replace(/[^\x20-\x7e]|["%\\]/gu, (character) => encodeURIComponent(character));
+
+/** HTTP removes the spaces around a field value (RFC 9110, section 5.5). */
+const unquotedText = (text: string): string => headerText(text).replace(/^ | $/g, "%20");
 
 const hex = (text: string): string => hexOf(sha256(utf8(text)));
 

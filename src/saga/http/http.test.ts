@@ -5,6 +5,7 @@
 import * as v from "valibot";
 import { expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { OutboundRequest, OutboundResponse } from "../../ports/outbound.ts";
 import { crashEverywhere, rehearse } from "../../saga-testing.ts";
 import { RetryLater, SagaAbort } from "../failure.ts";
@@ -166,6 +167,68 @@ it.each([
 ])("the URL %s parks the run", async (url, reason) => {
   const wrong = saga("wrong", (ctx) => ctx.http("go", url));
   expect(await rehearse(wrong, undefined)).toMatchObject({ status: "parked", reason: expect.stringContaining(reason) });
+});
+
+it.each([
+  "https://me:hunter2@shop.example",
+  "https://:hunter2@shop.example",
+  "https://hunter2@shop.example",
+  "https://me:hunter2/@@shop.example",
+  `https://me:hunter2${"2".repeat(200)}@shop.example`,
+  "ftp://me:hunter2@shop.example",
+  "me:hunter2@shop.example",
+  "shop.example?token=hunter2",
+])("the note of a run has no credentials of the invalid URL %#", async (url) => {
+  const end = await rehearse(
+    saga("wrong", (ctx) => ctx.http("go", url)),
+    undefined,
+    { services: () => ({}) },
+  );
+  expect(end).toMatchObject({ status: "parked", reason: expect.stringContaining("shop.example") });
+  expect(JSON.stringify(end)).not.toContain("hunter2");
+});
+
+const HUGE = 7_000_000;
+
+it.each([
+  ["a result within the payload limit", [200, 1_999_000], [200, 0], "completed"],
+  ["a result above the payload limit", [200, 2_000_001], [200, 0], "parked"],
+  ["a result above the response limit", [200, HUGE], [200, 0], "parked"],
+  ["a rejection", [409, HUGE], [200, 0], "aborted"],
+  ["the response to a compensation", [409, 0], [200, HUGE], "aborted"],
+  ["a compensation's result above the payload limit", [409, 0], [200, 2_000_001], "aborted"],
+  ["an error page", [500, HUGE], [200, 0], "running"],
+] as const)("a large response: %s", async (_, action, compensation, expected) => {
+  const rig = new SagaRig();
+  const send = ({ headers, responseBytesMax }: OutboundRequest): Promise<OutboundResponse> => {
+    const [status, bytes] = headers["saga-op"] === "action" ? action : compensation;
+    return bytes > responseBytesMax
+      ? Promise.reject(new AlthingError("REQUEST_TOO_LARGE", "Cannot read the response", { details: { status } }))
+      : Promise.resolve({ status, headers: {}, body: "a".repeat(bytes), retryAfterMs: undefined });
+  };
+  rig.services = { participants: new Participants({ send }, rig.clock) };
+  const go = saga("go", async (ctx) => void (await ctx.http("go", `${shop}/go`, { compensate: `${shop}/undo` })));
+  const engine = await rig.engine([go]);
+  const run = await rig.until(engine.start(go, undefined));
+  await rig.clock.advance(1_000);
+  expect((await rig.until(run.status())).status).toBe(expected);
+});
+
+it.each([
+  ["PUT", "  r ", " a b  "],
+  ["put", "r", "a"],
+])("a signature survives the normalization of HTTP: %s, run %j, step %j", async (method, run, branch) => {
+  const rig = new SagaRig();
+  const send = async (request: OutboundRequest): Promise<OutboundResponse> => {
+    const headers = Object.fromEntries(Object.entries(request.headers).map(([name, value]) => [name, value.trim()]));
+    const received = { method: request.method.toUpperCase(), target: "/go", headers, body: utf8("") };
+    const handlers: Handlers<undefined> = { action: (call) => [call.run, call.branch] };
+    return { ...(await responseOf(received, { secret: "s" }, handlers, rig.clock.wallMs())), retryAfterMs: undefined };
+  };
+  rig.services = { participants: new Participants({ send }, rig.clock, { [shop]: "s" }) };
+  const go = saga("go", (ctx) => ctx.http(branch, `${shop}/go`, { method, retry: { maxAttempts: 1 } }));
+  const engine = await rig.engine([go]);
+  expect(await rig.until((await rig.until(engine.start(go, undefined, { id: run }))).result())).toEqual([run, branch]);
 });
 
 it("a step may say when it wants to be retried, however often", async () => {

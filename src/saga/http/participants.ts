@@ -14,6 +14,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Outbound, OutboundResponse } from "../../ports/outbound.ts";
 import type { Attempt } from "../context.ts";
 import { RetryLater, SagaAbort, UsageError } from "../failure.ts";
+import { PAYLOAD_CHARS_MAX } from "../journals/journal-rules.ts";
 import type { Tracing } from "../tracing.ts";
 import { type Branch, branchHeaders, branchSignature, readResponse } from "./branch-protocol.ts";
 
@@ -25,7 +26,8 @@ export interface ServiceRequest {
   readonly timeoutMs: number;
 }
 
-const RESPONSE_BYTES_MAX = 1_048_576;
+/** A character of a result has up to three bytes in UTF-8. */
+const RESPONSE_BYTES_MAX = 3 * PAYLOAD_CHARS_MAX;
 
 export class Participants {
   readonly #outbound: Outbound;
@@ -75,7 +77,8 @@ export class Participants {
   }
 
   async #send(branch: Branch, { key, signal }: Attempt, request: ServiceRequest): Promise<OutboundResponse> {
-    const { url, method, headers, body, timeoutMs } = request;
+    const { url, headers, body, timeoutMs } = request;
+    const method = request.method.toUpperCase(); // as Node.js sends it, because the signature covers it
     const { origin, pathname, search, href } = parsed(url);
     const text = body === undefined ? undefined : textOf(body, origin);
     const traceparent = this.#tracing?.active();
@@ -105,7 +108,12 @@ export class Participants {
     } catch (error) {
       // Only a configuration change can fix that
       if (hasCode(error, "ACCESS_DENIED")) throw new UsageError(error.message);
-      throw error;
+      if (!hasCode(error, "REQUEST_TOO_LARGE")) throw error;
+      const response = { status: Number(error.details["status"]), headers: {}, body: "", retryAfterMs: undefined };
+      // Only the result of an action needs the body, and a retry would get the same one.
+      if (branch.op === "action" && readResponse(response).type === "done")
+        throw new UsageError(`${error.message}; let the service return a reference to the data, and resume the run`);
+      return response;
     }
   }
 }
@@ -130,7 +138,7 @@ function pollOf(location: string, request: URL): string {
 
 function parsed(text: string, base?: string): URL {
   const invalid = (reason: string): UsageError =>
-    new UsageError(`Cannot call the service ${text.slice(0, 200)}: ${reason}`);
+    new UsageError(`Cannot call the service ${redacted(text)}: ${reason}`);
   let url: URL;
   try {
     url = new URL(text, base);
@@ -139,6 +147,13 @@ function parsed(text: string, base?: string): URL {
   }
   if (url.protocol !== "https:" && url.protocol !== "http:")
     throw invalid("its URL must begin with https:// or http://");
-  if (url.username !== "") throw invalid("a URL must not contain credentials; use `headers`");
+  if (!url.href.startsWith(`${url.origin}/`)) throw invalid("a URL must not contain credentials; use `headers`");
   return url;
 }
+
+/** For the journal: omits credentials and the query. The text may not be a URL, so any `@` may end the credentials. */
+const redacted = (text: string): string =>
+  text
+    .replace(/^(\w+:\/\/)?.*@/s, "$1***@")
+    .replace(/[?#].*/s, "")
+    .slice(0, 200);
