@@ -224,6 +224,19 @@ test("a fork publishes the copied part again, for its own readers", async () => 
   expect(await rig.until(streamOf(fork))).toEqual(await rig.until(streamOf(run)));
 });
 
+test("saga-updates/numbered: the updates of a fork count from 1, also after a checkpoint", async () => {
+  const rig = new SagaRig();
+  const monthly = saga("monthly", async (ctx, month: number) => {
+    ctx.progress(month);
+    if (month < 3) await ctx.checkpoint(month + 1);
+  });
+  const engine = await rig.engine([monthly]);
+  const run = await rig.until(engine.start(monthly, 1));
+  await rig.until(run.result());
+  const fork = await rig.until(engine.fork(run.id));
+  expect(await rig.until(streamOf(fork, { after: 0 }))).toEqual([{ id: 1, type: "progress", data: 3 }]);
+});
+
 test("a stream ends with its signal, its timeout and its engine", async () => {
   const rig = new SagaRig();
   const waits = saga("waits", (ctx) => ctx.signal("never"));

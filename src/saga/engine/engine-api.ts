@@ -30,7 +30,8 @@ export interface SagaEngine extends AsyncDisposable {
   run(id: string): Run;
   /**
    * Starts a new run from a prefix of another run's history. The steps in that prefix are not executed again. Fails
-   * with `AlthingError` NOT_FOUND, or CONFLICT if the other run is executing or the new id exists.
+   * with `AlthingError` NOT_FOUND, or CONFLICT if the new id exists, or if the other run is executing or has yet to
+   * compensate a step of the prefix.
    */
   fork(from: string, options?: ForkOptions): Promise<Run>;
   /** Lists matching runs in id order. Large inputs and results may be omitted; `run(id).status()` returns them. */

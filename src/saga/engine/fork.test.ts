@@ -1,5 +1,6 @@
 /** Runs that begin with the first part of another one's history. The command line: `src/cli/commands/saga.test.ts`. */
 import { describe, expect, it } from "vitest";
+import type { SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
 import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
@@ -113,6 +114,42 @@ it("saga-fork/no-compensation: a fork compensates a step that was in progress, b
   await rig.failureOf((await rig.until(engine.fork("a", { id: "b", before: "car" }))).result());
   expect(done.slice(3)).toEqual(["b: book hotel", "b: book car", "b: cancel car", "b: cancel hotel"]);
 });
+
+it.each([
+  ["run", ""],
+  ["scope", "part/"],
+])(
+  "saga-fork/pending-undo: a fork does not keep a step that a paused %s has yet to compensate",
+  async (what, prefix) => {
+    const rig = new SagaRig();
+    const done: string[] = [];
+    let isBankUp = false;
+    const work = async (ctx: SagaContext): Promise<void> => {
+      const record = (name: string) => () => void done.push(`${ctx.run}: ${name}`);
+      const refund = () => (isBankUp ? record("refund")() : Promise.reject(new Error("no response")));
+      await ctx.step("reserve", record("reserve"), { compensate: record("release") });
+      await ctx.step("charge", record("charge"), { compensate: refund });
+      await ctx.step("ship", () => (ctx.run === "a" ? Promise.reject(new SagaAbort("no")) : record("ship")()));
+    };
+    const order = saga("order", (ctx) => (what === "run" ? work(ctx) : ctx.scope("part", work)));
+    const engine = await rig.engine([order]);
+    const run = await rig.until(engine.start(order, undefined, { id: "a" }));
+    await rig.clock.advance(3_000);
+    await rig.until(run.pause());
+    await rig.clock.advance(3_000);
+    for (const options of [{}, { before: `${prefix}charge` }]) {
+      const conflict = { code: "CONFLICT", message: expect.stringContaining(`fork before ${prefix}reserve`) };
+      expect(await rig.failureOf(engine.fork("a", options))).toMatchObject(conflict);
+    }
+    await rig.until((await rig.until(engine.fork("a", { id: "b", before: `${prefix}reserve` }))).result());
+    isBankUp = true;
+    await rig.until(run.resume());
+    await rig.failureOf(run.result());
+    await rig.until((await rig.until(engine.fork("a", { id: "c" }))).result());
+    const all = (id: string) => [`${id}: reserve`, `${id}: charge`, `${id}: ship`];
+    expect(done).toEqual(["a: reserve", "a: charge", ...all("b"), "a: refund", "a: release", ...all("c")]);
+  },
+);
 
 describe.each(journalKinds)("a fork on the %s journal", (kind) => {
   it("is rejected under the id of a run, also of one that began with the same history", async () => {

@@ -4,6 +4,8 @@
  *
  * saga-fork/redo-undone. A step that was compensated after the fork point is not copied: it is executed again. Earlier
  *     failures and compensations are copied, because otherwise the steps that followed them would be repeated.
+ * saga-fork/pending-undo. A fork is rejected if it would keep a step that the original run has decided to compensate,
+ *     and has not compensated yet. Otherwise it might ship an order whose charge is being refunded.
  * saga-fork/no-compensation. Steps that had ended at the fork point belong to the original run. The fork does not
  *     compensate them. It executes those that were in progress, and so owes their compensation.
  * saga-fork/entry-numbers. Entries keep the numbers that a copied checkpoint relies on: entry numbers have no gaps.
@@ -16,6 +18,7 @@ import type { WaitOptions } from "../../ports/deadline.ts";
 import { decodeEntries, encodeEntry, joinEntries, type RecordedEntry } from "../entry.ts";
 import { type Journal, type JournalChange, type RunHeader, randomPartOf, SEED_MARK } from "../journal.ts";
 import { hasEnded, unknownRunError } from "../journals/journal-rules.ts";
+import { RunRecord } from "../run/run-record.ts";
 import { batchSizes } from "./engine-options.ts";
 
 export interface ForkOptions extends WaitOptions {
@@ -49,7 +52,13 @@ export async function forkRun(
   if ((await journal.views([from]))[0]?.seed !== source.seed) throw unknownRunError(from);
   // The row of a checkpoint may also have the last entries before it.
   const checkpoint = stored.findLastIndex(({ type }) => type === "checkpoint");
-  const entries = copiedPrefix(stored.slice(Math.max(0, checkpoint)), before);
+  const history = stored.slice(Math.max(0, checkpoint));
+  const entries = copiedPrefix(history, before);
+  const pending = hasEnded(source.status) ? undefined : pendingUndoOf(history, entries);
+  if (pending !== undefined) {
+    const next = `resume it and wait for the compensation, or fork before ${pending}`;
+    throw new AlthingError("CONFLICT", `Cannot fork the run ${from}: it has yet to compensate ${pending}; ${next}`);
+  }
   const { saga, version, input, isUnchecked } = source;
   // The seed yields the same random numbers but must be unique: `write` treats runs with equal seeds as the same run.
   const seed = `${randomPartOf(source.seed)}${SEED_MARK}${worker}`;
@@ -73,10 +82,22 @@ function copiedPrefix(entries: readonly RecordedEntry[], before: string | undefi
   return prefix
     .filter(({ type }) => type !== "parked" && type !== "published") // the replay publishes them for the new run
     .map((entry) => {
+      if (entry.type === "checkpoint") {
+        const { updates: _, ...rest } = entry; // saga-updates/numbered
+        return rest;
+      }
       if (entry.type !== "step" || !ended.has(entry.path)) return entry;
       const { owes: _, ...rest } = entry; // saga-fork/no-compensation
       return rest;
     });
+}
+
+/** saga-fork/pending-undo: the path of the first such step. The decision is that of the run, a scope or a race. */
+function pendingUndoOf(history: readonly RecordedEntry[], copied: readonly RecordedEntry[]): string | undefined {
+  const record = new RunRecord();
+  for (const entry of history) record.apply(entry);
+  const kept = new Set(copied.flatMap((entry) => (entry.type === "step" && entry.owes !== true ? [entry.path] : [])));
+  return record.owed.find(({ path, owes }) => owes && kept.has(path) && record.isUndone(path))?.path;
 }
 
 /** The index of the first entry that is not copied. */
