@@ -123,7 +123,7 @@ export interface HttpSettings extends NodeOutboundOptions {
   readonly secrets?: Readonly<Record<string, string>>;
 }
 
-export interface EngineOptions extends Partial<Omit<EngineSettings, "onAttempt" | "timings">>, WaitOptions {
+export interface EngineOptions extends Partial<Omit<EngineSettings, "onAttempt" | "purges" | "timings">>, WaitOptions {
   /** For `ctx.http`. */
   readonly http?: HttpSettings;
   /**

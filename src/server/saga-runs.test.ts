@@ -1,5 +1,6 @@
 /** Sagas over HTTP, from Python and with `fetch`, and the same runs through the CLI. */
 import { execFile, spawnSync } from "node:child_process";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
@@ -175,4 +176,12 @@ test("run-routes/bounded-waiters: one user cannot take all places", () => {
   expect(waiters).toMatchObject({ count: 3, rejected: 2 });
   leave?.();
   waiters.enter({ user: "a" });
+});
+
+test.each(["default", "other"])("`saga run` executes ctx.sql in the namespace %s", async (namespace) => {
+  const file = fileURLToPath(new URL("../cli/testing/sql-saga.ts", import.meta.url));
+  const args = ["saga", "run", file, "--namespace", namespace, "--endpoints", node.endpoint];
+  vi.stubEnv("ALTHING_TOKEN", node.root.token);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(await runInProcess(args)).toMatchObject({ code: 0, stdout: '{"sum":3}\n' });
 });

@@ -7,7 +7,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { clock } from "../../client/clock.ts";
 import { type Client, connect } from "../../client.ts";
 import { internalDatabase } from "../../database/database.ts";
 import { textValues } from "../../database/value-codec.ts";
@@ -15,6 +16,7 @@ import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testin
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../../protocols/testing/memory-keyspace.ts";
+import { workerTimings } from "../../saga/engine/engine-options.ts";
 import { openEngine, SagaAbort, type SagaEngine, saga } from "../../saga.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer } from "../../server/testing/test-server.ts";
@@ -323,4 +325,18 @@ test("a run whose stored input is not JSON does not hide the other runs", async 
     { run: "a", input: null },
     { run: "b", input: 7 },
   ]);
+});
+
+test("run deletes no old runs, because it does not know the application's retentionMs", async () => {
+  const { purgeMs } = workerTimings;
+  const past = vi.spyOn(clock, "wallMs").mockImplementation(() => Date.now() - 30 * 86_400_000);
+  onTestFinished(() => {
+    past.mockRestore();
+    Object.assign(workerTimings, { purgeMs });
+  });
+  expect((await run("run", file, "greet", "Ann", "--id", "old", "--namespace", "kept")).code).toBe(0);
+  past.mockRestore();
+  Object.assign(workerTimings, { purgeMs: 10 });
+  expect((await run("run", file, "greet", "Bob", "--delay", "1s", "--namespace", "kept")).code).toBe(0);
+  expect(await json("show", "old", "--namespace", "kept")).toMatchObject([{ status: "completed" }]);
 });

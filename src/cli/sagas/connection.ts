@@ -4,6 +4,8 @@ import { clock } from "../../client/clock.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
 import { NodeJournal } from "../../client/sagas/node-journal.ts";
 import { type JournalAddress, standbyHeartbeat } from "../../client/sagas/standby-heartbeat.ts";
+import { remoteSqlSessions } from "../../client/sql/remote-sql.ts";
+import { openSql } from "../../client/sql/sql.ts";
 import { openDatabase } from "../../database/database.ts";
 import { attemptScope } from "../../host/attempt-scope.ts";
 import { cronCalendar } from "../../host/cron-calendar.ts";
@@ -21,6 +23,7 @@ import type { Journal } from "../../saga/journal.ts";
 import { PostgresJournal } from "../../saga/journals/postgres/postgres-journal.ts";
 import { prepareTables } from "../../saga/journals/postgres/tables.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
+import type { RunServices } from "../../saga/run/run-services.ts";
 import type { AnySaga } from "../../saga/saga.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
@@ -58,7 +61,7 @@ async function withEngine(
   { sagas, allowPrivate }: ExecutionOptions,
 ): Promise<void> {
   const random = new NodeRandom();
-  const { journal, address, close } = await openJournal(context, options, random, sagas.length > 0);
+  const { journal, address, cluster, close } = await openJournal(context, options, random, sagas.length > 0);
   const participants = new Participants(new NodeOutbound({ allowPrivate }), clock);
   const onEvent = (event: SagaEvent): void => {
     if (event.type === "run-stuck") context.output.note(`${event.run} is stuck: ${event.reason}`);
@@ -72,9 +75,9 @@ async function withEngine(
       clock,
       random,
       calendar: cronCalendar,
-      services: { participants, jobs, attempts: attemptScope, expectRejection },
+      services: { participants, jobs, cluster, attempts: attemptScope, expectRejection },
     },
-    { sagas, maxRuns: RUNS_MAX, retentionMs: RETENTION_MS, onEvent },
+    { sagas, maxRuns: RUNS_MAX, retentionMs: RETENTION_MS, purges: false, onEvent },
   );
   // Ctrl-C or the timeout ends the wait for a result. Closing the engine releases its runs.
   const stopped = new Deferred<never>();
@@ -87,14 +90,15 @@ async function withEngine(
   } finally {
     context.signal.removeEventListener("abort", stop);
     await engine.close();
-    close();
+    await close();
   }
 }
 
 interface OpenJournal {
   readonly journal: Journal;
   readonly address: JournalAddress;
-  readonly close: () => void;
+  readonly cluster?: RunServices["cluster"];
+  readonly close: () => Promise<void>;
 }
 
 /** Opens the journal in the cluster, or in PostgreSQL for a `postgres://` endpoint. The engine closes it. */
@@ -113,11 +117,16 @@ async function openJournal(
   if (isInPostgres) {
     const postgres = await PgLink.open(url);
     await prepareTables(postgres);
-    return { journal: new PostgresJournal(postgres), address: { postgres: url }, close: () => undefined };
+    return { journal: new PostgresJournal(postgres), address: { postgres: url }, close: () => Promise.resolve() };
   }
   const { urls, credentials } = endpointsOf(context, options);
   const transactions = await openRemoteTransactions(urls, credentials);
   const address = { urls, credentials, namespace };
   const journal = new NodeJournal(openDatabase(transactions, { clock, random }), { ...address, isWorker });
-  return { journal, address, close: () => transactions.close() };
+  const sessions = remoteSqlSessions(urls, {}, credentials);
+  const close = (): Promise<void> => {
+    transactions.close();
+    return sessions.end();
+  };
+  return { journal, address, cluster: { sql: openSql(sessions, { clock, random }), namespace }, close };
 }

@@ -132,6 +132,8 @@ export interface EngineSettings {
   readonly evictAfterMs?: number;
   /** How long ended runs are retained, in milliseconds. Default: one week. */
   readonly retentionMs: number;
+  /** False for a tool that does not know the application's `retentionMs`: it deletes no runs. Default true. */
+  readonly purges?: boolean;
   /** How long `close()` waits for the attempts in flight, before it aborts them. Default 10,000. */
   readonly shutdownTimeoutMs?: number;
   /** Receives events. By default, those that need an operator are emitted as process warnings. */

@@ -514,7 +514,7 @@ export class Worker implements RunHost {
 
   /** Deletes old runs, and checks for runs that no process can execute. Workers rarely start this at the same time. */
   #schedulePurge(): void {
-    if (this.#isStopped) return;
+    if (this.#isStopped || this.#settings.purges === false) return;
     const delayMs = this.#timings.purgeMs * (0.5 + this.random.unit());
     this.#purgeTimer = this.clock.timer(delayMs, () => {
       const purge = async (): Promise<void> => {
