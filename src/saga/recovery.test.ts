@@ -323,6 +323,28 @@ describe("saga/pivot: a pivot", () => {
     expect(await status()).toBe("completed");
   });
 
+  it("replays a branch that continued while a failed `all` held its step", async () => {
+    const rig = new SagaRig();
+    let quotes = 0;
+    const trip = saga("trip", async (ctx) => {
+      await ctx.pivot("pay", () => 1);
+      const all = ctx.all({
+        a: (c) => c.child("hotel", hotel, undefined),
+        b: (c) => c.step("slow", () => new Promise<void>((resolve) => void rig.clock.timer(5_000, resolve))),
+        c: async (c) => {
+          await c.sleep(3_000);
+          await Promise.race([c.step("quote", () => ++quotes), c.sleep(100)]);
+          await c.signal("never");
+        },
+      });
+      await all.catch(() => undefined);
+      await ctx.signal("end");
+    });
+    const { run, restart, status } = await begin([trip, hotel], rig, 10_000);
+    await restart(() => run.signal("end"));
+    expect([await status(), quotes]).toEqual(["completed", 0]);
+  });
+
   it("that is stuck does not suggest a cancellation, which would wait for it", async () => {
     const { rig, run } = await begin([saga("order", (ctx) => ctx.pivot("pay", closed))], undefined, 90_000);
     const note = expect.stringMatching(/fix the cause$/);

@@ -48,6 +48,9 @@ const RECEIVED_MAX = 1_000;
 
 type Ending = Extract<RunEvent, { readonly type: "returned" | "restart" | "failed" }>;
 
+const hasLost = (path: string, choice: string, winner: string): boolean =>
+  path.startsWith(`${choice}/`) && !path.startsWith(`${choice}/${winner}/`);
+
 export class RunMachine {
   readonly #ledger: RunLedger;
   readonly #record: RunRecord;
@@ -55,7 +58,7 @@ export class RunMachine {
   /** Recorded operations that the replay has not requested yet. */
   readonly #uncalled = new Set<string>();
   /** Calls that wait for the end of the replay (saga/divergence), or for steps (saga/pivot). */
-  #held: { readonly path: string; readonly call: Call }[] = [];
+  readonly #held = new Map<string, Call>();
   /** Steps that wait for the journal (saga/write-ahead). */
   #ready: RunOperation[] = [];
   /** Operations with an attempt in flight, of the action or the compensation. */
@@ -99,7 +102,7 @@ export class RunMachine {
 
   /** Whether the program waits for something that it can only get after the replay. */
   get isHeld(): boolean {
-    return this.#held.length > 0 || this.#ending !== undefined;
+    return this.#held.size > 0 || this.#ending !== undefined;
   }
 
   /** The number of attempts in flight, if the run waits for them, a timer or a signal and has nothing else to do. */
@@ -189,9 +192,8 @@ export class RunMachine {
     if (operation !== undefined) this.#replayCall(operation, call);
     else if (this.#isClosed(path)) this.#reject(path, call);
     else if (this.#uncalled.size > 0 && call.type !== "value")
-      this.#held.push({ path, call }); // saga/divergence
-    else if (this.#wouldStrandStep(path, call) || this.#wouldProlongFailure(path, call))
-      this.#held.push({ path, call });
+      this.#held.set(path, call); // saga/divergence
+    else if (this.#wouldStrandStep(path, call) || this.#wouldProlongFailure(path, call)) this.#held.set(path, call);
     else this.#begin(path, call);
   }
 
@@ -205,9 +207,12 @@ export class RunMachine {
 
   /** saga/pivot: while a failed `all` waits for steps, its branches start no others, or it could wait forever. */
   #wouldProlongFailure(path: string, call: Call): boolean {
-    return (
-      call.type === "step" && this.#held.some((one) => one.call.type === "choice" && path.startsWith(`${one.path}/`))
-    );
+    if (call.type !== "step") return false;
+    for (const [earlier, { type }] of this.#held) {
+      if (earlier === path) break;
+      if (type === "choice" && path.startsWith(`${earlier}/`)) return true;
+    }
+    return false;
   }
 
   #reject(path: string, call: Call): void {
@@ -234,6 +239,11 @@ export class RunMachine {
   }
 
   #begin(path: string, call: Call): void {
+    this.#held.delete(path);
+    // The held calls that a choice cancels are recorded before it. A replay would otherwise reject them at once, and
+    // not request what their branch did while they were held (saga-outcome/journal-order).
+    if (call.type === "choice")
+      for (const held of this.#held) if (hasLost(held[0], path, call.branch)) this.#begin(...held);
     this.#ledger.write(announcementOf(path, call, this.#ledger.nowMs));
     const operation = this.#record.operations.get(path);
     assert(operation !== undefined, "what was just recorded exists", { path });
@@ -457,8 +467,8 @@ export class RunMachine {
     }
     for (const choice of this.#choices) this.#ledger.settle(choice, cancelled(choice.path));
     this.#choices.clear();
-    for (const { path } of this.#held) this.#ledger.emit({ type: "settle", path, outcome: cancelled(path) });
-    this.#held = [];
+    for (const path of this.#held.keys()) this.#ledger.emit({ type: "settle", path, outcome: cancelled(path) });
+    this.#held.clear();
   }
 
   #unwindRun(failure: Failure): void {
@@ -478,8 +488,7 @@ export class RunMachine {
   #unwindChoice(choice: RunOperation): void {
     const { path, call } = choice;
     assert(call?.type === "choice", "a choice is called as one", { path });
-    const isLoser = (operation: RunOperation): boolean =>
-      operation.path.startsWith(`${path}/`) && !operation.path.startsWith(`${path}/${call.branch}/`);
+    const isLoser = (operation: RunOperation): boolean => hasLost(operation.path, path, call.branch);
     for (const operation of this.#running) if (isLoser(operation) && operation.outcome === undefined) return;
     // Includes what a race within a loser has yet to undo. Otherwise only a replay would wait for that.
     const next = this.#record.owed.findLast(
@@ -545,10 +554,8 @@ export class RunMachine {
 
   #advance(): void {
     if (this.#uncalled.size === 0) {
-      const held = this.#held;
-      this.#held = [];
       if (this.#overdue.length > 0) this.#expireOverdue();
-      for (const { path, call } of held) this.#call(path, call);
+      for (const [path, call] of this.#held) this.#call(path, call);
     }
     const reason = this.#record.unwinding === undefined ? this.#reasonToUnwind() : undefined;
     if (this.#isParked) return;
@@ -606,7 +613,7 @@ export class RunMachine {
       ? this.#record.owed.filter(({ owes, call }) => owes && call === undefined).map(({ path }) => path)
       : this.#uncalled;
     if (missing === undefined) return;
-    const requested = this.#held[0]?.path;
+    const [requested] = this.#held.keys();
     this.#park(divergenceMessage({ missing, requested, hasEnded: this.#ending !== undefined, isUnwinding }));
   }
 
