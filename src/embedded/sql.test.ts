@@ -1,6 +1,7 @@
 /** The options of `node.sql.transaction`, and the shape of its rows and errors. */
 import assert from "node:assert/strict";
 import { drizzle } from "drizzle-orm/node-postgres";
+import { Kysely, PostgresDialect } from "kysely";
 import pg from "pg";
 import { afterAll, expect, test } from "vitest";
 import { type Sql, type SqlTransactionOptions, start } from "../althing.ts";
@@ -238,6 +239,33 @@ test.each([false, true])(
     expect(outcome).toEqual([1, 2, 3, 4, 5, 6]);
   },
 );
+
+test("sql-block/awaits-all: the unawaited statements of Kysely commit", async () => {
+  const outcome = await outcomeOf(async (sql, add) => {
+    const db = new Kysely<{ ids: { id: number } }>({ dialect: new PostgresDialect({ pool: sql.pg() }) });
+    await add(sql, 1);
+    for (const id of [2, 3]) db.insertInto("ids").values({ id }).execute().catch(ignore);
+  });
+  expect(outcome).toEqual([1, 2, 3]);
+});
+
+test.each(["during", "after"])("pg-adapter/undone-stays-undone: no statement %s Drizzle's rollback", async (when) => {
+  let rest: Promise<unknown> | undefined;
+  const outcome = await outcomeOf(async (sql, add) => {
+    const db = drizzle(sql.pg<pg.Client>());
+    const failing: Promise<unknown> = db.transaction((tx) => {
+      const first = when === "during" ? tx.execute("select pg_sleep(0.01)") : failing.catch(ignore);
+      rest = Promise.resolve(first).then(() => tx.execute("insert into ids values (1)"));
+      return Promise.all([rest, fail()]);
+    });
+    await failing.catch(ignore);
+    await rest?.catch(ignore);
+    await db.execute("insert into ids values (2)");
+    await add(sql, 3);
+  });
+  expect(outcome).toEqual([2, 3]);
+  await expect(rest).rejects.toMatchObject({ cause: { code: "25P01" } });
+});
 
 test("an unawaited loop that never stops fails its transaction", async () => {
   const forever = async (call: () => Promise<unknown>): Promise<never> => {

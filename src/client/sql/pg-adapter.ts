@@ -6,6 +6,8 @@
  * pg-adapter/one-at-a-time. A second BEGIN is rejected: its COMMIT or ROLLBACK could act on the other's savepoint.
  * pg-adapter/own-statements. A library's transaction has the statements of the client that ran its BEGIN. If its
  *     ROLLBACK also undoes another statement, the outer transaction fails (sql-block/no-silent-undo).
+ * pg-adapter/undone-stays-undone. A client rejects statements during its ROLLBACK, and if it is then released. They
+ *     come from the other branches of a failed `Promise.all`, and would commit with the outer transaction.
  * pg-adapter/throws-early. A call with a callback or a cursor throws synchronously. Its caller ignores the returned
  *     promise, so it would wait forever, and a rejection would end the process.
  */
@@ -13,7 +15,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { isDate } from "../../base/realm.ts";
 import type { PgAdapter, PgQuery, PgResult, SqlParameter } from "../../database/sql-api.ts";
-import { foreignStatementUndone, type SqlBlock } from "./sql-block.ts";
+import { foreignStatementUndone, type SqlBlock, transactionEnded } from "./sql-block.ts";
 import type { SqlResponse } from "./sql-service.ts";
 import { dateText, parameterText } from "./sql-values.ts";
 
@@ -37,10 +39,13 @@ export class TransactionAsPgPool implements PgAdapter {
   #ownStatements = 0;
   /** `#foreignStatements` at this client's BEGIN. Undefined: it has no open transaction. */
   #foreignAtBegin: number | undefined;
+  /** The progress of a ROLLBACK that is this client's last statement. */
+  #rollback: "running" | "done" | "released" | undefined;
 
   constructor(block: SqlBlock, run: Run) {
     this.#block = block;
     this.#run = run;
+    block.hasLibrary = true;
   }
 
   query(query: string | PgQuery, given?: readonly unknown[], callback?: unknown): Promise<PgResult> {
@@ -79,7 +84,8 @@ export class TransactionAsPgPool implements PgAdapter {
     const foreign = this.#foreignStatements;
     if (verb === "ROLLBACK" && foreign > (this.#foreignAtBegin ?? foreign)) this.#block.fail(foreignStatementUndone());
     try {
-      await this.#runOwn(scripts[verb] ?? SAVEPOINT, undefined);
+      const response = this.#runOwn(scripts[verb] ?? SAVEPOINT, undefined);
+      await (verb === "ROLLBACK" ? this.#rollingBack(response) : response);
     } catch (error) {
       // After a failed COMMIT the savepoint remains, for the library's ROLLBACK.
       if (isBegin) this.#block.setLibraryTransaction(false);
@@ -90,12 +96,19 @@ export class TransactionAsPgPool implements PgAdapter {
     return { command: isBegin ? "BEGIN" : verb, rowCount: null, rows: [], fields: [] };
   }
 
+  #rollingBack(response: Promise<unknown>): Promise<unknown> {
+    this.#rollback = "running";
+    return response.finally(() => (this.#rollback = "done"));
+  }
+
   get #foreignStatements(): number {
     return this.#block.statements - this.#ownStatements;
   }
 
   #runOwn(...statement: Parameters<Run>): Promise<SqlResponse> {
+    if (this.#rollback === "running" || this.#rollback === "released") throw transactionEnded();
     const response = this.#run(...statement); // throws unless the block has admitted it
+    this.#rollback = undefined;
     this.#ownStatements++;
     return response;
   }
@@ -107,7 +120,7 @@ export class TransactionAsPgPool implements PgAdapter {
 
   /** The connection belongs to the transaction. */
   release(): void {
-    return;
+    if (this.#rollback === "done") this.#rollback = "released"; // pg-adapter/undone-stays-undone
   }
 
   end(callback?: unknown): Promise<void> {

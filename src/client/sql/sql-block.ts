@@ -31,6 +31,8 @@ export class SqlBlock {
   readonly session: number;
   /** The statements and savepoints of this block's `sql`. */
   readonly calls: RunningStatements = new RunningStatements();
+  /** `sql.pg()` was called. A library sends a statement some microtasks after its call, so `calls` may lack it. */
+  hasLibrary = false;
   readonly #state: TransactionState;
   readonly #parent: SqlBlock | undefined;
   /** The open savepoints of the transaction, each inside the one before it. */
@@ -86,7 +88,7 @@ export class SqlBlock {
   /** Call when the block's function has returned. Throws if its changes must not be kept (sql-block/awaits-all). */
   async finish(): Promise<void> {
     this.#lateStatements = 0;
-    if (!this.calls.isIdle) await this.calls.drain().catch(() => this.fail(endlessStatements()));
+    if (this.hasLibrary || !this.calls.isIdle) await this.calls.drain().catch(() => this.fail(endlessStatements()));
     await this.#end();
     if (this.#hasLibraryTransaction) {
       const why = "its function has returned while a transaction of sql.pg() was open; add the missing await";
