@@ -1,5 +1,5 @@
 /** Self-repair and placement on whole nodes (ADR 137, 138). Every run ends with the checks of `keyspace-scenario.ts`. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { replicationAdvice } from "../../src/client/health/replication-advice.ts";
@@ -237,6 +237,20 @@ test("survey/real-copies: a node whose disk has stalled, or that shuts down, doe
     await reportWhen(client, 8_000, isWhole);
     await at(client, 3, ({ node }) => node.beginShutdown());
     expect((await stop(client, 2)).join()).toContain("tablets would be unavailable");
+  });
+});
+
+test("ok-to-stop/silent-is-not-down: a connected node that misses the survey may not stop", async () => {
+  const faults = [{ type: "crash", atMs: 3_000, node: 3, mode: "power", downMs: 25_000 }] as const;
+  await story({ durationMs: 35_000, tuning, network, faults }, async (client, until) => {
+    await fill(client, [], 0);
+    await until(12_000);
+    const files = await at(client, 2, async ({ node }) => node.files ?? expect.unreachable());
+    using _ = vi.spyOn(files, "slotCopies").mockReturnValue(new Promise(() => {}));
+    const silent = ["node 2 is running but has not reported its copies in time"];
+    expect(await stop(client, 2)).toEqual(silent);
+    expect(await at(client, 2, (node) => replicationOf(node).probe())).toEqual(silent);
+    expect(await stop(client, 3)).toEqual([]);
   });
 });
 

@@ -5,6 +5,8 @@
  * ok-to-stop/quorums-remain. Nodes may be stopped only if the meta group, every tablet and every blob of which they
  *     have a copy retains a quorum of copies without them. A node that is down already takes nothing away. One that
  *     is shutting down counts as stopped with them. An erasure-coded blob must retain k shards.
+ * ok-to-stop/silent-is-not-down. A node that is connected but has missed the survey may not be stopped. The survey
+ *     shows none of its copies, although a quorum may depend on them.
  */
 import type { NodeId } from "../../base/ids.ts";
 import type { Configuration } from "../../consensus/contract/configuration.ts";
@@ -15,7 +17,8 @@ import { copiesWanted, type Survey, type SurveyedNode, type SurveyedTablet, vote
 
 export interface MetaVoters {
   readonly configuration: Configuration;
-  readonly isReachable: (node: NodeId) => boolean;
+  /** True for the node that made the survey, and for those to which it has a connection. */
+  readonly isConnected: (node: NodeId) => boolean;
 }
 
 /** ok-to-stop/quorums-remain. Returns the reasons against stopping; none: the nodes may be stopped now. */
@@ -24,9 +27,17 @@ export function reasonsNotToStop(survey: Survey, meta: MetaVoters, nodes: readon
     survey.nodes.flatMap(({ id, condition }) => (condition === wanted ? [id] : []));
   const stopping = [...nodes, ...inCondition("stopping")];
   const stays = (node: NodeId): boolean => !stopping.includes(node);
-  const reasons: string[] = [];
+  // ok-to-stop/silent-is-not-down
+  const reasons = inCondition(undefined)
+    .filter((node) => nodes.includes(node) && meta.isConnected(node))
+    .map((node) => `node ${node} is running but has not reported its copies in time`);
+
+  const isReachable = (node: NodeId): boolean => {
+    const state = survey.nodes.find(({ id }) => id === node)?.state;
+    return state === undefined ? meta.isConnected(node) : state === "live"; // acceptors are not surveyed
+  };
   const voters = meta.configuration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
-  const reachable = voters.filter((id) => meta.isReachable(id) && !inCondition("no-vote").includes(id));
+  const reachable = voters.filter((id) => isReachable(id) && !inCondition("no-vote").includes(id));
   const remaining = reachable.filter(stays);
   if (remaining.length < reachable.length && !hasQuorum(meta.configuration, (id) => remaining.includes(id), false))
     reasons.push(`the meta group would have no quorum, with ${remaining.length} of ${voters.length} voters`);

@@ -98,11 +98,8 @@ export class Replication {
     if (unknown !== undefined)
       throw new AlthingError("NOT_FOUND", `Cannot check node ${unknown}: the cluster has no such node`);
     const survey = await this.#survey();
-    const isReachable = (node: NodeId): boolean => {
-      const state = survey.nodes.find(({ id }) => id === node)?.state;
-      return state === undefined ? runtime.peers.isConnected(node) : state === "live"; // acceptors are not surveyed
-    };
-    return reasonsNotToStop(survey, { configuration: meta.status().configuration, isReachable }, nodes);
+    const isConnected = (node: NodeId): boolean => node === runtime.nodeId || runtime.peers.isConnected(node);
+    return reasonsNotToStop(survey, { configuration: meta.status().configuration, isConnected }, nodes);
   }
 
   /**

@@ -51,7 +51,7 @@ function judge(changes: Readonly<Record<number, Partial<NodeReport> | null>>) {
   };
   const input = { factor: 3, directory: new MapDirectory(), members, descriptors, placement, inconsistent: [] };
   const survey = combineReports({ ...input, reports: new Map(reports) });
-  const meta = { configuration: { members, outgoing: [] }, isReachable: (id: number) => changes[id] !== null };
+  const meta = { configuration: { members, outgoing: [] }, isConnected: (id: number) => changes[id] !== null };
   const stop = (...nodes: readonly number[]) => reasonsNotToStop(survey, meta, nodes.map(nodeId));
   return { ...replicationReport(survey, 0), stop };
 }
