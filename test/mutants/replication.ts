@@ -109,8 +109,8 @@ export const replicationMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/node/scrub/tablet-scrub.ts",
-        find: "isInconsistent || isUnresolved",
-        replace: "isInconsistent && !isUnresolved",
+        find: "pass.incomplete > 0 ?",
+        replace: "pass.incomplete < 0 ?",
       },
     ],
     why: "stopping a node makes an inconsistent tablet look healthy",

@@ -367,6 +367,33 @@ test("scrub/findings-stay: without a majority that agrees, a tablet is reported,
   });
 });
 
+test.for(["merge", "split"])("scrub/findings-stay: a finding outlasts a %s of its tablet", (change) => {
+  const story = async (client: Client, disks: DamagedDisks): Promise<void> => {
+    expect([disks.damage(3, "checksum", named("y")), disks.damage(2, "silent", named("y"))]).toEqual([true, true]);
+    const inconsistent = (await scrub(client))?.inconsistent;
+    expect(inconsistent).toHaveLength(1);
+    disks.heal();
+    await call(client, 1, async ({ keyspace: { admin, map } }) => {
+      const tabletOf = (name: string) => map.at(keyOf(name)).descriptor.tablet;
+      await (change === "merge" ? admin.merge(tabletOf("x")) : admin.split(tabletOf("y"), keyOf("yy")));
+    });
+    await client.sleep(1_000);
+    // Node 3 gives no result for the tablet that has the end of the inconsistent range now.
+    const restore = await call(client, 3, async ({ keyspace }) => {
+      const { tablet } = keyspace.map.at(keyOf("yy")).descriptor;
+      const { store } = [...keyspace.replicas].find((one) => one.tablet === tablet) ?? expect.unreachable();
+      const spy = vi.spyOn(store, "freezeState").mockImplementation(() => {
+        throw new AlthingError("GROUP_OVERLOADED", "Cannot freeze the state");
+      });
+      return () => spy.mockRestore();
+    });
+    expect(await scrub(client)).toMatchObject({ incomplete: 1, inconsistent });
+    restore();
+    expect(await scrub(client)).toMatchObject({ incomplete: 0, inconsistent: [] });
+  };
+  return play("raft", story, { tolerates: ({ type }) => type === "tablet-inconsistent" });
+});
+
 test("a pass continues under the next leader, and covers a tablet that is split meanwhile", () =>
   play("raft", async (client, disks) => {
     await lead(client, undefined, 1);

@@ -8,7 +8,8 @@
  * scrub/resumes. The progress is an entry of the directory, so a pass continues after restarts and leader changes.
  * scrub/covers-all-keys. The cursor is a key, and advances to the end of the range that was hashed. So a split or a
  *     merge during a pass cannot make it skip keys.
- * scrub/findings-stay. An inconsistent tablet stays in the list until a check has results from all of its voters.
+ * scrub/findings-stay. An inconsistent tablet stays in the list until a pass has results from all voters of all
+ *     tablets. Its own voters do not suffice, because a split or a merge may have moved its rows to another tablet.
  */
 import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -145,7 +146,9 @@ export class TabletScrub {
     const visited = map().isBootstrapped ? await this.#visit(cursor, before, signal) : { pass: before, end: null };
     if (!meta.isReadyLeader) return "idle"; // the next leader checks this tablet
     const { pass, end } = visited;
-    const finished = { running: null, last: { ...pass, finishedAtMs: Math.floor(ports.clock.wallMs()) } };
+    const unresolved = pass.incomplete > 0 ? (last?.inconsistent ?? []) : []; // scrub/findings-stay
+    const inconsistent = [...new Set([...pass.inconsistent, ...unresolved])].slice(0, INCONSISTENT_MAX);
+    const finished = { running: null, last: { ...pass, inconsistent, finishedAtMs: Math.floor(ports.clock.wallMs()) } };
     await this.#save(version, end === null ? finished : { running: { ...pass, cursor: end }, last });
     return "busy";
   }
@@ -175,8 +178,6 @@ export class TabletScrub {
         await sleep(ports.clock, POLL_MS, signal);
         continue;
       }
-      // scrub/findings-stay
-      const isUnresolved = !isComplete && this.known.last?.inconsistent.includes(tablet) === true;
       const isInconsistent = outcome?.isInconsistent === true;
       if (isInconsistent) ports.observer.observe({ type: "tablet-inconsistent", level: "error", tablet });
       return {
@@ -186,10 +187,7 @@ export class TabletScrub {
           tablets: pass.tablets + 1,
           incomplete: pass.incomplete + Number(!isComplete),
           rebuilt: pass.rebuilt + (outcome?.outvoted.length ?? 0),
-          inconsistent: [...pass.inconsistent, ...(isInconsistent || isUnresolved ? [tablet] : [])].slice(
-            0,
-            INCONSISTENT_MAX,
-          ),
+          inconsistent: [...pass.inconsistent, ...(isInconsistent ? [tablet] : [])].slice(0, INCONSISTENT_MAX),
         },
       };
     }
