@@ -1,5 +1,6 @@
 /** Maps operating system errors to DISK_FULL, which is transient, and DISK_FAILED, which is permanent. */
 
+import { constants } from "node:os";
 import { AlthingError } from "../base/errors.ts";
 import { isError } from "../base/realm.ts";
 
@@ -19,6 +20,8 @@ const CAUSES: Readonly<Record<string, { readonly reason: string; readonly next: 
 /** The name of the errno, or the message of an error that has none. */
 export function errnoOf(error: unknown): string {
   if (isError(error)) {
+    // libuv has no name for it: the code is "Unknown system error -122" on Linux.
+    if ("errno" in error && error.errno === -constants.errno.EDQUOT) return "EDQUOT";
     return "code" in error && typeof error.code === "string" ? error.code : error.message;
   }
   return String(error);

@@ -1,7 +1,8 @@
 import { spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
+import { getSystemErrorName } from "node:util";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
@@ -163,6 +164,12 @@ describe("NodeDisk errors", () => {
     for (const code of ["ENOSPC", "EDQUOT"]) expect(diskError("write a", withCode(code)).code).toBe("DISK_FULL");
     for (const code of ["EIO", "EROFS", "EBADF"]) expect(diskError("write a", withCode(code)).code).toBe("DISK_FAILED");
     expect(diskError("sync a", withCode("ENOSPC"), { final: true }).code).toBe("DISK_FAILED");
+  });
+
+  test("diskError() recognizes an exceeded quota, for which Node.js has no code", () => {
+    const errno = -constants.errno.EDQUOT;
+    const error = Object.assign(new Error("write"), { errno, code: getSystemErrorName(errno) });
+    expect(diskError("write a", error)).toMatchObject({ code: "DISK_FULL", details: { errno: "EDQUOT" } });
   });
 });
 

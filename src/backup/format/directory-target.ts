@@ -10,6 +10,7 @@ import { mkdir, open, readdir, rename, rm, rmdir, stat, writeFile } from "node:f
 import path from "node:path";
 import { isError } from "../../base/realm.ts";
 import { Semaphore } from "../../base/semaphore.ts";
+import { errnoOf } from "../../host/disk-error.ts";
 import { tryMakeDirectory } from "../../host/make-directory.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { syncDirectory } from "../../host/sync-directory.ts";
@@ -155,7 +156,7 @@ export class DirectoryTarget implements BackupTarget {
   #failure(verb: string, error: unknown): unknown {
     if (!hasErrno(error)) return error;
     const message = `Cannot ${verb} the backup target ${this.url}: ${systemErrorText(error)}`;
-    if (FULL.has(error.code)) return backupError("QUOTA_EXCEEDED", message, "free space on the target", error);
+    if (FULL.has(errnoOf(error))) return backupError("QUOTA_EXCEEDED", message, "free space on the target", error);
     const next = "check that the directory is mounted on every node, and that the node's user may write to it";
     return backupError(REJECTED.has(error.code) ? "REQUEST_INVALID" : "UNREACHABLE", message, next, error);
   }
