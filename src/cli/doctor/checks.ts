@@ -6,8 +6,10 @@ import path from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
 import { defaultLimits, defaultTimings } from "../../config/limits.ts";
+import { errnoOf } from "../../host/disk-error.ts";
 import { probeConfinement } from "../../host/job-sandbox.ts";
 import { affordableConnections, OPEN_FILES_MIN, openFileLimit } from "../../host/open-file-limit.ts";
+import { hasErrno } from "../../host/system-error.ts";
 import { sleep } from "../../ports/clock.ts";
 import { portHolder, portProblem } from "../dev/port-check.ts";
 import { toFailure } from "../failure.ts";
@@ -68,6 +70,8 @@ export async function checkDiskSpace(directory: string): Promise<Finding> {
 }
 
 const SYNCS = 40;
+/** These errors say nothing about the disk. `checkDataDirectory` reports missing permissions. */
+const INCONCLUSIVE = new Set(["EACCES", "EMFILE", "ENFILE"]);
 
 /** Measures write and fdatasync in the log's directory, because every acknowledged write waits for one. */
 export async function checkSync(directory: string): Promise<Finding> {
@@ -105,9 +109,15 @@ export async function checkSync(directory: string): Promise<Finding> {
       return warn(`${text}: too fast to be durable`, "is this a memory file system? choose a disk with --dir");
     return ok(text);
   } catch (error) {
-    return warn(`cannot be measured: ${toFailure(error).message}`);
+    if (!hasErrno(error) || INCONCLUSIVE.has(error.code))
+      return warn(`cannot be measured: ${toFailure(error).message}`);
+    return fail(
+      `a durable write failed with ${errnoOf(error)}`,
+      "check the disk's free space, quota and mount options, and the kernel log, or choose another disk with --dir",
+    );
   } finally {
-    if (probe !== undefined) await rm(probe, { recursive: true, force: true });
+    // A disk that has failed may reject this too.
+    if (probe !== undefined) await rm(probe, { recursive: true, force: true }).catch(() => undefined);
   }
 }
 
