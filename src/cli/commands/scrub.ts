@@ -6,6 +6,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { hint } from "../invocation.ts";
+import { plural } from "../show.ts";
 
 const counts = {
   startedAtMs: v.number(),
@@ -47,7 +48,8 @@ export async function run(
     await sleep(POLL_MS, undefined, { signal });
     current = await client.get("scrub", statusResponse);
   }
-  return show(context, current);
+  const exit = show(context, current);
+  return (current.last?.incomplete ?? 0) > 0 ? "unhealthy" : exit;
 }
 
 function show({ output }: CommandContext, { running, last }: Status): ExitName {
@@ -67,7 +69,12 @@ function show({ output }: CommandContext, { running, last }: Status): ExitName {
       rows.filter((one) => one !== null),
     );
   const inconsistent = new Set([...(running?.inconsistent ?? []), ...(last?.inconsistent ?? [])]);
-  if (inconsistent.size === 0) return "success";
+  const incomplete = last?.incomplete ?? 0;
+  if (incomplete > 0) output.note(`The last pass could not compare all replicas of ${plural(incomplete, "tablet")}`);
+  if (inconsistent.size === 0) {
+    if (incomplete > 0) output.note("Next: start the stopped nodes and run the scrub again");
+    return "success";
+  }
   output.note(
     `No majority of replicas agrees for these tablets, and nothing was changed: ${[...inconsistent].join(", ")}`,
   );
