@@ -374,6 +374,14 @@ describe("nodes that hold tablets", () => {
       ["drain", 10, false],
     ]);
   });
+
+  test("ring list says that a drained node may still hold data", async () => {
+    keyspace.admin.nodeViews = [{ node: nodeId(2), name: "b", zone: "", weight: 1_000, drained: true, tablets: 0 }];
+    expect(await run("ring", "list")).toMatchObject({
+      stdout: expect.stringMatching(/ drained\n$/),
+      stderr: expect.stringMatching(/may still be moving.*member remove 2/),
+    });
+  });
 });
 
 describe("endpoints", () => {

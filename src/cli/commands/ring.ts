@@ -40,6 +40,11 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
       return [formatMemberId(node), name, zone, String(weight), String(tablets), { text: state, paint }];
     }),
   );
+  for (const { node } of nodes.filter(({ drained, tablets }) => drained && tablets === 0)) {
+    const id = formatMemberId(node);
+    const next = `do not stop it until ${hint(`member remove ${id}`)} has succeeded`;
+    context.output.note(`Node ${id} has no assigned tablets, but its replicas and files may still be moving; ${next}`);
+  }
 }
 
 export async function drain(context: CommandContext, id: bigint, options: DrainOptions): Promise<void> {
