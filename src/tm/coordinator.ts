@@ -27,7 +27,9 @@ export type CoordinatorEvent =
   /** The final result of `decide` or `commit-one-phase`. */
   | { readonly type: "decided"; readonly decision: Decision | "unknown" }
   /** Without `state`: the rollback has failed, and is left to the scans. */
-  | { readonly type: "finished"; readonly branch: number; readonly state: EndState | undefined };
+  | { readonly type: "finished"; readonly branch: number; readonly state: EndState | undefined }
+  /** The commit keeps failing, and an operator or another manager has ended the decision in the log. */
+  | { readonly type: "released"; readonly branch: number };
 
 export type CoordinatorEffect =
   | { readonly type: "probe" | "decide"; readonly branches: readonly number[] }
@@ -83,6 +85,8 @@ export class Coordinator {
         return this.#decided(event.decision);
       case "finished":
         return this.#finished(event.branch, event.state);
+      case "released":
+        return this.#finished(event.branch, "released");
     }
   }
 
@@ -147,11 +151,11 @@ export class Coordinator {
     return [{ type: "conclude", decision }, ...(calls.length > 0 ? calls : this.#end(decision))];
   }
 
-  #finished(branch: number, end: EndState | undefined): readonly CoordinatorEffect[] {
+  #finished(branch: number, end: EndState | "released" | undefined): readonly CoordinatorEffect[] {
     const state = this.#state;
     assert(state.type === "finishing" && this.#open.delete(branch), "a branch finishes once, in the second phase");
     assert(end !== undefined || state.decision === "abort", "tm/follows-decision: a commit is never given up");
-    if (end !== undefined) this.#ends.set(branch, end);
+    if (end !== undefined && end !== "released") this.#ends.set(branch, end);
     return this.#open.size > 0 ? [] : this.#end(state.decision);
   }
 

@@ -30,6 +30,8 @@ import { formatXid, type Xid } from "./xid.ts";
 
 /** The caller learns of an abort when the locks are released, but no later than this. */
 export const ROLLBACK_WAIT_MS = 1_000;
+/** A commit that keeps failing checks this often whether the log still has its decision: about once a minute. */
+const FAILURES_PER_CHECK = 16;
 
 export interface TransactionPlan {
   readonly txId: string;
@@ -68,6 +70,10 @@ export class RunningTransaction {
   #decision: Decision | undefined;
   /** The branches that the logged decision names. */
   #logged: readonly number[] | undefined;
+  /** The number of ended branches in the last report of a failed commit that the log has accepted. */
+  #reportedCount = 0;
+  /** Somebody else has ended the decision in the log, so failed commits are no longer retried. */
+  #isReleased = false;
   #lastError: unknown;
   #replyTimer: Timer | undefined;
 
@@ -303,13 +309,27 @@ export class RunningTransaction {
     const onError = (error: unknown, failures: number): void => {
       this.#lastError = error;
       managed.failed("commit", error);
-      if ((failures & (failures - 1)) !== 0) return; // failures 1, 2, 4, 8, …
-      // For operators, and so that a manager that reaches only this resource can end the transaction
-      const report = this.#report("commit", { branch, error: shortened(messageOf(error)) });
-      recordEnds(this.#context, report).catch((cause: unknown) => this.#logFailed(cause));
+      // Not awaited: an outage of the log must not delay the next attempt
+      this.#commitFailed(branch, error, failures).catch((cause: unknown) => this.#logFailed(cause));
     };
-    const state = await this.#context.lifetime.persist(() => managed.finish("commit", this.#xid(branch)), onError);
-    if (state !== undefined) this.#step({ type: "finished", branch, state: endStateOf(state) });
+    const attempt = async () => (this.#isReleased ? "released" : await managed.finish("commit", this.#xid(branch)));
+    const state = await this.#context.lifetime.persist(attempt, onError);
+    if (state === "released") this.#step({ type: "released", branch });
+    else if (state !== undefined) this.#step({ type: "finished", branch, state: endStateOf(state) });
+  }
+
+  async #commitFailed(branch: number, error: unknown, failures: number): Promise<void> {
+    const { rows } = this.#context;
+    if (failures % FAILURES_PER_CHECK === 0) {
+      // Neither basis can turn into a presumed abort (tm/horizon-first), so no scan rolls the branch back
+      const { basis } = judge(await rows.facts(rows.db, this.#plan.txId));
+      if (basis === "ended" || basis === "forgotten") this.#isReleased = true;
+    }
+    if (this.#isReleased || (failures & (failures - 1)) !== 0) return; // failures 1, 2, 4, 8, …
+    // For operators, and so that a manager that reaches only this resource can end the transaction
+    const count = this.#machine.ends.size;
+    await recordEnds(this.#context, this.#report("commit", { branch, error: shortened(messageOf(error)) }));
+    this.#reportedCount = Math.max(this.#reportedCount, count);
   }
 
   /** One attempt, so that an outage accumulates nothing in memory. The scans find a branch that stays prepared. */
@@ -331,7 +351,13 @@ export class RunningTransaction {
     }
     this.#isFinished = true;
     this.#replyTimer?.cancel();
-    if ([...this.#machine.ends.values()].some((state) => contradicts(decision, state))) {
+    const ends = [...this.#machine.ends.values()];
+    if (this.#isReleased) {
+      this.#detach();
+      this.#reply.reject(new TransactionInDoubt(txId, true, this.#lastError));
+    }
+    // An operator may have forgotten a heuristic outcome that was reported before
+    if (ends.slice(this.#isReleased ? this.#reportedCount : 0).some((state) => contradicts(decision, state))) {
       const report = this.#report(decision);
       const record = async () => ({ heuristic: await recordEnds(this.#context, report) });
       const recorded = await this.#context.lifetime.persist(record, (error) => {

@@ -210,6 +210,38 @@ describe("the failure matrix", () => {
     world.check();
   });
 
+  it("13: forget with force stops a live coordinator, and the branch is never rolled back", async () => {
+    const world = new TmWorld();
+    const member = await world.start({ a: world.a, b: world.b }, MINUTE);
+    world.inject({ at: "before commit b", type: "outage", forMs: 300_000 });
+    const call = world.transfer(member, { timeoutMs: 1_000_000 });
+    await world.pass(5_000);
+    await world.until(member.tm.forget(idOf(call), { force: true }));
+    await world.until(world.transfer(member, { writes: ["a"] }).result);
+    await expect(world.until(call.result)).rejects.toMatchObject({ name: "TransactionInDoubt", committed: true });
+    expect(await world.outcome(member, call)).toBe("committed");
+    await world.within(200_000, "the witnesses are pruned", () => world.a.witnesses.size === 0);
+    expect(await world.keys("ended")).toEqual([]);
+    await world.within(300_000, "the resource returns", async () => (await world.log.inDoubt()).length > 0);
+    expect(await world.until(member.tm.inDoubt())).toMatchObject([{ txId: idOf(call), state: "orphaned" }]);
+    expect(world.points.filter((label) => label.includes("rollback"))).toEqual([]);
+    await world.until(member.tm.resolve(idOf(call), "commit", operator));
+    world.check();
+  });
+
+  it("13: a heuristic outcome that was forgotten with force does not return", async () => {
+    const { world, first, call } = await after([{ at: "after log decision", type: "pause", forMs: 100 }]);
+    world.a.branches.clear();
+    world.b.isDown = true;
+    await world.pass(10_000);
+    expect(await world.until(first.tm.inDoubt())).toMatchObject([{ state: "heuristic" }]);
+    await world.until(first.tm.forget(idOf(call), { force: true }));
+    await world.pass(60_000);
+    expect(await world.until(first.tm.inDoubt())).toEqual([]);
+    world.b.isDown = false;
+    await world.within(25_000, "a scan commits the branch", () => world.b.effects.length === 1);
+  });
+
   it("17: a clock that jumps expires no session, outcome or key", async () => {
     const { world, first, second, call } = await after([], { key: "k" });
     for (const jumpMs of [1e12, -2e12, 1e12]) {
