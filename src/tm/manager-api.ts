@@ -77,7 +77,8 @@ export interface TransactionManager<R extends Resources = Resources> extends Asy
   inDoubt(options?: WaitOptions): Promise<readonly InDoubtTransaction[]>;
   /**
    * Decides a transaction whose decision the log has lost, and finishes its branches in this manager's resources. Fails
-   * with CHECK_FAILED if the log has the opposite decision, and with CONFLICT if its manager may still decide.
+   * with CHECK_FAILED if the log has the opposite decision, and with CONFLICT if its manager may still decide or may
+   * have committed it in one phase, which `outcome` finds out.
    */
   resolve(txId: string, decision: Decision, options: ResolveOptions & WaitOptions): Promise<void>;
   /** Deletes the record of a heuristic outcome, after the data was repaired. Fails with NOT_FOUND if there is none. */

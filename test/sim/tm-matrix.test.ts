@@ -265,6 +265,31 @@ describe("tm/no-guess", () => {
     expect(await world.outcome(partial, call)).toBe("committed");
   });
 
+  it("tm/ask-witnesses: resolve does not take a one-phase commit of a dead manager for an abort", async () => {
+    const { world, second, call } = await after([{ at: "after commit-one-phase b", type: "death" }], { writes: ["b"] });
+    await world.pass(5_000);
+    const resolve = (decision: "commit" | "abort") => world.until(second.tm.resolve(idOf(call), decision, operator));
+    for (const decision of ["abort", "commit"] as const)
+      await expect(resolve(decision)).rejects.toMatchObject({
+        code: "CONFLICT",
+        message: expect.stringContaining("tm.outcome()"),
+      });
+    expect(await world.outcome(second, call)).toBe("committed");
+    await expect(resolve("abort")).rejects.toMatchObject({ code: "CHECK_FAILED" });
+  });
+
+  it("resolve confirms the presumed abort of a transaction with a prepared branch", async () => {
+    const { world, second, call, ends } = await after([{ at: "before log decision", type: "death" }]);
+    for (const _ of [1, 2]) await world.until(second.tm.scan());
+    world.a.isDown = world.b.isDown = true;
+    await world.pass(5_000);
+    expect(await world.until(world.log.explain(idOf(call)))).toMatchObject({ outcome: "unknown", basis: "presumed" });
+    world.a.isDown = world.b.isDown = false;
+    await world.until(second.tm.resolve(idOf(call), "abort", operator));
+    expect(world.prepared).toEqual([]);
+    await ends("aborted", 1_000);
+  });
+
   it("tm/same-database: managers finish only the branches of their own databases", async () => {
     const world = new TmWorld();
     const coordinator = await world.start();

@@ -110,7 +110,8 @@ export class DecisionLog {
 
   /**
    * Stores an operator's decision, which the next scans apply. Returns false if the log already had it. Fails with
-   * CHECK_FAILED if it has the opposite one, CONFLICT if the manager may still decide, NOT_FOUND for another log's id.
+   * CHECK_FAILED if it has the opposite one, CONFLICT if the manager may still decide or may have committed in one
+   * phase, NOT_FOUND for another log's id.
    */
   async resolve(txId: string, decision: Decision, { operator, reason }: ResolveOptions): Promise<boolean> {
     checkTxId(txId);
@@ -125,6 +126,11 @@ export class DecisionLog {
       const facts = await this.#rows.facts(tx, txId);
       const { verdict, basis } = judge(facts);
       if (basis === "foreign") throw rejection("NOT_FOUND", "it belongs to another cluster or namespace");
+      // tm/ask-witnesses. Only a prepared branch rules out a one-phase commit.
+      if (basis === "presumed" && outcomeOf(facts) === "unknown" && !(await this.#leftovers(tx)).has(txId)) {
+        const next = "tm.outcome() asks the resources, and a scan rolls back any prepared branch";
+        throw rejection("CONFLICT", `it may have committed in a single resource. Nothing was changed; ${next}`);
+      }
       if (verdict === decision) return false;
       if (verdict === "wait") {
         const next = "If that manager is dead, start any manager with its resources, which rolls the transaction back";
