@@ -1,5 +1,6 @@
 /** The calls of a transaction manager without crashes: its optimizations, deadlines, shutdown and bad input. */
 import { describe, expect, it } from "vitest";
+import { Deferred } from "../../src/base/deferred.ts";
 import { AlthingError } from "../../src/base/errors.ts";
 import { byteValues, textValues } from "../../src/database/value-codec.ts";
 import type { Resource } from "../../src/tm/resource.ts";
@@ -245,6 +246,19 @@ describe("corrupt rows", () => {
     await world.start();
     await world.pass(120_000);
     expect([world.a.witnesses.size, world.b.witnesses.size]).toEqual([1, 1]);
+  });
+
+  it("tm/resolve-once: an operator cannot decide while the manager of a corrupt epoch still can", async () => {
+    const vote = new Deferred<void>();
+    const { world, run } = await withResource({ prepare: () => vote.promise });
+    await world.until(world.cluster.db.withValues(textValues).put((await world.keys("epoch"))[0] ?? "", "{"));
+    const result = run();
+    await world.pass(100);
+    const resolve = world.log.resolve(world.attempts[0]?.txId ?? "", "abort", { operator: "zoë", reason: "orphaned" });
+    await expect(world.until(resolve)).rejects.toMatchObject({ code: "CONFLICT" });
+    vote.resolve();
+    await world.until(result);
+    world.check();
   });
 
   it("tm/no-guess: a corrupt decision is not mistaken for a missing one", async () => {

@@ -2,8 +2,8 @@
  * The decision log as operators see it: for nodes (CLI, console, metrics) and for the methods of a manager. It needs
  * no resource. What does need one is requested with `scan`, and done by the live managers.
  *
- * tm/resolve-once. (I3) `resolve` decides only a transaction whose verdict is unknown. No manager can decide it any
- *     longer, and a second operator sees the first one's decision.
+ * tm/resolve-once. (I3) `resolve` decides only a transaction whose verdict is unknown, and that no manager can
+ *     decide any longer. A second operator sees the first one's decision.
  */
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -141,6 +141,11 @@ export class DecisionLog {
           "CHECK_FAILED",
           `its decision is ${verdict}, and a decision never changes. Nothing was changed`,
         );
+      // tm/resolve-once. A corrupt row hides the verdict `wait`. Below the horizon no transaction is running.
+      if (facts.hasSession && facts.sequence >= (facts.epoch?.horizon ?? 0)) {
+        const next = "Wait, or restart that manager, and try again if the transaction is still orphaned";
+        throw rejection("CONFLICT", `its manager may still decide it. Nothing was changed. ${next}`);
+      }
       const resolvedAtMs = this.#ports.clock.wallMs();
       this.#rows.put(tx, ["resolution", txId], { decision, operator, reason, resolvedAtMs });
       return true;
