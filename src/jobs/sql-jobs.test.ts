@@ -342,7 +342,16 @@ test("split-query/union-of-parts query-input/one-snapshot the parts of a query a
   for (const file of await restricted.list("query:select id from orders"))
     for await (const page of restricted.read(file, 0)) text += fromUtf8(page);
   expect(text, "job-sql/as-caller: policies apply").toBe('{"id":1}\n{"id":3}\n');
-  for (const one of [storage, restricted, queries]) one.close();
+
+  await sql.query("create view cities as select city from orders");
+  const carls = new QueryInput(endpointsOf(carl));
+  const at = await newSnapshot(service);
+  const [range = expect.unreachable()] = (await queries.ranges("table:cities", at)) ?? [];
+  expect(await carls.ranges("table:cities", at)).toBeUndefined();
+  await expect(carls.lines("table:cities", at, range).next(), "a range reveals keys").rejects.toThrow(
+    "cannot be split",
+  );
+  for (const one of [storage, restricted, queries, carls]) one.close();
 });
 
 test("a query can be the first use of SQL in a new cluster", { timeout: SLOW }, async () => {

@@ -17,7 +17,7 @@ import type { Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 import { mapSubqueries } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
 import { idsOf } from "./bound/query-node.ts";
-import { withoutIdleBarriers } from "./plan/barriers.ts";
+import { hidesRows, withoutIdleBarriers } from "./plan/barriers.ts";
 import { inlineCtes } from "./plan/inline-ctes.ts";
 import { orderJoins } from "./plan/join-order.ts";
 import { Planner } from "./plan/planner.ts";
@@ -53,7 +53,9 @@ export function planParts(statement: SelectStmt, text: string, context: PlanCont
     return { ...bound, node: inlineCtes(bound.node) };
   });
   // What a session provides is not part of the snapshot.
-  const scan = binding.usesSession || binding.isWriting ? undefined : drivingScan(node);
+  const driving = binding.usesSession || binding.isWriting ? undefined : drivingScan(node);
+  // The caller chooses the ranges, so it could find the primary keys that a view omits by bisection.
+  const scan = driving === undefined || hidesRows(context, driving.table) ? undefined : driving;
   return {
     names: columns.map(({ name }) => name),
     catalog: context.catalog,

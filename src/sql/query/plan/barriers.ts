@@ -57,14 +57,14 @@ const isOperand = (e: Expression): boolean =>
 
 const withoutValues = new WeakMap<TableStatistics, TableStatistics>();
 
+/** Whether policies apply to the session's role, even if it reads the table through another role's view. */
+export const hidesRows = ({ authority, catalog }: PlanContext, table: Table): boolean =>
+  authority?.isSuperuser === false &&
+  [table, ...ancestorsOf(catalog, table)].some((it) => authority.isSubjectToPolicies(it));
+
 /** barrier/no-sampled-values */
-export function shownStatistics(
-  { authority, catalog }: PlanContext,
-  table: Table,
-  all: TableStatistics,
-): TableStatistics {
-  if (authority === undefined || authority.isSuperuser) return all;
-  if (![table, ...ancestorsOf(catalog, table)].some((it) => authority.isSubjectToPolicies(it))) return all;
+export function shownStatistics(context: PlanContext, table: Table, all: TableStatistics): TableStatistics {
+  if (!hidesRows(context, table)) return all;
   const shown = withoutValues.get(all) ?? {
     ...all,
     columns: all.columns.map((column) => ({ ...column, frequent: [], histogram: [] })),
