@@ -75,3 +75,12 @@ test("a connection that breaks before the body is read does not crash the proces
   await delay(50);
   await expect(response.bytes()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
+
+test.each([0, 1])("a request fails if its body fails after %i chunks", async (count) => {
+  const url = await serve(() => undefined);
+  const body = (async function* () {
+    for (let i = 0; i < count; i++) yield await delay(20, new Uint8Array(1));
+    throw new Error("no such file");
+  })();
+  await expect(new HttpTransport().send(url, { ...post, body })).rejects.toThrow("Cannot");
+});

@@ -129,7 +129,11 @@ export class HttpTransport {
         outgoing.setHeader("content-length", bodyPrefix.length + body.length).write(bodyPrefix);
       if (body === undefined || body instanceof Uint8Array)
         outgoing.end(body); // sets content-length
-      else process.getBuiltinModule("node:stream").pipeline(body, outgoing, () => undefined); // `outgoing` fails too
+      else
+        process.getBuiltinModule("node:stream").pipeline(body, outgoing, (error) => {
+          // `pipeline` aborts the request, which emits an error only if it has a socket already.
+          if (error && outgoing.socket === null) outgoing.emit("error", error);
+        });
     });
   }
 
