@@ -93,7 +93,7 @@ test("a decision applies only to the approval that the page showed", async () =>
   const ports = { clock: cluster.link.clock, random: fakeRandom() };
   const pay = saga("pay", async (ctx) => {
     const first = await ctx.approve("manager");
-    const others = await ctx.map([0, 1], (branch) => branch.approve("manager", { timeoutMs: 600_000 }));
+    const others = await ctx.map([0, 1, 2], (branch, i) => branch.approve("manager", { timeoutMs: 600_000 * (i + 1) }));
     return [first, ...others].map(({ ok }) => ok);
   });
   const settings = { sagas: [pay], maxRuns: 10, retentionMs: RETENTION_MS, onEvent: () => undefined };
@@ -121,9 +121,11 @@ test("a decision applies only to the approval that the page showed", async () =>
   await decide("map/0/manager", false);
   await cluster.pass(5_000);
   await cluster.until(engine.close());
-  await cluster.pass(600_000);
+  await cluster.pass(1_200_000);
   await expect(decide("map/1/manager", true)).rejects.toThrow("no longer waits");
+  await expect(decide("map/2/manager", true)).rejects.toThrow("map/1/manager has the same name and would receive");
   engine = await open();
-  expect(await cluster.until(engine.run("r").result())).toEqual([true, false, false]);
+  await decide("map/2/manager", true);
+  expect(await cluster.until(engine.run("r").result())).toEqual([true, false, false, true]);
   await cluster.until(engine.close());
 });

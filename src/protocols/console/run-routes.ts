@@ -143,11 +143,15 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
 /** A signal goes to the oldest wait for its name, or else to a future one. Undefined: that wait is `path`. */
 function obstacleTo(path: string, entries: readonly string[], nowMs: number): string | undefined {
   const waits = timelineOf(entries.flatMap(decodeEntries))
-    .filter(({ type, state, untilMs = Infinity }) => type === "signal" && state === "open" && untilMs > nowMs)
-    .map((row) => row.path);
-  if (!waits.includes(path)) return "the run no longer waits for it";
-  const oldest = waits.find((other) => signalOf(other) === signalOf(path));
-  return oldest === path ? undefined : `decide ${oldest} first, which has the same name`;
+    .filter((row) => row.type === "signal" && row.state === "open" && signalOf(row.path) === signalOf(path))
+    .map(({ path: wait, untilMs = Infinity }) => ({ wait, isOverdue: untilMs <= nowMs }));
+  const [oldest] = waits;
+  if (oldest === undefined || !waits.some(({ wait, isOverdue }) => wait === path && !isOverdue))
+    return "the run no longer waits for it";
+  if (oldest.wait === path) return undefined;
+  return oldest.isOverdue
+    ? `${oldest.wait} has the same name and would receive the decision; retry when a worker has recorded its timeout`
+    : `decide ${oldest.wait} first, which has the same name`;
 }
 
 /** Returns the signal name in a step path: `orders/2/manager#2` is the second wait for `manager`. */
