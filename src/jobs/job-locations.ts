@@ -29,6 +29,8 @@ async function locationsOf(
 
 export type JobInputs = JobHeader["inputs"];
 
+const withoutEndSlash = (path: string): string => path.replace(/(?<=.)\/+$/, "");
+
 export async function inputsOf(
   storages: Storages,
   stages: readonly StageDescription[],
@@ -41,7 +43,7 @@ export async function inputsOf(
     );
   for (const [i, { output }] of stages.entries()) {
     const later = stages.slice(i + 1).flatMap(({ inputs }) => inputs.flatMap(({ paths }) => paths));
-    if (output !== undefined && later.some((path) => path === output || path.startsWith(`${output}/`)))
+    if (output !== undefined && later.some((path) => `${path}/`.startsWith(`${withoutEndSlash(output)}/`)))
       throw invalid(`Cannot read ${output}: only the last stage writes its output path; omit the path in both stages`);
   }
   return await Promise.all(stages.map((stage, i) => locationsOf(storages, stage, given, i > 0)));
@@ -79,7 +81,7 @@ export async function outputLocation(
     throw invalid(
       "Cannot run the job: it has no output directory; set one with --output DIR, or `output` in the job or in run()",
     );
-  const output = await storages.locationOf(path.replace(/(?<=.)\/+$/, ""));
+  const output = await storages.locationOf(withoutEndSlash(path));
   if (output.type === "keyspace" && stages.some(({ outputs }) => Object.keys(outputs).length > 0))
     throw invalid("Cannot write rows: the job has named outputs, which need a directory");
   if (output.type === "cluster" && !output.path.includes("/")) {

@@ -355,7 +355,7 @@ test("a stage that reads the output path of an earlier one is rejected", { timeo
   const file = join(directory, "stale-stage.mjs");
   const code = `import { job, lines, text } from "althing/mapreduce";
     const [map, path] = [(line, emit) => emit(line, 1), ${JSON.stringify(file)}];
-    export default [job({ input: lines(), map, output: text(path) }), job({ input: lines(path), map })];`;
+    export default [job({ input: lines(), map, output: text(path + "/") }), job({ input: lines(path), map })];`;
   await writeFile(file, code);
   await expect(outputOf("stale-stage", "a\n", {}, file)).rejects.toThrow("only the last stage writes its output path");
 });
