@@ -111,8 +111,10 @@ function programOf(file: string | undefined, options: JobRunOptions): string | S
   const { mapper, reducer, combiner, file: files } = options;
   if (file !== undefined && (mapper ?? reducer ?? combiner ?? files) === undefined) return file;
   if (file === undefined && mapper !== undefined) {
-    if (combiner !== undefined && (reducer ?? "NONE") === "NONE")
-      throw new CliFailure("usage", "Cannot run the job: --combiner needs --reducer");
+    for (const name of ["combiner", "partitions"] as const) {
+      if (options[name] !== undefined && (reducer ?? "NONE") === "NONE")
+        throw new CliFailure("usage", `Cannot run the job: --${name} needs --reducer`);
+    }
     return { mapper, reducer: reducer === "NONE" ? undefined : reducer, combiner, files, directory: process.cwd() };
   }
   throw new CliFailure("usage", "Cannot run the job: specify either a file or --mapper");

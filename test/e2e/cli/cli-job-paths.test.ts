@@ -36,3 +36,13 @@ test("a job is local if the cluster of `althing dev` in its directory is stopped
   const { code, stderr } = await run("out", {});
   expect([code, existsSync(join(cwd, "out"))], stderr).toEqual([0, true]);
 });
+
+test.each([
+  ["--combiner", "cat"],
+  ["--partitions", "2"],
+])("%s is rejected without a reducer", async (name, value) => {
+  const job = ["job", "run", "--mapper", "cat", "--input", "./lines.txt", "--output", "./out"];
+  const { stderr } = await runCli([...job, name, value], { cwd });
+  expect(stderr).toContain(`${name} needs --reducer`);
+  expect(existsSync(join(cwd, "out"))).toBe(false);
+});

@@ -117,18 +117,7 @@ test("the client uses every service over TLS, with the profile", async () => {
 test("a job is submitted with the client certificate of the profile", async () => {
   await using client = await connect(undefined, { profile });
   await client.files.write("files/lines", "one\n");
-  const job = [
-    "job",
-    "run",
-    "--mapper",
-    "cat",
-    "--input",
-    "files/lines",
-    "--output",
-    "files/copy",
-    "--partitions",
-    "1",
-  ];
+  const job = ["job", "run", "--mapper", "cat", "--input", "files/lines", "--output", "files/copy"];
   expect(await runCli([...job, "--profile", profile], { cwd })).toMatchObject({ code: 0 });
   expect(await client.files.text("files/copy/part-00000")).toContain("one");
   expect((await succeeds("audit", "list", "--category", "admin")).stdout).toMatch(/admin +127\.\S+ +job\.submit/);
