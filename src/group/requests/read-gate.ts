@@ -74,8 +74,9 @@ export class ReadGate {
       release(round.readers);
     } else {
       const isDue = (reader: Reader): boolean => reader.readsQueue === true && index <= queued;
-      this.#granted.push({ index, readers: round.readers.filter((reader) => !isDue(reader)) });
-      release(round.readers.filter(isDue));
+      const later = round.readers.filter((reader) => !isDue(reader));
+      if (later.length > 0) this.#granted.push({ index, readers: later });
+      if (later.length < round.readers.length) release(round.readers.filter(isDue));
     }
   }
 
