@@ -452,7 +452,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       checkCompensation(name, compensate);
       if (!(timeoutMs > 0)) throw invalid(doing, "timeoutMs must be a number above 0");
       if (compensate !== undefined && this.#host.hasPivoted) {
-        throw invalid(doing, "after the pivot nothing is compensated; use the context that pivot() returned");
+        throw invalid(doing, "a step after the pivot is never compensated; remove `compensate`");
       }
       if (options.retry?.maxAttempts !== undefined && this.#host.hasPivoted) {
         throw invalid(doing, "after the pivot a step is retried until it succeeds; remove retry.maxAttempts");

@@ -191,10 +191,13 @@ export class RunMachine {
     const operation = this.#record.operations.get(path);
     if (operation !== undefined) this.#replayCall(operation, call);
     else if (this.#isClosed(path)) this.#reject(path, call);
-    else if (this.#uncalled.size > 0 && call.type !== "value")
-      this.#held.set(path, call); // saga/divergence
-    else if (this.#wouldStrandStep(path, call) || this.#wouldProlongFailure(path, call)) this.#held.set(path, call);
+    else if (this.#mustWait(path, call)) this.#held.set(path, call);
     else this.#begin(path, call);
+  }
+
+  #mustWait(path: string, call: Call): boolean {
+    if (this.#uncalled.size > 0 && call.type !== "value") return true; // saga/divergence
+    return this.#wouldStrandStep(path, call) || this.#wouldProlongFailure(path, call);
   }
 
   /** saga/pivot: a failed `all` would cancel a step that nothing compensates. A request is withdrawn, so it may. */
