@@ -273,3 +273,16 @@ test("an observer that throws does not affect the node", async () => {
   expect(await node.db.get("k")).toBe(1);
   expect(new Set(uncaught.map(String))).toEqual(new Set(["Error: a bug in the observer"]));
 }, 60_000);
+
+test("a node with a lower keyBytesMax does not overlook rows with longer keys", { timeout: 120_000 }, async () => {
+  const options = { dir: join(folder, "long-keys") };
+  const long = "k".repeat(600);
+  const first = await start(options);
+  await first.sql`create table t (k text primary key)`;
+  await first.sql`insert into t values (${long})`;
+  await first.close();
+  const second = await start({ ...options, limits: { keyBytesMax: 512 } });
+  onTestFinished(() => second.close());
+  expect(await second.sql`select k from t where k = ${long}`).toEqual([{ k: long }]);
+  await expect(second.sql`delete from t where k = ${long}`).rejects.toThrow("longer than 512 bytes");
+});

@@ -3,7 +3,7 @@
  * is rejected and has no effect. Two structures may be approximate, and lose precision instead: the timestamp
  * cache and the transaction heartbeats (Bernstein & Goodman 1981, section 4).
  */
-import { defaultLimits, type Limits } from "../config/limits.ts";
+import { COMMAND_BYTES_MAX, defaultLimits, type Limits } from "../config/limits.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 
 export interface TxnLimits extends Pick<Limits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"> {
@@ -72,6 +72,13 @@ export const defaultTxnLimits: TxnLimits = {
   deletedAgeMicros: 100_000,
   mergeBytesMax: 4 * 1024 * 1024,
   mergePartBytes: 256 * 1024,
+};
+
+/** Tablets serve the gateways of all nodes, so they accept the largest sizes that any node can be configured with. */
+export const tabletTxnLimits: TxnLimits = {
+  ...defaultTxnLimits,
+  valueBytesMax: COMMAND_BYTES_MAX / 2,
+  transactionBytesMax: COMMAND_BYTES_MAX / 2,
 };
 
 /** A range that begins or ends just after the longest key has a bound that is one byte longer. */

@@ -38,7 +38,7 @@ import type {
   TransactionOutcome,
   TransactionService,
 } from "../../txn/transaction-service.ts";
-import { defaultTxnLimits } from "../../txn/txn-limits.ts";
+import { defaultTxnLimits, tabletTxnLimits } from "../../txn/txn-limits.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { ReplicaChecker } from "../scrub/replica-checker.ts";
 import { scrubSegments } from "../scrub/segment-scrubber.ts";
@@ -233,7 +233,7 @@ export class Keyspace {
       recoveries,
       calls: tabletCalls,
       readers: () => engine.readers,
-      txn: limits,
+      txn: tabletTxnLimits,
       placement: new LeaderPlacement({ nodeId, clock, meta, workMax: controller.oracleWorkPerSecond }),
       isShuttingDown: () => this.#isShuttingDown,
       followerSnapshots,

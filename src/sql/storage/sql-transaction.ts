@@ -19,6 +19,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { isCoreError } from "../../base/errors.ts";
+import { defaultLimits } from "../../config/limits.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type {
   IsolationLevel,
@@ -198,7 +199,7 @@ export class SqlTransaction {
       large: () => this.large,
       locks: this,
       leases: this,
-      keyBytesMax: this.#service.limits.keyBytesMax,
+      keyBytesMax: defaultLimits.keyBytesMax, // rows may have been written under a higher limit than this node's
       valueBytesMax: this.#service.limits.valueBytesMax,
       isLatest,
       isReadCommitted: this.#level === "read-committed",
