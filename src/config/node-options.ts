@@ -16,13 +16,13 @@ import {
   isBoolean,
   isDomain,
   isDuration,
-  isInteger,
   isIntegerFrom,
   isListOf,
   isNetwork,
   isOneOf,
   isPath,
   isString,
+  mustBe,
   OptionError,
   optional,
   someNumbersOf,
@@ -63,6 +63,12 @@ const isLimits: Check = (value, at) => {
     const standard: unknown = Reflect.get(defaultLimits, name);
     if (given === 0 && standard !== 0 && name.endsWith("Max")) throw notDisabled(field);
   }
+};
+
+/** The WAL writes whole sectors, and its recovery reads a segment with one call. */
+const isSegmentSize: Check = (value, at) => {
+  isIntegerFrom(64 * 1024, 1024 ** 3)(value, at);
+  if (Number(value) % 512 !== 0) throw mustBe(at, "a multiple of 512", value);
 };
 
 /** With 0, these would expire at once. */
@@ -142,14 +148,15 @@ export const processFields: Readonly<Record<string, Check>> = {
   join: optional(isBoolean),
   quorums: optional(isQuorumsText),
   acceptor: optional(isBoolean),
-  priority: optional(isInteger),
+  priority: optional(isIntegerFrom(0)),
   clusterVersionMax: optional(isId),
   logLevel: optional(isOneOf(["debug", "info", "warn", "error"])),
   shutdownDelayMs: optional(isIntegerFrom(0, MAX_SHUTDOWN_MS)),
   shutdownGraceMs: optional(isIntegerFrom(0, MAX_SHUTDOWN_MS)),
   jobConfinement: optional(isOneOf(["auto", "off"])),
-  snapshotBytesPerSecond: optional(isIntegerFrom(1)),
-  walSegmentBytes: optional(isIntegerFrom(64 * 1024)),
+  // At a much lower rate, the receiver would take the pause after a chunk for an abandoned transfer.
+  snapshotBytesPerSecond: optional(isIntegerFrom(128 * 1024)),
+  walSegmentBytes: optional(isSegmentSize),
 };
 
 /** The fields of a `QuorumSpec`. Whether it is safe depends on the members. */

@@ -73,10 +73,6 @@ export const isBoolean: Check = (value, at) => {
   if (typeof value !== "boolean") throw mustBe(at, "true or false", value);
 };
 
-export const isInteger: Check = (value, at) => {
-  if (!Number.isSafeInteger(value)) throw mustBe(at, "an integer", value);
-};
-
 export const isDuration: Check = (value, at) => {
   if (typeof value !== "number" || !(value >= 0)) throw mustBe(at, "a non-negative number", value);
 };
@@ -170,7 +166,7 @@ function childPath(at: string, key: string): string {
   return at === "" ? key : `${at}.${key}`;
 }
 
-function mustBe(at: string, what: string, value: unknown): OptionError {
+export function mustBe(at: string, what: string, value: unknown): OptionError {
   const name = at === "" ? "the options" : at;
   if (value === undefined) return new OptionError(at, `${name} must be ${what}, and is missing`);
   return new OptionError(at, `${name} must be ${what}, not ${show(value)}`);

@@ -19,6 +19,10 @@ import {
 describe("parseNodeConfig()", () => {
   test.each([
     [{ lisen: "a:1" }, "there is no option lisen (did you mean listen?)"],
+    [{ priority: -1 }, "priority must be an integer of at least 0, not -1"],
+    [{ snapshotBytesPerSecond: 10_000 }, "snapshotBytesPerSecond must be an integer of at least 131072, not 10000"],
+    [{ walSegmentBytes: 2 ** 31 }, "walSegmentBytes must be an integer from 65536 to 1073741824, not 2147483648"],
+    [{ walSegmentBytes: 10_000_000 }, "walSegmentBytes must be a multiple of 512, not 10000000"],
     [{ limits: { keyByteMax: 1 } }, "there is no option limits.keyByteMax (did you mean limits.keyBytesMax?)"],
     [{ limits: { maxKeyBytes: 1 } }, "there is no option limits.maxKeyBytes (did you mean limits.keyBytesMax?)"],
     [{ timings: { heartbeat: 1 } }, "there is no option timings.heartbeat (did you mean timings.heartbeatMs?)"],
