@@ -280,9 +280,17 @@ test("a node with a lower keyBytesMax does not overlook rows with longer keys", 
   const first = await start(options);
   await first.sql`create table t (k text primary key)`;
   await first.sql`insert into t values (${long})`;
+  const keys = Array.from({ length: 3_000 }, (_, i) => ["long", `${long}${i}`]);
+  await first.db.transaction((tx) => {
+    for (const key of keys) tx.put(key, 1);
+  });
   await first.close();
   const second = await start({ ...options, limits: { keyBytesMax: 512 } });
   onTestFinished(() => second.close());
   expect(await second.sql`select k from t where k = ${long}`).toEqual([{ k: long }]);
   await expect(second.sql`delete from t where k = ${long}`).rejects.toThrow("longer than 512 bytes");
+  const scan = async (): Promise<void> => {
+    for await (const entry of second.db.scan({ prefix: ["long"] })) expect(entry).toBeDefined();
+  };
+  await expect(scan()).rejects.toThrow("longer than 512 bytes");
 });

@@ -8,6 +8,7 @@
 import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions, checkNoOptions } from "../base/known-options.ts";
 import type { Timestamp } from "../base/timestamp.ts";
+import { defaultLimits } from "../config/limits.ts";
 import { isEmptyRange, type KeyRange, prefixRange, successor } from "../keyspace/key-range.ts";
 import { type RowLockStrength, rowLockStrengths } from "../txn/tablet-protocol.ts";
 import type { Row, TransactionStep } from "../txn/transaction-service.ts";
@@ -216,9 +217,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
       left -= page.length;
       if (last === undefined || (page.length < requested && found.isTruncated !== true)) rest = undefined;
       else if (left > 0) {
-        rest = stepOptions.reverse
-          ? { from: rest.from, to: last[0] }
-          : rangeAfter(last[0], rest.to, this.#calls.limits);
+        rest = stepOptions.reverse ? { from: rest.from, to: last[0] } : rangeAfter(last[0], rest.to);
         rows = nextPageRows(page, rows, pageRowsMax);
       }
       if (rest === undefined || isEmptyRange(rest)) rest = parts.shift();
@@ -256,13 +255,12 @@ function lockOf(action: string, { lock, waitMs }: LockOptions): LockOptions {
   return { lock, waitMs };
 }
 
-/** The rest of a range after `key`. A key of the maximum length is not a prefix of any other key. */
-export function rangeAfter(
-  key: Uint8Array,
-  to: Uint8Array | undefined,
-  { keyBytesMax }: { readonly keyBytesMax: number },
-): KeyRange | undefined {
-  if (key.length < keyBytesMax) return { from: successor(key), to };
+/**
+ * The rest of a range after `key`. A key of the maximum length is not a prefix of any other key. That maximum is not the
+ * configured one, because keys may have been written under a higher limit.
+ */
+export function rangeAfter(key: Uint8Array, to: Uint8Array | undefined): KeyRange | undefined {
+  if (key.length < defaultLimits.keyBytesMax) return { from: successor(key), to };
   const next = prefixRange(key).to;
   return next === undefined ? undefined : { from: next, to };
 }

@@ -165,7 +165,7 @@ export async function* rowsAt(
     if (page.rows.length > 0) yield page.rows;
     const last = page.rows.at(-1);
     if (last === undefined || (page.rows.length < limit && page.isTruncated !== true)) return;
-    rest = rangeAfter(last[0], range.to, service.limits);
+    rest = rangeAfter(last[0], range.to);
     limit = nextPageRows(page.rows, limit, rowsMax);
   }
 }

@@ -8,7 +8,7 @@ import { AlthingError, hasCode, isCoreError, messageOf } from "../base/errors.ts
 import { type GroupId, isReplacement, META_GROUP, type NodeId, nodeId } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import { supportedVersions } from "../config/cluster-version.ts";
-import type { Limits } from "../config/limits.ts";
+import { COMMAND_BYTES_MAX, type Limits } from "../config/limits.ts";
 import { checkNodeConfig, type NodeConfig } from "../config/node-config.ts";
 import { type Configuration, decodeConfiguration, hasOnlyState, mayLead } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
@@ -398,10 +398,9 @@ export class NodeRuntime {
   }
 }
 
-/** Limits for tablets, where a transaction is one command of at most twice the size of its keys and values. */
+/** A tablet's commands come from the gateways of all nodes, which have applied their own limits, and from merges. */
 function hostedLimits(limits: Limits): Limits {
-  const { requestBytesMax, transactionBytesMax } = limits;
-  return { ...limits, requestBytesMax: Math.max(requestBytesMax, 2 * transactionBytesMax) };
+  return { ...limits, requestBytesMax: COMMAND_BYTES_MAX };
 }
 
 /**

@@ -13,11 +13,11 @@ import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { AlthingError, type CoreError, isCoreError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { encodeKey, encodeSpan } from "../../database/database-key.ts";
-import { DatabaseTransaction } from "../../database/database-transaction.ts";
+import { DatabaseTransaction, rangeAfter } from "../../database/database-transaction.ts";
 import { partsIn } from "../../database/reserved-rows.ts";
 import type { StepSuccess, TransactionCalls } from "../../database/transaction-calls.ts";
 import { byteValues } from "../../database/value-codec.ts";
-import { compareEnds, type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
+import { compareEnds, type KeyRange } from "../../keyspace/key-range.ts";
 import type { IsolationLevel, TransactionStep } from "../../txn/transaction-service.ts";
 import { keyToJson, valueToJson } from "./keys-json.ts";
 import type { JsonObject } from "./route.ts";
@@ -183,8 +183,7 @@ export class StatementRunner {
   /** The rest of a range after `key`, in the direction of the scan. */
   #after({ from, to }: KeyRange, key: Uint8Array, reverse: boolean): KeyRange | undefined {
     if (reverse) return { from, to: compareEnds(key, to) < 0 ? key : to };
-    // A key of maximum length is not a prefix of any other key.
-    const next = key.length < this.#calls.limits.keyBytesMax ? successor(key) : prefixRange(key).to;
+    const next = rangeAfter(key, to)?.from;
     return next === undefined ? undefined : { from: compareBytes(next, from) > 0 ? next : from, to };
   }
 
