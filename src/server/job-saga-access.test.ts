@@ -3,22 +3,29 @@
  * `test/e2e/jobs/job-confinement.test.ts` runs hostile jobs.
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { fromBase64, toBase64 } from "../base/base64.ts";
 import { fromUtf8 } from "../base/bytes.ts";
+import type { Timestamp } from "../base/timestamp.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { connect } from "../client.ts";
 import { defaultTimings } from "../config/limits.ts";
 import { internalDatabase } from "../database/database.ts";
 import type { Key } from "../database/database-key.ts";
+import { type CallAction, decodeCallResponse, encodeCall } from "../database/remote/call-wire.ts";
+import { NO_KEYS } from "../database/reserved-rows.ts";
 import { textValues } from "../database/value-codec.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
 import { JobClient } from "../jobs/cluster/job-client.ts";
 import { KeyspaceStorage } from "../jobs/keyspace-storage.ts";
+import { containsKey } from "../keyspace/key-range.ts";
 import type { JobHeader } from "../mapreduce/cluster/job-rows.ts";
 import { ABANDONED_MS, JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { StorageLocation, StoredFile } from "../mapreduce/job-storage.ts";
 import { taskPermissions } from "../protocols/api/job-permissions.ts";
+import { TableAccess } from "../protocols/api/table-access.ts";
 import { type EngineOptions, openEngine, saga } from "../saga.ts";
 import { openTransactionManager } from "../two-phase-commit.ts";
+import type { IsolationLevel } from "../txn/transaction-service.ts";
 import { type Account, PASSWORD, SecuredNode } from "./testing/secured-node.ts";
 
 const DENIED = { code: "ACCESS_DENIED" };
@@ -242,6 +249,74 @@ describe("rows as input", () => {
     ];
     const scan = { from: { stored: from }, to: { stored: to }, at };
     expect((await node.post(clerk, "snapshots/parts", scan)).status, "at a later snapshot").toBe(403);
+  });
+
+  describe("a client that names a snapshot from before the policies", () => {
+    let spy: Account;
+    beforeAll(async () => {
+      spy = await node.addUser("spy", "read database:shop");
+    });
+    const asOwner = async (sql: string): Promise<unknown> => await (await node.connectSql("owner", "shop")).query(sql);
+    const partOf = async (table: string) => {
+      const [file] = await storageOf(spy).list(`table:shop.public.${table}`);
+      const [{ at }, from, to] = JSON.parse(file?.version ?? "") as [{ at: Timestamp }, string, string];
+      return { at, range: { from: fromBase64(from), to: fromBase64(to) } };
+    };
+    const scan = { type: "scan", reverse: false, limit: 10 } as const;
+    const takeSnapshot = { type: "run", writes: [], step: { type: "read", keys: [NO_KEYS.from] } } as const;
+    const transaction = (handle = crypto.getRandomValues(new Uint8Array(16))) => {
+      return async (number: number, level: IsolationLevel, action: CallAction): Promise<unknown> => {
+        const body = Buffer.from(encodeCall({ handle, number, isRetry: false, options: { level }, action }));
+        const response = await node.fetch(spy, "calls", { method: "POST", body });
+        return response.ok ? decodeCallResponse(new Uint8Array(await response.arrayBuffer())) : response.status;
+      };
+    };
+
+    test("txn-session/checked-snapshot gets no rows of another snapshot", async () => {
+      await asOwner("create table bonuses (n int)");
+      const { at, range } = await partOf("bonuses");
+      await asOwner("alter table bonuses enable row level security; insert into bonuses values (1)");
+      await asOwner("drop table bonuses");
+      const step = { ...scan, range, at };
+      const run = { type: "run", writes: [], step } as const;
+      expect(await transaction()(1, "read-committed", { type: "read", step })).toMatchObject({ result: { rows: [] } });
+      // Only the level of the first call counts.
+      for (const level of ["repeatable-read", "read-committed"] as const) {
+        const send = transaction();
+        await send(1, "repeatable-read", takeSnapshot);
+        expect(await send(2, level, run), level).toBe(403);
+        expect(await send(2, level, takeSnapshot), "the cached response").toBe(403);
+      }
+    });
+
+    test("txn-session/checked-snapshot gets no rows of a table that is protected after the first check", async () => {
+      await asOwner("create table raises (n int)");
+      const { range } = await partOf("raises");
+      using check = vi.spyOn(TableAccess.prototype, "require");
+      check.mockImplementationOnce(async function (this: TableAccess, ...args) {
+        const found = await this.require(...args);
+        await asOwner("alter table raises enable row level security; insert into raises values (1)");
+        return found;
+      });
+      expect(await transaction()(1, "read-committed", { type: "read", step: { ...scan, range } })).toBe(403);
+    });
+
+    test("table-access/no-policies gets no tablet boundaries, which are keys of later rows", async () => {
+      await asOwner("create table patients (name text primary key)");
+      const { at, range } = await partOf("patients");
+      const [from, to] = [toBase64(range.from), toBase64(range.to)];
+      const key = toBase64(Buffer.concat([range.from, Buffer.from("secret")]));
+      const holder = (await node.server.node.keyspace?.admin.tablets())?.find((one) =>
+        containsKey(one.range, range.from),
+      );
+      await node.administer(`tablets/${holder?.tablet}/split`, { at: { stored: key } });
+      const parts = async () =>
+        (await node.post(spy, "snapshots/parts", { from: { stored: from }, to: { stored: to }, at })).json["parts"];
+      await expect.poll(parts).toMatchObject([{ to: key }, { from: key }]);
+      await asOwner("alter table patients enable row level security");
+      await asOwner("drop table patients");
+      expect(await parts()).toMatchObject([{ from, to }]);
+    });
   });
 
   test("a scan of stored rows at a future timestamp is rejected, and does not end the node", async () => {

@@ -14,6 +14,8 @@
  * txn-session/stateless-read. A `read` leaves no state. A retry reads again, which changes nothing.
  * txn-session/bounded-response. A response has at most `READ_BYTES_MAX` bytes of values, checked before it is encoded.
  *     A scan returns a shorter page. A larger read is rejected, and the client retries it in pages (`paged-read.ts`).
+ * txn-session/checked-snapshot. Rows of SQL are returned or cached only after a check at the snapshot at which they
+ *     were read. That need not be the `at` of the scan: the gateway ignores it if the transaction has a fixed snapshot.
  *
  * Why retries get a cached response (txn-session/executed-once):
  *     client  call 3: commit "balance = 90"              → node commits it
@@ -35,6 +37,7 @@ import type {
   TransactionStep,
 } from "../../txn/transaction-service.ts";
 import { TOO_MANY_BYTES } from "../../txn/txn-limits.ts";
+import { hasGuardedKeys } from "../reserved-rows.ts";
 import { type CallAction, type CallResponse, isRunStep, READ_BYTES_MAX, type TransactionCall } from "./call-wire.ts";
 import { checkRows, type TableReaderCheck } from "./guarded-rows.ts";
 import {
@@ -108,7 +111,7 @@ export class TransactionSessions {
       return ACKNOWLEDGED;
     }
     if (action.type === "read") {
-      const result = await this.#transactions.within(() => this.#read(call.options, action.step));
+      const result = await this.#transactions.within(() => this.#read(call.options, action.step, checkReader));
       return { type: "result", result }; // txn-session/stateless-read
     }
     if (action.type === "watch")
@@ -120,12 +123,12 @@ export class TransactionSessions {
       const why = `its number is ${number}, and the last call had number ${last.number}`;
       throw new AlthingError("CONFLICT", `Cannot execute a call of the transaction: ${why}`);
     }
-    if (session !== undefined) return await this.#execute(handle, session, call, action);
+    if (session !== undefined) return await this.#execute(handle, session, call, action, checkReader);
     if (last !== undefined) return notOpen(action, false); // it ended before this call
     if (number !== 1 || call.isRetry) return notOpen(action, call.isRetry); // txn-session/unknown-commit
     const begun = this.#sessions.begin(handle, () => new Session(this.#service.begin(call.options)));
     begun.onEnd = owner?.watch(() => this.#sessions.rollBack(handle));
-    return await this.#execute(handle, begun, call, action);
+    return await this.#execute(handle, begun, call, action, checkReader);
   }
 
   /** Responds to pending watch calls, so that they do not delay the node's shutdown. */
@@ -133,12 +136,16 @@ export class TransactionSessions {
     this.#closing.abort();
   }
 
-  async #read(options: PlainTransactionOptions, step: TransactionStep): Promise<StepResult> {
+  async #read(
+    options: PlainTransactionOptions,
+    step: TransactionStep,
+    checkReader?: TableReaderCheck,
+  ): Promise<StepResult> {
     const isRead = (step.type === "read" || step.type === "scan") && step.lock === undefined;
     if (!isRead) throw new AlthingError("REQUEST_INVALID", "Cannot read: the step does something else");
     const plain = this.#service.begin(options);
     try {
-      return await runLimited(plain, [], step);
+      return await runLimited(plain, [], step, checkReader);
     } finally {
       plain.abort();
     }
@@ -149,6 +156,7 @@ export class TransactionSessions {
     session: Session,
     { number }: TransactionCall,
     action: Extract<CallAction, { readonly type: "run" | "commit" }>,
+    checkReader?: TableReaderCheck,
   ): Promise<CallResponse> {
     const response = this.#sessions.use(handle, async ({ plain }): Promise<CallResponse> => {
       if (action.type === "commit") {
@@ -156,7 +164,7 @@ export class TransactionSessions {
         this.#sessions.end(handle, session.last);
         return { type: "outcome", outcome };
       }
-      const result = await runLimited(plain, action.writes, action.step);
+      const result = await runLimited(plain, action.writes, action.step, checkReader);
       if (result.type === "failed" && !result.isRecoverable) this.#sessions.end(handle, session.last);
       return { type: "result", result };
     });
@@ -170,12 +178,15 @@ async function runLimited(
   plain: PlainTransaction,
   writes: readonly PlainWrite[],
   step: TransactionStep,
+  checkReader: TableReaderCheck | undefined,
 ): Promise<StepResult> {
   const bytesMax = step.type === "scan" ? PAGE_BYTES : READ_BYTES_MAX;
   const result = await plain.run(
     writes,
     "number" in step || step.type === "lease" || isRunStep(step) ? step : { ...step, bytesMax },
   );
+  if (step.type === "scan" && result.type === "rows" && result.at !== step.at && hasGuardedKeys(step.range))
+    await checkReader?.({ ...step, at: result.at }); // txn-session/checked-snapshot
   const fits = result.type === "values" ? bytesOf(result.values) <= READ_BYTES_MAX : !isOverLimit(result);
   if (fits) return result;
   if (step.type === "read") return { type: "rejected", why: TOO_MANY_BYTES };

@@ -76,7 +76,7 @@ export class ClientCalls {
       if (isWatch) longPolls.add(response);
       const result = await this.#sessions.respond(
         call,
-        ({ range, at }) => this.#options.tables.require(principal, range, at),
+        async ({ range, at }) => void (await this.#options.tables.require(principal, range, at)),
         caller,
       );
       if (isWatch) caller.checkCall(call); // the permission may have been revoked during the wait

@@ -122,8 +122,8 @@ export function snapshotRoutes(source: SnapshotSource): readonly ApiRoute[] {
       const operation = "split the input";
       const { at, ...range } = parseRequest(partsFields, input, operation);
       const isTable = containsRange(SQL_ROWS, range);
-      if (isTable) await tables.require(principal, range, timestamp(at));
-      else access.require(principal, "read", { type: "keyspace", ...range }, operation);
+      const isDropped = isTable && (await tables.require(principal, range, timestamp(at))) === "snapshot-only";
+      if (!isTable) access.require(principal, "read", { type: "keyspace", ...range }, operation);
       const readable = isTable ? [range] : partsIn("application", range);
       const parts = (await keyspace.admin.tablets()).flatMap((tablet) => {
         const inside = readable.flatMap((part) => intersectRanges(part, tablet.range) ?? []);
@@ -131,7 +131,10 @@ export function snapshotRoutes(source: SnapshotSource): readonly ApiRoute[] {
         if (from === undefined || to === undefined) return [];
         return { from: toBase64(from), to: toBase64(to), bytes: tablet.leading?.sizeBytes ?? 0 };
       });
-      return { parts };
+      if (!isDropped || parts.length < 2) return { parts };
+      // The boundaries are current, so they may be keys of rows that were added under a policy after `at`.
+      const bytes = parts.reduce((sum, part) => sum + part.bytes, 0);
+      return { parts: [{ from: parts[0]?.from, to: parts.at(-1)?.to, bytes }] };
     }),
   ];
 }

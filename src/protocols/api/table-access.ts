@@ -12,7 +12,7 @@ import type { SqlRoles } from "../../access/sql-roles.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { newSnapshot, rowsAt } from "../../database/held-snapshot.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { RangeOwners } from "../../sql/catalog/range-owners.ts";
+import type { RangeAccess, RangeOwners } from "../../sql/catalog/range-owners.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 
 export class TableAccess {
@@ -28,13 +28,17 @@ export class TableAccess {
   }
 
   /** `at`: the snapshot of the scan, in which a dropped table may still exist. Fails with ACCESS_DENIED. */
-  async require(principal: Principal, range: KeyRange, at: Timestamp | undefined): Promise<void> {
+  async require(
+    principal: Principal,
+    range: KeyRange,
+    at: Timestamp | undefined,
+  ): Promise<Extract<RangeAccess, "allowed" | "snapshot-only">> {
     const [service, access] = [this.#service, this.#access];
     const mayRead = (database: string): boolean =>
       access.allow(principal, "read", { type: "database", name: database });
     const { user: name } = principal;
     const roles = isUser(principal) && this.#roles?.role(name)?.isAdmin !== true ? this.#roles : undefined;
-    if ((mayRead(ANY) && roles === undefined) || access.allow(principal, "backup", CLUSTER)) return;
+    if ((mayRead(ANY) && roles === undefined) || access.allow(principal, "backup", CLUSTER)) return "allowed";
     if (access.allowPart(principal, "database", { action: "read" })) {
       const owners = (this.#owners ??= new (await import("../../sql/catalog/range-owners.ts")).RangeOwners());
       const now = await newSnapshot(service);
@@ -43,7 +47,7 @@ export class TableAccess {
         snapshot: (part: KeyRange) => rowsAt(service, part, at ?? now),
       };
       const found = await owners.accessTo(range, { mayRead, role: roles && { name, roles } }, scans);
-      if (found === "allowed") return; // table-access/by-database
+      if (found === "allowed" || found === "snapshot-only") return found; // table-access/by-database
       // table-access/no-policies
       if (found === "row-security")
         throw access.denial(principal, "read the table", `it has row-level security, which ${name} does not bypass`);

@@ -31,7 +31,8 @@ export interface RowReader {
   readonly role: { readonly name: string; readonly roles: SqlRoles } | undefined;
 }
 
-export type RangeAccess = "allowed" | "no-permission" | "row-security";
+/** `snapshot-only`: the table has been dropped, so its policies after the snapshot are unknown. */
+export type RangeAccess = "allowed" | "snapshot-only" | "no-permission" | "row-security";
 
 export class RangeOwners {
   /** The database of each storage id. An entry never becomes wrong (catalog/ids-not-reused). */
@@ -69,7 +70,8 @@ export class RangeOwners {
         isProtected(tableOf(table.partitionOf?.parent, all), all) ||
         (all !== current && isProtected(tableOf(table.oid, current), current)));
     if (isProtected(tables.get(storage), tables)) return "row-security";
-    return "allowed";
+    const isDropped = tables !== current && tableOf(tables.get(storage)?.oid, current) === undefined;
+    return isDropped ? "snapshot-only" : "allowed";
   }
 
   async #owner(
