@@ -10,7 +10,7 @@ import type { EntryRef, FileLock, InodeRef } from "../fs/inodes/inode-service.ts
 import type { ObjectStore } from "../fs/objects/object-store.ts";
 import { ClientSession } from "../fs/sessions/client-session.ts";
 import { writePrefix } from "../protocols/api/inode-wire.ts";
-import { type Account, SecuredNode } from "./testing/secured-node.ts";
+import { type Account, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
 
 const bucket = "box";
 const DENIED = { code: "ACCESS_DENIED" };
@@ -322,6 +322,41 @@ describe("permissions", () => {
     ];
     for (const call of calls) await expect(call(), String(call)).rejects.toMatchObject(DENIED);
     await write(root, file);
+  });
+
+  test("replay/own-session: a narrowed token uses only the sessions of tokens with its restrictions", async () => {
+    const narrowed = async (grant: string, ttlMs = 600_000): Promise<Client> => {
+      const { json } = await node.post(anna.account, "tokens/narrow", { ttlMs, permissions: permissionsOf([grant]) });
+      return await clientOf({ ...anna.account, token: String(json["token"]) });
+    };
+    const [reader, writer] = [await narrowed("read,list bucket:box/anna/"), await narrowed("all bucket:box/anna/")];
+    const { service } = reader;
+    for (const owner of [anna, writer]) {
+      const session = owner.session.id;
+      const name = await entry("anna/open");
+      const { inode } = (await owner.session.change("create", { ...name, type: "file" })).attributes;
+      const file = { path: "anna/open", inode };
+      const change = { bucket, session, slot: 0, sequence: 1e6 };
+      await owner.session.change("unlink", { ...name, keep: [inode] });
+      expect((await service.call("getattr", { bucket, file })).path, "the id is no secret").toContain(session);
+      const calls = [
+        () => service.call("heartbeat", { bucket, session, beat: 1 }),
+        () => service.call("cancel", change),
+        () => service.call("unlink", { ...change, ...name, sequence: 1 }),
+        () => service.call("lock", { ...change, file, lock }),
+        () => service.call("unlock", { ...change, file, lock: { kind: "posix", owner: "1", from: 0 } }),
+        () => service.call("test-lock", { bucket, session, file, lock }),
+        () => service.call("end-session", { bucket, session }),
+      ];
+      for (const call of calls) await expect(call(), String(call)).rejects.toMatchObject(DENIED);
+      await write(owner, file);
+    }
+    const renewed = await narrowed("all bucket:box/anna/", 700_000);
+    for (const other of [renewed, anna])
+      await other.service.call("cancel", { bucket, session: writer.session.id, slot: 63, sequence: 1 });
+    const { sessions } = (await (await node.fetch(node.root, "file-sessions")).json()) as { sessions: object[] };
+    expect(sessions).toContainEqual(expect.objectContaining({ id: writer.session.id, user: "anna" }));
+    for (const { session } of [reader, writer, renewed]) await session.end();
   });
 });
 

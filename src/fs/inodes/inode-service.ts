@@ -234,7 +234,7 @@ export interface InodeCalls {
     Found
   >;
 
-  /** Opens a liveness session, which belongs to the calling user and the bucket. */
+  /** Opens a liveness session, which belongs to the caller and the bucket (replay/own-session). */
   readonly "open-session": Call<
     InBucket & { readonly client: string },
     { readonly session: string; readonly ttlMs: number; readonly heartbeatMs: number }

@@ -17,9 +17,15 @@ export interface InodeAccess {
 export interface InodeCaller {
   /** The user's name. `#` and a serial may follow, which distinguish it from a later user of that name. */
   readonly user: string;
+  /** Identifies the restrictions of a narrowed token. Absent: the caller has all permissions of its user. */
+  readonly scope?: string | undefined;
   readonly address: string;
   /** As `InodeOptions.authorize`. Fails with ACCESS_DENIED. Absent: the caller has every permission. */
   readonly authorize?: ((access: InodeAccess) => Promise<readonly PinnedBucket[]>) | undefined;
   /** Whether it may write this key, or has a permission to write elsewhere in the bucket. Records no denial. */
   readonly isWriter?: (bucket: string, key: string) => Promise<boolean>;
 }
+
+/** The owner of the caller's sessions (replay/own-session). No user's name contains `#`. */
+export const sessionUserOf = ({ user, scope }: Pick<InodeCaller, "user" | "scope">): string =>
+  scope === undefined ? user : `${user}#${scope}`;

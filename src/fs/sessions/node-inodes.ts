@@ -25,7 +25,7 @@ import {
 import type { ChangeGuard, InodeAction, InodeOptions, InodeStore, StoreCallName } from "../inodes/inode-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { acquireLock, type LockResult, releaseLock, testLock } from "./file-locks.ts";
-import type { InodeCaller } from "./inode-caller.ts";
+import { type InodeCaller, sessionUserOf } from "./inode-caller.ts";
 import { fence, ReplaySlot } from "./replay-slot.ts";
 import { SessionTable, type SessionTableOptions } from "./session-table.ts";
 
@@ -60,28 +60,29 @@ export class NodeInodes implements InodeService {
   #lockWaiters = 0;
 
   readonly #handlers: Handlers = {
-    "open-session": ({ bucket, client }, { user, address }) => this.sessions.open({ bucket, client, user, address }),
-    heartbeat: async ({ beat, ...request }, { user }) => {
-      await this.sessions.heartbeat({ ...request, user }, beat);
+    "open-session": ({ bucket, client }, { user, scope, address }) =>
+      this.sessions.open({ bucket, client, user, address }, scope),
+    heartbeat: async ({ beat, ...request }, caller) => {
+      await this.sessions.heartbeat({ ...request, user: sessionUserOf(caller) }, beat);
       return {};
     },
-    "end-session": async (request, { user }) => {
+    "end-session": async (request, caller) => {
       await this.sessions
-        .snapshot((reader) => fence(reader, { ...request, user }))
+        .snapshot((reader) => fence(reader, { ...request, user: sessionUserOf(caller) }))
         .catch((error: unknown) => {
           if (!isSessionEnded(error)) throw error;
         });
       await this.sessions.end(request.session);
       return {};
     },
-    cancel: async (request, { user }) => {
-      await this.sessions.transaction((rows) => new ReplaySlot("cancel", request, user).cancel(rows));
+    cancel: async (request, caller) => {
+      await this.sessions.transaction((rows) => new ReplaySlot("cancel", request, sessionUserOf(caller)).cancel(rows));
       return {};
     },
     lock: (request, caller) => this.#lock(request, caller),
     // It needs no permission for the file, which may be deleted: a session releases only its own locks.
-    unlock: (request, { user }) => {
-      const slot = new ReplaySlot<object>("unlock", request, user);
+    unlock: (request, caller) => {
+      const slot = new ReplaySlot<object>("unlock", request, sessionUserOf(caller));
       return this.#sequenced(slot, () =>
         this.#inSlot(slot, (rows) => releaseLock(rows, request, request.lock).then(() => ({}))),
       );
@@ -141,7 +142,7 @@ export class NodeInodes implements InodeService {
     caller: InodeCaller,
     send: (options: InodeOptions) => Promise<R>,
   ): Promise<R> {
-    const slot = new ReplaySlot<R>(name, request, caller.user);
+    const slot = new ReplaySlot<R>(name, request, sessionUserOf(caller));
     const guard: ChangeGuard = {
       keys: () => slot.keys,
       run: async <Result>({ rows }: { rows: TransactionRows }, _: Sequenced, change: () => Promise<Result>) =>
@@ -168,7 +169,7 @@ export class NodeInodes implements InodeService {
   }
 
   async #lock(request: Request<"lock">, caller: InodeCaller): Promise<LockResult> {
-    const slot = new ReplaySlot<LockResult>("lock", request, caller.user);
+    const slot = new ReplaySlot<LockResult>("lock", request, sessionUserOf(caller));
     const result = await this.#sequenced(slot, async () => {
       const file = await this.#lockable(request, request.lock, caller);
       return await this.#inSlot(slot, (rows) => acquireLock(rows, { ...request, file }, request.lock));
@@ -198,7 +199,7 @@ export class NodeInodes implements InodeService {
     try {
       for (let poll = 1; ; poll++) {
         const result = await this.sessions.snapshot(async (reader) => {
-          if (poll === 1) await fence(reader, { ...request, user: caller.user });
+          if (poll === 1) await fence(reader, { ...request, user: sessionUserOf(caller) });
           return await testLock(reader, request, lock);
         });
         const remainingMs = deadlineMs - clock.monotonicMs();

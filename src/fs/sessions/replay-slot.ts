@@ -4,7 +4,8 @@
  *
  * replay/fenced. A change commits only while its session is open: the transaction reads the session's row
  *     (liveness/fenced-write). It does not read the heartbeat, so the two never conflict.
- * replay/own-session. Only the user who opened a session can use it, and only in its bucket.
+ * replay/own-session. Only the user who opened a session can use it, and only in its bucket. A narrowed token can
+ *     use only the sessions that were opened with the same restrictions. The id of a session is no secret.
  * replay/exactly-once. A change and its response commit together. A retry returns that response and changes nothing.
  * replay/no-stale-request. A request is not executed after a later request of its slot.
  * replay/final-rejection. A rejection is stored before the client learns of it, so that a delayed attempt of the same
@@ -23,7 +24,7 @@ import { encodeRow, readRow, sessionKey, slotKey } from "./session-keys.ts";
 /** What a session's row says about its client. */
 export interface SessionOwner {
   readonly bucket: string;
-  /** As in `InodeCaller`. */
+  /** From `sessionUserOf`. */
   readonly user: string;
   /** As the client describes itself, for example by its host and mount point. */
   readonly client: string;
@@ -32,7 +33,7 @@ export interface SessionOwner {
   readonly openedMs: number;
 }
 
-/** A request in a session, with the user who has sent it. */
+/** A request in a session, with the `sessionUserOf` its caller. */
 export type InSession = InBucket & { readonly session: string; readonly user: string };
 
 interface Rejection {
@@ -57,8 +58,9 @@ export function sessionEnded(session: string): AlthingError {
 export async function fence(reader: Pick<RowReader, "get">, { session, user, bucket }: InSession): Promise<void> {
   const owner = await readRow<SessionOwner>(reader, sessionKey(session));
   if (owner === undefined) throw sessionEnded(session);
-  if (owner.user !== user || owner.bucket !== bucket)
-    throw new AlthingError("ACCESS_DENIED", `Cannot use the session ${session}: it belongs to another user or bucket`);
+  if ((owner.user === user || owner.user.startsWith(`${user}#`)) && owner.bucket === bucket) return;
+  const why = "it belongs to another user or bucket, or to a token with other permissions; open a new session";
+  throw new AlthingError("ACCESS_DENIED", `Cannot use the session ${session}: ${why}`);
 }
 
 export class ReplaySlot<Response extends object> {

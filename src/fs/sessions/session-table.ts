@@ -24,6 +24,7 @@ import type { FileLock, InodeCalls } from "../inodes/inode-service.ts";
 import { type RowReader, storedRows, TransactionRows } from "../namespace/transaction-rows.ts";
 import { bucketIn } from "../objects/bucket-table.ts";
 import { lockedFiles, locksOf, releaseLocksOf } from "./file-locks.ts";
+import { sessionUserOf } from "./inode-caller.ts";
 import { fence, type InSession, type SessionOwner, sessionEnded } from "./replay-slot.ts";
 import {
   allHeldCounts,
@@ -129,7 +130,7 @@ export class SessionTable {
   }
 
   /** Fails with NOT_FOUND if there is no such bucket, and with QUOTA_EXCEEDED (session-table/bounded). */
-  async open(client: Omit<SessionOwner, "openedMs">): Promise<InodeCalls["open-session"]["response"]> {
+  async open(client: Omit<SessionOwner, "openedMs">, scope?: string): Promise<InodeCalls["open-session"]["response"]> {
     const { clock, random } = this.#options.ports;
     const { ttlMs, heartbeatMs, sessionsMax, userSessionsMax, reservedSessionsMax } = this.#tuning;
     const { bucket, user } = client;
@@ -148,7 +149,8 @@ export class SessionTable {
         throw new AlthingError("QUOTA_EXCEEDED", `Cannot open a session: ${who} sessions, the maximum${when}; ${next}`);
       }
       for (const key of [sessionKey(session), markerKey(session)]) rows.noteAbsent(key);
-      rows.put(sessionKey(session), encodeRow({ ...client, openedMs: clock.wallMs() } satisfies SessionOwner));
+      const owner = { ...client, user: sessionUserOf({ user, scope }) }; // the marker counts for the whole user
+      rows.put(sessionKey(session), encodeRow({ ...owner, openedMs: clock.wallMs() } satisfies SessionOwner));
       rows.put(markerKey(session), encodeRow({ bucket, user } satisfies Marker));
     }).finally(() => this.watch());
     return { session, ttlMs, heartbeatMs };
@@ -249,7 +251,7 @@ export class SessionTable {
   }
 }
 
-/** Removes the serial from an `InodeCaller.user`. */
+/** Removes the serial and the scope from a `SessionOwner.user`. */
 const nameOf = (user: string): string => user.replace(/#.*/, "");
 
 async function markersIn(reader: RowReader): Promise<ReadonlyMap<string, Marker>> {

@@ -5,6 +5,7 @@
  * file-guard/authorize-first. Every call needs a permission for each path that it names, before any part of it is
  *     executed.
  */
+import { hash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { fileAudience } from "../../access/authenticator.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
@@ -135,6 +136,13 @@ export class FileGuard {
   /** As `Authorizer.ownerOf`. */
   ownerOf(principal: Principal): string {
     return this.#http.access.ownerOf(principal);
+  }
+
+  /** As `InodeCaller.scope`. A digest, because every change reads the row of its session. */
+  scopeOf(principal: Principal): string | undefined {
+    // Any client can be a guest, and the restrictions of guests can differ between nodes.
+    if (principal.restrictions.length === 0 || principal.credential.type === "guest") return undefined;
+    return hash("sha256", this.#http.access.sessionOwnerOf(principal), "base64url");
   }
 
   /** For an upload or download, which ends if one of its permissions is revoked. Fails as `check` and `authorize`. */

@@ -19,8 +19,8 @@ import type { InodeAccess, InodeCaller } from "../../fs/sessions/inode-caller.ts
 import type { Admitting, FileAccess, FileGuard } from "./file-guard.ts";
 
 export function inodeCaller(guard: FileGuard, request: IncomingMessage, principal: Principal): InodeCaller {
-  const [user, { address }] = [guard.ownerOf(principal), principal];
-  if (guard.hasAllFiles(principal)) return { user, address };
+  const [user, scope, { address }] = [guard.ownerOf(principal), guard.scopeOf(principal), principal];
+  if (guard.hasAllFiles(principal)) return { user, scope, address };
   const authorize = async (access: InodeAccess): Promise<Admitting> => {
     const { action, bucket, key } = access;
     const isRoot = action === "session" || (action === "stat" && key === "");
@@ -41,7 +41,7 @@ export function inodeCaller(guard: FileGuard, request: IncomingMessage, principa
     guard.writesPart(principal, bucket) ||
     // For a missing bucket or an invalid key the transaction reports the error.
     (await guard.allows(request, principal, [["s3:PutObject", `${bucket}/${key}`]]).catch(() => false));
-  return { user, address, authorize, isWriter };
+  return { user, scope, address, authorize, isWriter };
 }
 
 /** The caller needs all accesses of one choice. */
