@@ -10,6 +10,7 @@ import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { QueryRows } from "../query/query-plan.ts";
 import type { StatementRun } from "../state/portal.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import { startWithoutPasswords } from "../syntax/statement-text.ts";
 import type { ActivityState, RunOptions, SessionContext } from "./session-context.ts";
 import { rowsOfTag, StatementTimer } from "./slow-statements.ts";
 
@@ -41,7 +42,8 @@ export class SessionActivity implements ActivityState {
   }
 
   begin(text: string): void {
-    this.query = text.length > RETAINED_LENGTH_MAX ? Array.from(text.slice(0, QUERY_LENGTH_MAX)).join("") : text;
+    this.query =
+      text.length > RETAINED_LENGTH_MAX ? Array.from(startWithoutPasswords(text, QUERY_LENGTH_MAX)).join("") : text;
     this.queryAtMs = this.#session.services.clock.wallMs();
     this.idleAtMs = undefined;
   }

@@ -6,7 +6,7 @@ import type { KeyName, LockReport, SessionCounts, SessionReport } from "../contr
 import type { AdvisoryLock } from "../services/advisory-locks.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { CATALOG_STORAGE, PREFIX_BYTES, storageOfKey } from "../storage/row-keys.ts";
-import { withoutPasswords } from "../syntax/statement-text.ts";
+import { startWithoutPasswords } from "../syntax/statement-text.ts";
 import { nameOfKey } from "./key-reports.ts";
 import { QUERY_LENGTH_MAX } from "./session-activity.ts";
 import type { SessionContext, SharedServices } from "./session-context.ts";
@@ -111,7 +111,7 @@ export function reportOf(session: SessionContext, withLocks: boolean): SessionRe
     application: session.settings.get("application_name").slice(0, 63).toWellFormed(),
     client: activity.client,
     state: stateOf(session, isRunning),
-    query: withoutPasswords(activity.query.slice(0, QUERY_LENGTH_MAX)).toWellFormed(),
+    query: startWithoutPasswords(activity.query, QUERY_LENGTH_MAX).toWellFormed(),
     startedAtMs: activity.startedAtMs,
     transactionAtMs: block && wallMsOf(block.startedAt),
     queryAtMs: activity.queryAtMs,

@@ -39,6 +39,13 @@ describe("pg_stat_activity", () => {
     expect(await ask("select numbackends, sessions from pg_stat_database where datname = 'althing'")).toBe("3|3");
   });
 
+  it.each([2_000, 20_000])("hides constants if PASSWORD follows %i characters later", async (length) => {
+    const { a, idOf, ask } = await setUp();
+    await a.run(`do $$ declare pw text := 'hunter2'; begin ${" ".repeat(length)}
+      perform format('alter role a password %L', pw); end $$`);
+    expect(await ask(`select query from pg_stat_activity where pid = ${idOf(a)}`)).toBe("do $1");
+  });
+
   it.each([
     ["update t set n = 1", "update t set n = 2", "transactionid|ShareLock|∅|∅"],
     ["lock t in share mode", "lock t", "relation|AccessExclusiveLock|t|∅"],

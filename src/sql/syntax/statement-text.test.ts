@@ -14,6 +14,13 @@ describe("redactedStatement() (statement-text/no-constants)", () => {
     ["select e'a' -- '\n'\\' secret', U&'secret', 0xff, 1_000", "select $1, $2, $3, $4"],
     ["select 'trunca", "select $1"],
     ["begin; SET LOCAL app.key TO secret; update t set a = b", "begin; SET LOCAL app.key TO …; update t set a = b"],
+    ['ALTER DATABASE app SET app.jwt_secret TO "S3cret"', "ALTER DATABASE app SET app.jwt_secret TO …"],
+    ["alter role a in database b set app.k = hunter2", "alter role a in database b set app.k = …"],
+    ["create function f() set a to b set app.k to secret", "create function f() set a to b set app.k to …"],
+    ['set app.k to "a;S3cret"; select a', "set app.k to …; select a"],
+    ['/**/set"app" . "k=;"=secret', 'set"app" . "k=;"= …'],
+    ["set search_path to a; update t set a.b = c", "set search_path to a; update t set a.b = c"],
+    ["alter table s.t set (toast.a = b)", "alter table s.t set (toast.a = b)"],
   ])("of %j", (text, expected) => expect(redactedStatement(text)).toBe(expected));
 
   it("agrees with PostgreSQL's scanner on what is inside a string, wherever the text is truncated", () => {

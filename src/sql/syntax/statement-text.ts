@@ -67,18 +67,37 @@ export function normalizedTokens(text: string): readonly TextToken[] {
   return tokens.map((token) => (token.type === "constant" ? { type: "parameter", text: `$${++number}` } : token));
 }
 
-/** The value of `SET app.key TO value` needs no quotes. */
-const CUSTOM_SETTING = /((?:^|; ?)set (?:local |session )?[^ =;]+\.[^ =;]+ ?(?:=|to\b))[^;]*/gi;
-
-/** One line without constants and comments, for readers who may not see data: logs, monitoring and bug reports. */
-export function redactedStatement(text: string): string {
-  const parts = normalizedTokens(text).map(({ type, text: part }) => (type === "comment" ? " " : part));
-  const line = parts.join("").replaceAll(/\s+/g, " ").trim();
-  return line.replaceAll(CUSTOM_SETTING, "$1 …").toWellFormed();
+/**
+ * Removes the value of `SET app.key TO value`, which may be a name. It is also a clause of ALTER DATABASE, ALTER ROLE
+ * and CREATE FUNCTION.
+ */
+function withoutCustomValues(tokens: readonly TextToken[]): string {
+  let result = "";
+  let command: string | undefined;
+  let state: "other" | "name" | "custom-name" | "value" = "other";
+  for (const { type, text } of tokens) {
+    if (text === ";") [command, state] = [undefined, "other"];
+    if (state === "value") continue;
+    result += type === "comment" ? " " : text;
+    if (type !== "other" || text === ";") continue;
+    const word = text.toLowerCase();
+    command ??= word;
+    if (state === "custom-name" && (word === "=" || word === "to")) [state, result] = ["value", `${result} …`];
+    else if (state === "name" && word.includes(".")) state = "custom-name";
+    else if (word === "(" || word === "=" || word === "to") state = "other";
+    else if (state === "other" && word === "set" && ["set", "alter", "create"].includes(command)) state = "name";
+  }
+  return result;
 }
 
-/** Redacts SQL that may set the password of a role, also in a DO block. Other SQL is unchanged. */
-export const withoutPasswords = (text: string): string =>
-  /\bpassword\b/i.test(text) && /\b(?:create|alter)\b/i.test(text) && /\b(?:role|user|group)\b/i.test(text)
-    ? redactedStatement(text)
-    : text;
+/** One line without constants and comments, for readers who may not see data: logs, monitoring and bug reports. */
+export const redactedStatement = (text: string): string =>
+  withoutCustomValues(normalizedTokens(text)).replaceAll(/\s+/g, " ").trim().toWellFormed();
+
+/** The start of the text. It is redacted if any part may set the password of a role, also in a DO block. */
+export function startWithoutPasswords(text: string, length: number): string {
+  const start = text.slice(0, length);
+  return /\bpassword\b/i.test(text) && /\b(?:create|alter)\b/i.test(text) && /\b(?:role|user|group)\b/i.test(text)
+    ? redactedStatement(start)
+    : start;
+}
