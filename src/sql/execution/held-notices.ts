@@ -37,7 +37,11 @@ export class HeldNotices {
 
   /** Call before the first attempt of a statement, and `release` after the last. undefined: it holds nothing. */
   hold(statement: Node): number | undefined {
-    if (this.#holders === 0 && !mayChangeOrLock(statement)) return undefined;
+    return this.#holders === 0 && !mayChangeOrLock(statement) ? undefined : this.holdFromNow();
+  }
+
+  /** Like `hold`, for any statement. */
+  holdFromNow(): number {
     this.#holders++;
     return this.#sent + this.#held.length;
   }

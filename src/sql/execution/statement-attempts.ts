@@ -23,7 +23,7 @@ const RESTORED = ["notifications", "settings", "sagaWrites", "files"] as const;
 export class StatementAttempts {
   readonly #session: SessionContext;
   readonly #before: BlockState;
-  readonly #noticeMark: number | undefined;
+  #noticeMark: number | undefined;
   readonly #slotConsumptions: number;
   readonly #restoreSequenceValues: () => void;
   readonly #cursorCount: number;
@@ -40,6 +40,11 @@ export class StatementAttempts {
     this.#restoreSequenceValues = session.sequenceValues.checkpoint();
     this.#cursorCount = session.cursors.size;
     session.advisoryLocks.beginStatement();
+  }
+
+  /** routines/notices-once. Only the plan shows a locking clause in a view or a subquery. Call before it runs. */
+  willRun({ isWriting }: { readonly isWriting: boolean }): void {
+    if (isWriting) this.#noticeMark ??= this.#session.runner.notices.holdFromNow();
   }
 
   /** Undoes the attempt that failed with `error`. Throws instead if `Attempts` does not allow another. */

@@ -196,6 +196,7 @@ export class StatementSite {
         try {
           const planned = yield* this.#plannedWithCurrent(frame, catalog);
           const isQuery = planned.type === "query" && !planned.plan.isWriting;
+          attempts.willRun({ isWriting: !isQuery });
           if (!isQuery) yield* stack.subtransactions.beforeWrite();
           const execution = runner.setup.execution(block, catalog, parameters);
           if (!isQuery) return resultOf(frame, yield* runner.runPlanned(planned, this.source.statement, execution));

@@ -132,6 +132,24 @@ describe("routines/effects-once, routines/notices-once", () => {
     }).toEqual({ rows: ["2", "1"], notifications: ["2"], notices: ["logged 2", "deferred 2"] });
   });
 
+  test.each([
+    "select * from (select n from t where id = (select reported(2)) for update) locked",
+    "select (select n from t where id = (select reported(2)) for update)",
+    "select * from locking",
+    "explain analyze select * from locking",
+    "do $$ begin perform from locking; end $$",
+  ])("a nested locking clause holds notices back: %s", async (sql) => {
+    const { server, other, client, messages } = await setUp();
+    await client.run(`create function reported(id int) returns int language plpgsql as $$
+        begin raise notice 'call %', nextval('calls'); return id; end $$;
+      create view locking as select n from t where id = (select reported(2)) for update`);
+    const running = client.start(sql);
+    await server.cluster.pass(50);
+    await other.run("commit");
+    await server.until(running);
+    expect(messages()).toEqual(["call 2"]);
+  });
+
   test("a statement that fails sends its notices before the error", async () => {
     const { client, messages } = await setUp();
     expect(await client.run("update t set parent = 7 where id = 1")).toEqual([expect.stringMatching(/^23503/)]);

@@ -207,7 +207,7 @@ export class StatementRunner implements StatementServices {
         let run: StatementRun | undefined;
         try {
           run = isPlannable(statement.node)
-            ? yield* this.#runOnce(statement, options, block, isSingleStatement)
+            ? yield* this.#runOnce(statement, options, block, isSingleStatement, attempts)
             : yield* awaited(this.#runDdl(statement, block, isSingleStatement, definition));
           // Commit before sending RETURNING rows, because they cannot be taken back if the commit fails.
           if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) {
@@ -281,6 +281,7 @@ export class StatementRunner implements StatementServices {
     options: RunOptions,
     block: TransactionBlock,
     isSingleStatement: boolean,
+    attempts: StatementAttempts,
   ): Coroutine<StatementRun> {
     const { index, parameterTypes, described, match } = options;
     const catalog = this.setup.knownCatalog(block) ?? (yield* awaited(this.setup.catalog(block)));
@@ -304,6 +305,7 @@ export class StatementRunner implements StatementServices {
     }
     assert(planned.type !== "other", "only queries and changes come here");
     if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns)) throw resultTypeChanged();
+    if (planned.type === "query") attempts.willRun(planned.plan);
     const execution = this.setup.execution(block, catalog, parameters);
     const isPlainQuery = planned.type === "query" && !planned.plan.isWriting && block.level === "read-committed";
     const mayBeStale = isPlainQuery && (isSingleStatement || block.isReadOnly) && !block.transaction.hasWritten;

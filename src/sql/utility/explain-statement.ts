@@ -52,6 +52,7 @@ export async function explainQuery(
           queryExecution = execution;
           const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
           execution.work.reads = reads;
+          attempts.willRun({ isWriting });
           if (options.isAnalyzed && isWriting) checkWritable(session, block, "SELECT FOR UPDATE");
           const lines = await explain(
             { operator, placements: placementsOf(reads, catalog, placement) },
