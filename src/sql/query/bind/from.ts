@@ -13,7 +13,14 @@ import { parseStatements } from "../../syntax/parse-statement.ts";
 import { collatedType } from "../../values/collation.ts";
 import { requireType } from "../../values/sql-type.ts";
 import type { Expression, JoinKind, QueryNode, SetFunction, Variable } from "../bound/bound-tree.ts";
-import { constantOf, locationOfVariable, passThrough, readsAny, variableOf } from "../bound/expression.ts";
+import {
+  constantOf,
+  differsPerCall,
+  locationOfVariable,
+  passThrough,
+  readsAny,
+  variableOf,
+} from "../bound/expression.ts";
 import { idsOf, someExpression, variablesOf, visitExpressions } from "../bound/query-node.ts";
 import type { VirtualTable } from "../query-plan.ts";
 import type { Binding } from "./binding.ts";
@@ -381,8 +388,13 @@ function bindFunctions(
   const count = ordinality === true ? binding.variable("ordinality", binding.type("int8")) : undefined;
   const name = alias?.aliasname ?? columnName(as(functions[0], "List")?.items?.[0] as Node);
   const [only, result] = [bound.length === 1 ? bound[0] : undefined, results[0]];
+  // A projection would repeat a volatile call on each rescan.
   const node: QueryNode =
-    only === undefined || "call" in only || result === undefined || count !== undefined
+    only === undefined ||
+    "call" in only ||
+    result === undefined ||
+    count !== undefined ||
+    differsPerCall(only.expression)
       ? { type: "functions", functions: sets, ordinality: count, alias: name }
       : { type: "project", input: { type: "one-row" }, outputs: [{ variable: result, expression: only.expression }] };
   const expanded = withFields(binding, node, results);

@@ -6,7 +6,15 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Computed, Cte, Expression, QueryNode, Variable } from "./bound-tree.ts";
 import { spend } from "./planning-steps.ts";
-import { hasLocks, mapExpressions, mapInputs, someExpression, visitExpressions, withCopiedCtes } from "./query-node.ts";
+import {
+  hasLocks,
+  inputsOf,
+  mapExpressions,
+  mapInputs,
+  someExpression,
+  visitExpressions,
+  withCopiedCtes,
+} from "./query-node.ts";
 
 /** The direct children, excluding the bodies of subqueries. */
 export function childrenOf(e: Expression): readonly Expression[] {
@@ -226,6 +234,15 @@ export function isVolatile(e: Expression): boolean {
 }
 
 export const hasVolatile = (node: QueryNode): boolean => someExpression(node, isVolatile);
+
+const hasVolatileSet = (node: QueryNode): boolean =>
+  (node.type === "functions" ? node.functions : node.type === "project-set" ? node.sets : []).some(
+    ({ call }) => call.volatility === "volatile",
+  ) || inputsOf(node).some(hasVolatileSet);
+
+/** Whether a subquery calls a volatile function in FROM, or one that returns a set. `isVolatile` ignores these. */
+export const callsVolatileSet = (e: Expression): boolean =>
+  some(e, (at) => at.type === "subquery" && (hasVolatileSet(at.query) || someExpression(at.query, callsVolatileSet)));
 
 /** Like `isVolatile`, without the session calls that are stable within a statement. */
 export function differsPerCall(e: Expression): boolean {

@@ -17,8 +17,8 @@ import type { StoredExpression, Table, TableStatistics } from "../../catalog/rel
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { bindStored } from "../bind/stored-expressions.ts";
-import type { Expression, QueryNode, SetColumn, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunctsOf, hasSideEffects, isVolatile, some, variableOf, variablesInAll } from "../bound/expression.ts";
+import type { Cte, Expression, QueryNode, SetColumn, SortKey, Variable } from "../bound/bound-tree.ts";
+import { conjunctsOf, hasSideEffects, isVolatile, variableOf, variablesInAll } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { hasLocks, idsOf, inputsOf, variablesOf } from "../bound/query-node.ts";
 import { typedFilter, typedProjection } from "../loops/typed-operators.ts";
@@ -53,6 +53,12 @@ export class Planner implements Planning {
   readonly slots: Slots = new Slots();
   readonly environment: SqlEnvironment;
   readonly cardinality: Cardinality = new Cardinality(this);
+  /** The CTEs and work tables in scope whose rows may change during an execution. */
+  readonly #varying = new Set<Cte>();
+  /** One entry for each scan of a CTE or work table that has been planned. */
+  readonly #scanned: Cte[] = [];
+  /** The number of recursive terms around the node that is being planned. */
+  #recursionDepth = 0;
 
   constructor(context: PlanContext) {
     this.#context = context;
@@ -152,6 +158,7 @@ export class Planner implements Planning {
         return this.#with(node, required);
       case "cte-scan": {
         frame?.addShared(node.cte);
+        this.#scanned.push(node.cte);
         const title = `${node.isWorkTable ? "WorkTable" : "CTE"} Scan on ${node.cte.name}`;
         const info = this.describe(title, [], this.cardinality.rowsOf(node), 1);
         return plain((node.isWorkTable ? workScan : sharedScan)(node.cte, node.variables, info));
@@ -231,24 +238,28 @@ export class Planner implements Planning {
     return plain(values(variables, computes, info, hasEffects));
   }
 
+  /** Calls `plan`, and reports whether its result reads neither an outer variable nor rows that may change. */
+  #withInvariance<T>(frame: Frame | undefined, plan: () => T): readonly [planned: T, isInvariant: boolean] {
+    const [references, scanCount] = [frame?.references, this.#scanned.length];
+    const planned = plan();
+    const readsVarying = this.#scanned.slice(scanCount).some((cte) => this.#varying.has(cte));
+    return [planned, frame?.references === references && !readsVarying];
+  }
+
   #functionScan(
     node: QueryNode & { readonly type: "functions" },
     { needed, frame }: RequiredProperties,
     condition?: Expression,
   ): Planned {
     const layout = this.layoutOf({ variables: [] }, frame);
-    // As in PostgreSQL, a lateral reference in ROWS FROM repeats only the call that has it.
-    const isConstant = node.functions.map(({ args }) =>
-      args.every((arg) => !some(arg, ({ type }) => type === "variable" || type === "subquery")),
-    );
-    const isLateral = isConstant.includes(false);
-    const sets = node.functions.map(
-      (set, i): CompiledSet => ({
-        set,
-        args: set.args.map((arg) => compileAsync(arg, layout)),
-        runsOnce: isLateral && isConstant[i] === true,
-      }),
-    );
+    const isInRecursion = this.#recursionDepth > 0;
+    const mayReopen = (): boolean => isInRecursion || frame?.runsOnce === false; // known only after planning
+    // As in PostgreSQL, a rescan repeats only the calls whose arguments depend on it, also within ROWS FROM.
+    const sets = node.functions.map((set): CompiledSet => {
+      const [args, isInvariant] = this.#withInvariance(frame, () => set.args.map((arg) => compileAsync(arg, layout)));
+      const isObservable = set.sessionRows !== undefined || set.args.some(isVolatile);
+      return { set, args, isKept: isInvariant && isObservable ? mayReopen : undefined };
+    });
     const name = node.functions.map(({ call }) => call.name).join(", ");
     const title = `Function Scan on ${name}${node.alias === "" || node.alias === name ? "" : ` ${node.alias}`}`;
     const info = this.describe(title, [], this.cardinality.rowsOf(node), 1);
@@ -290,13 +301,21 @@ export class Planner implements Planning {
   #with(node: QueryNode & { readonly type: "with" }, required: RequiredProperties): Planned {
     const { frame } = required;
     const queries = node.ctes.flatMap((cte) => {
-      if (cte.query === undefined) return [];
-      const rowGoal = hasLocks(cte.query) && hasLimit(node.input) ? 1 : undefined;
-      const { operator } = this.plan(cte.query, { needed: idsOf(cte.variables), frame, rowGoal });
-      return [{ cte, operator: this.ordered(operator, cte.variables) }];
+      const { query, variables } = cte;
+      if (query === undefined) return [];
+      const rowGoal = hasLocks(query) && hasLimit(node.input) ? 1 : undefined;
+      const [{ operator }, isInvariant] = this.#withInvariance(frame, () =>
+        this.plan(query, { needed: idsOf(variables), frame, rowGoal }),
+      );
+      if (!isInvariant) this.#varying.add(cte); // a CTE reads only earlier ones
+      const isKept = isInvariant && (frame !== undefined || this.#recursionDepth > 0);
+      return [{ cte, operator: this.ordered(operator, variables), isKept }];
     });
     const input = this.plan(node.input, required);
-    for (const { cte } of queries) frame?.removeShared(cte);
+    for (const { cte } of queries) {
+      frame?.removeShared(cte);
+      this.#varying.delete(cte);
+    }
     const inputs = [input.operator, ...queries.map(({ operator }) => operator)];
     const details = queries.map(({ cte }) => ["CTE", cte.name] as const);
     const info = this.describe("With", inputs, input.operator.info.rows, 0, details);
@@ -306,7 +325,11 @@ export class Planner implements Planning {
   #recursiveUnion(node: QueryNode & { readonly type: "recursive-union" }, { frame }: RequiredProperties): Planned {
     const { cte, isAll, columns } = node;
     const [start, startAt] = this.#side(node.start, sideOf(columns, "left"), frame);
+    this.#varying.add(cte);
+    this.#recursionDepth++;
     const [step, stepAt] = this.#side(node.step, sideOf(columns, "right"), frame);
+    this.#recursionDepth--;
+    this.#varying.delete(cte);
     frame?.removeShared(cte);
     const info = this.describe("Recursive Union", [start, step], start.info.rows * 10, 1);
     const variables = sideOf(columns, "variable");

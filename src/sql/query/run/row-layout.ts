@@ -28,6 +28,10 @@ export class Frame {
   readonly #bySlot = new Map<number, { readonly variable: Variable; readonly slot: number }>();
   /** The CTEs and work tables that the frame's plan reads but does not compute. Their rows may be recomputed. */
   readonly shared: Set<Cte> = new Set();
+  /** How many references to outer variables have been compiled. */
+  references = 0;
+  /** Set after planning, for an uncorrelated subquery that runs at most once. */
+  runsOnce = false;
 
   constructor(outer: RowLayout) {
     this.outer = outer;
@@ -35,6 +39,7 @@ export class Frame {
   }
 
   slotOf(variable: Variable): number {
+    this.references++;
     let read = this.#bySlot.get(variable.id);
     if (read === undefined) this.#bySlot.set(variable.id, (read = { variable, slot: this.slots.allocate() }));
     return read.slot;

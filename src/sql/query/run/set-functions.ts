@@ -18,8 +18,8 @@ import { bytesOf, type Runtime } from "./runtime.ts";
 export interface CompiledSet {
   readonly set: SetFunction;
   readonly args: readonly AsyncCompute[];
-  /** The call runs once for the statement, however often its operator is opened. */
-  readonly runsOnce?: boolean;
+  /** Whether the call's result is kept for the statement, and used whenever its operator is opened. */
+  readonly isKept?: (() => boolean) | undefined;
 }
 
 interface Call {
@@ -30,8 +30,8 @@ interface Call {
 
 /** The rows of one call, each with one value for each of the set's variables. */
 async function start(compiled: CompiledSet, row: SqlRow, runtime: Runtime): Promise<Iterator<readonly SqlValue[]>> {
-  const { set, args, runsOnce = false } = compiled;
-  const saved = runsOnce ? runtime.stateOf(compiled, (): { call?: Call } => ({})) : undefined;
+  const { set, args, isKept } = compiled;
+  const saved = isKept?.() === true ? runtime.stateOf(compiled, (): { call?: Call } => ({})) : undefined;
   let call = saved?.call;
   if (call === undefined) {
     const given: SqlValue[] = [];

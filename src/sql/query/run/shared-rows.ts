@@ -61,12 +61,20 @@ class SharedRows {
 export interface SharedQuery {
   readonly cte: Cte;
   readonly operator: Operator;
+  /**
+   * The rows are kept until the execution ends, because reopening the query cannot change them. They may be only partly
+   * computed, so every CTE that the query reads must stay open as long as the query has readers.
+   */
+  readonly isKept: boolean;
 }
+
+/** The owner of a runtime's kept rows. They are found by CTE, because a subquery may be planned several times. */
+const keptRows = {};
 
 /** Data-modifying CTEs and RETURNING have their own plans and runtimes. They find the statement's CTE rows here. */
 const statementRows = new WeakMap<Execution, Map<Cte, SharedRows>>();
 
-/** Wraps a query in its CTEs. It may be reopened with other outer values, so the CTEs restart each time. */
+/** Wraps a query in its CTEs. It may be reopened with other outer values, so the CTEs restart unless they are kept. */
 export function withShared(
   input: Operator,
   queries: readonly SharedQuery[],
@@ -82,11 +90,19 @@ export function withShared(
     return runtime.stateOf(cte, () => rows);
   };
   const begin = (runtime: Runtime): (() => Promise<void>) => {
-    const shared = queries.map(({ cte, operator }) => {
-      runtime.invalidate(cte);
-      const rows = new RowStore(runtime, () => rowFormat(operator, runtime));
-      return runtime.register(publish(runtime, cte, new SharedRows(rows, batchesOf(operator, runtime))));
-    });
+    const shared: SharedRows[] = [];
+    for (const { cte, operator, isKept } of queries) {
+      const kept = isKept && runtime.hasEnd ? runtime.stateOf(keptRows, () => new Map<Cte, SharedRows>()) : undefined;
+      let rows = kept?.get(cte);
+      if (rows === undefined) {
+        runtime.invalidate(cte);
+        const store = new RowStore(runtime, () => rowFormat(operator, runtime));
+        rows = runtime.register(new SharedRows(store, batchesOf(operator, runtime)));
+        if (kept === undefined) shared.push(rows);
+        else kept.set(cte, rows);
+      }
+      publish(runtime, cte, rows);
+    }
     return async () => {
       for (const rows of shared) await runtime.close(rows);
     };
@@ -214,6 +230,8 @@ export function recursiveUnion(spec: RecursiveSpec): Operator {
           const rows = seen === undefined ? mapped : await unseen(mapped, seen, runtime);
           await current.add(rows);
           yield rows;
+          // A copy of the query has the same work table, and may have run meanwhile.
+          runtime.stateOf<WorkTable>(cte, () => ({})).rows = previous;
         }
       }
     } finally {

@@ -91,6 +91,8 @@ const queries: readonly string[] = [
   `SELECT a, (a * 5, b) IN (SELECT n, b FROM ${many}), a * 300 > ALL (SELECT n FROM ${many}) FROM t WHERE a < 12`,
   `SELECT a, 4000 = ANY (SELECT n * x.a FROM ${many}) FROM t x WHERE a < 4`,
   `WITH m AS (SELECT * FROM ${many}) SELECT x.n, y.c FROM m x JOIN m y ON x.a = y.n AND y.g = 1`,
+  // A CTE that is kept between rescans, and never read to its end.
+  `SELECT id, (WITH m AS MATERIALIZED (SELECT n, c FROM ${many} ORDER BY n, c) SELECT c FROM m OFFSET id * 700 LIMIT 1) FROM k WHERE id < 4`,
   `WITH RECURSIVE r (n, c) AS (SELECT n, c FROM ${many} UNION SELECT n / 2, c FROM r WHERE n > 700) SELECT * FROM r`,
   ...["JOIN", "FULL JOIN"].flatMap((kind) => [
     `SELECT x.a, n FROM (SELECT a FROM t WHERE a < 4) x ${kind === "JOIN" ? "LEFT" : "RIGHT"} JOIN ${many} ON n < x.a * 400`,

@@ -12,7 +12,7 @@ import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import { sizeOf } from "../../values/value-size.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
 import { widened } from "../bound/cross-type.ts";
-import { conjunctsOf, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";
+import { callsVolatileSet, conjunctsOf, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";
 import { idsOf } from "../bound/query-node.ts";
 import { arrayOfItems } from "./array-values.ts";
 import { outerRowsOf } from "./batched-reads.ts";
@@ -60,6 +60,7 @@ export function compileSubquery(e: Expression & SubqueryExpression, layout: RowL
   const owner = {};
 
   if (reads.length === 0) {
+    frame.runsOnce = frame.shared.size === 0;
     return (row, runtime) => {
       const known = runtime.stateOf<{ last?: Cached<MaybePromise<Result>> }>(owner, () => ({}));
       const epoch = frame.shared.size === 0 ? 0 : runtime.epochOf(frame.shared);
@@ -95,7 +96,10 @@ export function compileSubquery(e: Expression & SubqueryExpression, layout: RowL
     andThen(result.value(done, row, runtime), (value) => andThen(drop(done, runtime), () => value));
   const keyOf = keyEncoder(reads.map(({ variable: { type } }) => ({ keyOf: (value) => exactKeyOf(type, value) })));
   const isCacheable =
-    frame.shared.size === 0 && !isVolatile(e) && reads.every(({ variable }) => variable.type.isComparable);
+    frame.shared.size === 0 &&
+    !isVolatile(e) &&
+    !callsVolatileSet(e) &&
+    reads.every(({ variable }) => variable.type.isComparable);
   return (row, runtime) => {
     fill(row, runtime);
     const outerRows = outerRowsOf(frame, runtime);
