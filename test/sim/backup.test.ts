@@ -410,6 +410,31 @@ test("backup-collection/one-cluster-one-key: a schedule leaves a target alone th
   await world.run(2, { ...calm, loads: [story], durationMs: 20_000 });
 });
 
+test.each(["corrected", "deleted"])("a running backup removes no chain if its schedule is %s", async (change) => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    const put = (retainMs: number, replace: boolean): Promise<unknown> => {
+      const schedule = { name: "rare", target: TARGET, cron: "@yearly", fullEveryMs: 1, keepHistoryMs: null };
+      return world.call(client, ({ jobs }) => jobs.putSchedule({ ...schedule, retainMs }, SECRETS, replace));
+    };
+    await world.call(client, (backups) => backups.prepareTarget(TARGET, SECRETS));
+    await put(DAY_MS, false);
+    await client.sleep(5_000);
+    const { manifests } = await (await world.open()).list();
+    world.fault = () => {
+      throw new AlthingError("UNREACHABLE", "Cannot write: no route"); // keeps the next backup running
+    };
+    await put(0, true);
+    await client.sleep(2_000);
+    await (change === "corrected" ? put(DAY_MS, true) : world.call(client, ({ jobs }) => jobs.deleteSchedule("rare")));
+    world.fault = () => undefined;
+    await client.sleep(20_000);
+    const after = (await (await world.open()).list()).manifests;
+    expect([manifests.length, after.length > 1, after[0]]).toEqual([1, true, manifests[0]]);
+  });
+  await world.run(2, { ...calm, loads: [story], durationMs: 35_000 });
+});
+
 test("a schedule runs after all clocks were set back, and a manual increment continues its chain", async () => {
   const world = new World();
   const story = storyOf(async (client) => {

@@ -265,6 +265,9 @@ class BackupRun {
     if (retainMs === undefined) return;
     let expired = this.#saved.get("expired") as readonly string[] | undefined;
     if (expired === undefined) {
+      // The schedule may have been corrected or deleted while this backup was running.
+      const current = (await this.#env.rows.schedules()).find(({ name }) => name === job.schedule);
+      if (current === undefined || current.retainMs > retainMs) return;
       const own = (await collection.allManifests()).filter(({ schedule }) => schedule === job.schedule);
       expired = expiredBackups(own, { retainMs, nowMs: this.#env.time.earliestMs() });
       // A backup whose manifest is gone would not be found again.
