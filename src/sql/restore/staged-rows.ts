@@ -13,6 +13,7 @@ import { assert } from "../../base/assert.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { defaultLimits } from "../../config/limits.ts";
 import type { RestoreControl, RestoreSource, RowVisitor } from "../../database/restore-source.ts";
 import { TransactionCalls, valuesIn } from "../../database/transaction-calls.ts";
 import { intersectRanges, type KeyRange, successor } from "../../keyspace/key-range.ts";
@@ -88,7 +89,7 @@ export class StagedRows {
     const totalBytes = await source.bytesIn(copies.map(({ range }) => range));
     const { kernels, batchSizes: { segmentBytes } = defaultBatchSizes } = this.#options;
     const newWriter = (): IngestWriter => new IngestWriter(kernels, segmentBytes + 64 * 1024);
-    const key = new Uint8Array(this.#options.transactions.limits.keyBytesMax);
+    const key = new Uint8Array(defaultLimits.keyBytesMax); // the limit of this node may be lower
     const resumeAt = fromBase64(this.#committed.next);
     let { rows, bytes } = this.#committed;
     let writer = newWriter();
