@@ -1,10 +1,9 @@
 /** The machine's clocks. */
+
 import { SLICE_UNITS } from "../base/slices.ts";
+import { TIMER_MS_MAX } from "../base/timer-limit.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import { EventLoopIteration } from "./event-loop-iteration.ts";
-
-/** The longest delay that `setTimeout` can handle, about 24.8 days. A longer one would fire immediately. */
-const TIMEOUT_MS_MAX = 0x7fff_ffff;
 
 export interface NodeClockOptions {
   readonly iteration?: EventLoopIteration;
@@ -77,7 +76,7 @@ class NodeTimer implements Timer {
   }
 
   #arm(): NodeJS.Timeout {
-    const leftMs = Math.min(Math.max(0, Math.ceil(this.#dueMs - performance.now())), TIMEOUT_MS_MAX);
+    const leftMs = Math.min(Math.max(0, Math.ceil(this.#dueMs - performance.now())), TIMER_MS_MAX);
     const timeout = setTimeout(() => this.#fire(), leftMs);
     return this.#keepsAlive ? timeout : timeout.unref();
   }

@@ -9,6 +9,7 @@
  */
 
 import http2 from "node:http2";
+import { TIMER_MS_MAX } from "../../base/timer-limit.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { frameMessage } from "../../protocols/grpc/message.ts";
 import { DETAIL_FIELD } from "../../protocols/grpc/status.ts";
@@ -197,9 +198,6 @@ export class GrpcConnection {
 }
 
 type CallEnd = { readonly type: "ok" } | { readonly type: "failed"; readonly error: GrpcError };
-
-/** With a longer delay, `setTimeout` fires immediately. */
-const TIMER_MS_MAX = 0x7fff_ffff;
 
 /** The stream is paused when this many messages are queued for the consumer. */
 const QUEUE_MAX = 64;

@@ -84,3 +84,9 @@ test.each([0, 1])("a request fails if its body fails after %i chunks", async (co
   })();
   await expect(new HttpTransport().send(url, { ...post, body })).rejects.toThrow("Cannot");
 });
+
+test("an idle timeout above the range of a timer does not expire at once", async () => {
+  const url = await serve((_, response) => response.write("a", () => setTimeout(() => response.end("b"), 20)));
+  const transport = new HttpTransport({ idleTimeoutMs: 2 ** 31 });
+  expect(await transport.send(url, { method: "GET", path: "/" })).toHaveLength(2);
+});

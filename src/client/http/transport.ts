@@ -10,9 +10,11 @@
  * http/idle-timeout. The idle timeout counts only time spent waiting for the server, not time spent by the consumer of
  *     a response body.
  */
+
 import { createHash } from "node:crypto";
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage, RequestOptions } from "node:http";
 import { AlthingError } from "../../base/errors.ts";
+import { TIMER_MS_MAX } from "../../base/timer-limit.ts";
 import { http, KEEP_ALIVE_AGENT } from "../../host/node-http.ts";
 import { bearerOf, type Credentials, tlsOptionsOf } from "../credentials.ts";
 import { RequestSigner } from "../request-signer.ts";
@@ -217,7 +219,8 @@ class Exchange implements HttpResponse {
         if (!this.#mayHaveArrived()) expire(connectTimeoutMs);
       });
     }
-    if (idleTimeoutMs !== undefined) outgoing.setTimeout(idleTimeoutMs, () => expire(idleTimeoutMs));
+    if (idleTimeoutMs !== undefined)
+      outgoing.setTimeout(Math.min(idleTimeoutMs, TIMER_MS_MAX), () => expire(idleTimeoutMs));
     outgoing.on("error", (error) => reject(this.#failure(error)));
     outgoing.on("response", (incoming) => {
       if (idleTimeoutMs !== undefined) outgoing.setTimeout(0); // http/idle-timeout: the body has its own timer
@@ -294,14 +297,17 @@ class Exchange implements HttpResponse {
   }
 
   #after(delayMs: number, action: () => void): void {
-    const timer = setTimeout(action, Math.min(delayMs, 0x7fff_ffff)); // a longer delay would fire immediately
+    const timer = setTimeout(action, Math.min(delayMs, TIMER_MS_MAX));
     this.#outgoing.once("close", () => clearTimeout(timer));
   }
 
   #idleTimer(): NodeJS.Timeout | undefined {
     const { idleTimeoutMs: ms } = this.#options;
     if (ms === undefined) return undefined;
-    return setTimeout(() => this.#incoming.destroy(new TimeoutError(`no data for ${ms} ms`)), ms);
+    return setTimeout(
+      () => this.#incoming.destroy(new TimeoutError(`no data for ${ms} ms`)),
+      Math.min(ms, TIMER_MS_MAX),
+    );
   }
 
   /** http/unreachable-means-unsent */

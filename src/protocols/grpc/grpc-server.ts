@@ -22,6 +22,7 @@
 
 import type { Socket } from "node:net";
 import { ByteBudget } from "../../base/byte-budget.ts";
+import { TIMER_MS_MAX } from "../../base/timer-limit.ts";
 import { defaultTimings } from "../../config/limits.ts";
 import { etcdErrors } from "../../coordination/etcd-error.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
@@ -149,12 +150,13 @@ export class GrpcServer {
     };
     this.#hasLeader = options.hasLeader ?? (() => true);
     const { requestArrivalMs = 30_000, keepaliveMs = 60_000, leaderlessMs = 3_000 } = options;
+    const { unreadMs = defaultTimings.unreadMs } = options;
     this.#timers = [
       setInterval(() => this.#expireArriving(), requestArrivalMs / TICKS_PER_ARRIVAL),
       setInterval(() => this.#pingAll(), keepaliveMs),
       setInterval(() => this.#refillAll(), REFILL_MS),
       setInterval(() => this.#checkLeader(), leaderlessMs / LEADERLESS_CHECKS),
-      setInterval(() => this.#resetStalled(), (options.unreadMs ?? defaultTimings.unreadMs) / STALLED_CHECKS),
+      setInterval(() => this.#resetStalled(), Math.min(unreadMs / STALLED_CHECKS, TIMER_MS_MAX)),
     ].map((timer) => timer.unref());
   }
 

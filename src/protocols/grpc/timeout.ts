@@ -2,6 +2,8 @@
  * The `grpc-timeout` request header: at most eight digits and a unit.
  * Source  gRPC over HTTP/2, "Requests" (Timeout).
  */
+import { TIMER_MS_MAX } from "../../base/timer-limit.ts";
+
 const msPerUnit: Readonly<Record<string, number>> = {
   H: 3_600_000,
   M: 60_000,
@@ -12,9 +14,6 @@ const msPerUnit: Readonly<Record<string, number>> = {
 };
 
 const pattern = /^([0-9]{1,8})([HMSmun])$/;
-
-/** The maximum delay of a timer, about 24.8 days. A longer one would fire immediately. */
-const TIMER_MS_MAX = 0x7fff_ffff;
 
 /** Fractional milliseconds, at most `TIMER_MS_MAX`. undefined: the string does not follow the grammar. */
 export function parseGrpcTimeout(text: string): number | undefined {
