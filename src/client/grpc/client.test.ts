@@ -114,6 +114,17 @@ describe("one endpoint", () => {
     expect(connects).toHaveBeenCalledTimes(2);
   });
 
+  test("ends a call whose server falls silent after a GOAWAY", async () => {
+    const client = connect(await serve((stream) => stream.session?.goaway(0, stream.id)));
+    const connects = vi.spyOn(http2, "connect");
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"], shouldAdvanceTime: true });
+    closers.push(() => connects.mockRestore(), vi.useRealTimers);
+    const failure = client.unary(write, "x", { timeoutMs: 3_600_000 }).catch((error: unknown) => error);
+    await vi.waitUntil(() => (connects.mock.results[0]?.value as http2.Http2Session | undefined)?.closed, 10_000);
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(await failure).toMatchObject({ progress: "lost" });
+  });
+
   test("sends the deadline with the call", async () => {
     let timeout: unknown;
     const endpoint = await serve((stream, headers) => {

@@ -56,7 +56,7 @@ const KEEPALIVE_MS = 5_000;
 const KEEPALIVE_TIMEOUT_MS = 5_000;
 /** HTTP/2 cannot reuse its 31-bit stream ids (RFC 9113, section 5.1.1), so a connection is replaced before they end. */
 const STREAM_ID_MAX = 2 ** 31 - 1_024;
-/** How long the open calls of such a connection may continue. */
+/** How long the open calls of such a connection may continue, and those after a GOAWAY. Neither is pinged. */
 const DRAIN_MS = 60_000;
 
 export class GrpcConnection {
@@ -75,6 +75,7 @@ export class GrpcConnection {
     this.#keepalive = setInterval(() => this.#ping(), KEEPALIVE_MS);
     this.#keepalive.unref();
     session.on("close", () => clearInterval(this.#keepalive));
+    session.once("goaway", () => this.#drain());
     session.on("error", () => undefined); // each open call gets the error through its own stream
   }
 
@@ -168,7 +169,7 @@ export class GrpcConnection {
     try {
       const stream = this.#session.request(headers);
       this.#isExhausted = (stream.id ?? 0) > STREAM_ID_MAX;
-      if (this.#isExhausted) setTimeout(() => this.close(), DRAIN_MS).unref();
+      if (this.#isExhausted) this.#drain();
       // Only an open call keeps the process alive.
       if (this.#openCalls++ === 0) this.#session.ref();
       return stream.once("close", () => {
@@ -177,6 +178,10 @@ export class GrpcConnection {
     } catch (error) {
       throw this.#error(grpcCode.unavailable, reasonOf(error), "not-sent");
     }
+  }
+
+  #drain(): void {
+    setTimeout(() => this.close(), DRAIN_MS).unref();
   }
 
   /** Only a ping reveals a paused or unreachable peer, whose TCP connection stays open for minutes. */
