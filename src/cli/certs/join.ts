@@ -168,6 +168,9 @@ function unverifiedAuthorities(endpoint: string, stop: AbortSignal): Promise<str
         response.on("error", reject).on("end", () => resolve(String(fieldOf(jsonOf(body), "ca"))));
       },
     );
-    request.on("error", reject);
+    request.on("error", reject).on("upgrade", (_, socket) => {
+      socket.destroy();
+      reject(new Error("it switches to another protocol"));
+    });
   });
 }

@@ -90,3 +90,8 @@ test("an idle timeout above the range of a timer does not expire at once", async
   const transport = new HttpTransport({ idleTimeoutMs: 2 ** 31 });
   expect(await transport.send(url, { method: "GET", path: "/" })).toHaveLength(2);
 });
+
+test("a request fails if the server switches to another protocol", async () => {
+  const url = await serve((_, response) => response.writeHead(101, { connection: "upgrade", upgrade: "h2c" }).end());
+  await expect(new HttpTransport().send(url, post)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});

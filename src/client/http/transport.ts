@@ -222,6 +222,11 @@ class Exchange implements HttpResponse {
     if (idleTimeoutMs !== undefined)
       outgoing.setTimeout(Math.min(idleTimeoutMs, TIMER_MS_MAX), () => expire(idleTimeoutMs));
     outgoing.on("error", (error) => reject(this.#failure(error)));
+    // Without this listener, Node.js would close the request without a response or an error.
+    outgoing.on("upgrade", (_, socket) => {
+      socket.destroy();
+      reject(this.#failure(new Error("the server switches to another protocol")));
+    });
     outgoing.on("response", (incoming) => {
       if (idleTimeoutMs !== undefined) outgoing.setTimeout(0); // http/idle-timeout: the body has its own timer
       active = this.#incoming = incoming;

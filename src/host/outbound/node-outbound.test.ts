@@ -12,7 +12,8 @@ const seen: string[] = [];
 beforeAll(async () => {
   server = createServer((request, response) => {
     seen.push(request.url ?? "");
-    if (request.url === "/there") response.writeHead(302, { location: "/here" }).end();
+    if (request.url === "/upgrade") response.writeHead(101, { connection: "upgrade", upgrade: "websocket" }).end();
+    else if (request.url === "/there") response.writeHead(302, { location: "/here" }).end();
     else response.writeHead(503, { "retry-after": "7" }).end("x".repeat(100));
   });
   await new Promise<void>((resolve) => void server.listen(0, "127.0.0.1", resolve));
@@ -87,4 +88,9 @@ it("knows private addresses from public ones", () => {
   for (const address of ["8.8.8.8", "172.32.0.1", "2606:4700::1111", "::ffff:8.8.8.8"]) {
     expect(isPrivate(address), address).toBe(false);
   }
+});
+
+it("fails if the server switches to another protocol", async () => {
+  const sent = new NodeOutbound({ allowPrivate: true }).send(request(`http://127.0.0.1:${port}/upgrade`));
+  await expect(sent).rejects.toThrow("without a final response");
 });

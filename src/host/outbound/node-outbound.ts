@@ -50,6 +50,8 @@ export class NodeOutbound implements Outbound {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const requested = (url.protocol === "https:" ? https() : http).request(url, options, resolve);
       requested.on("error", reject);
+      // After the status 101, Node.js closes the request without a response or an error.
+      requested.on("close", () => reject(new Error("the connection was closed without a final response")));
       requested.end(body);
     });
     return await read(response, url, responseBytesMax);
