@@ -3,12 +3,13 @@ import { existsSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Kysely, PostgresDialect } from "kysely";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { start } from "./althing.ts";
 import { runInProcess } from "./cli/testing/run-in-process.ts";
 import { connect } from "./client.ts";
 import { memoryDatabase } from "./saga-testing.ts";
-import { openTransactionManager, type Resource } from "./two-phase-commit.ts";
+import { althingResource, openTransactionManager, type Resource } from "./two-phase-commit.ts";
 
 /** The four required methods. `tx.use` returns the xid. */
 function ledger() {
@@ -43,6 +44,21 @@ test("an embedded node keeps decisions and keys across a restart", async () => {
   expect(await second.run(() => "again", { key: "order 17" })).toEqual({ txId, value, replayed: true });
   expect(state.committed).toEqual([value]);
   expect(await second.outcome(txId)).toBe("committed");
+}, 120_000);
+
+test("resource/awaited-work: an unawaited statement of Kysely fails the transaction", async () => {
+  await using node = await start({ memory: true, listen: false });
+  await node.sql`create table ids (id int)`;
+  await using tm = await openTransactionManager({ log: node, resources: { only: althingResource(node.sql) } });
+  const run = tm.run(async (tx) => {
+    const sql = await tx.use("only");
+    const db = new Kysely<{ ids: { id: number } }>({ dialect: new PostgresDialect({ pool: sql.pg() }) });
+    const add = (id: number) => db.insertInto("ids").values({ id }).execute();
+    await add(1);
+    add(2).catch(() => undefined);
+  });
+  await expect(run).rejects.toThrow("add the missing await");
+  expect(await node.sql`select id from ids`).toEqual([]);
 }, 120_000);
 
 test("tm/restore-cuts-epochs: a cluster that was restored from a backup does not roll back a later decision", async () => {

@@ -13,6 +13,7 @@
  *     transaction. Any other connection is closed.
  */
 import { AlthingError, messageOf } from "../../base/errors.ts";
+import { nextIteration } from "../../database/running-statements.ts";
 import type { Decision } from "../../tm/log/records.ts";
 import type {
   BeginOptions,
@@ -165,7 +166,10 @@ export class SqlResource<Client> implements Resource<Client> {
   }
 
   async #isReadOnly(branch: Branch<Client>, signal: AbortSignal): Promise<boolean> {
-    if (branch.guard.hasWritten) return false;
+    if (branch.guard.hasWritten) {
+      await nextIteration(); // resource/awaited-work: a query builder sends a statement some microtasks after its call
+      return false;
+    }
     branch.isReadOnly ??= await this.#call(branch, signal, this.#dialect.isReadOnly(branch.connection));
     return branch.isReadOnly;
   }
