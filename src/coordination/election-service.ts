@@ -59,13 +59,15 @@ export class ElectionService {
     return { header, kv };
   }
 
-  /** Yields the current leader, each value that it publishes, and each later leader, until `signal` aborts. */
+  /** Yields the current leader, each value that it publishes, and each later leader, until an abort or a timeout. */
   async *observe(request: LeaderRequest, options: CallOptions = {}): AsyncGenerator<LeaderResponse, void, undefined> {
     const controller = new AbortController();
-    const { signal } = options;
+    const { signal, timeoutMs } = options;
     const onAbort = (): void => controller.abort(new EtcdError("ABORTED"));
     if (signal?.aborted === true) onAbort();
     signal?.addEventListener("abort", onAbort, { once: true });
+    const onTimeout = (): void => controller.abort(new EtcdError("TIMEOUT"));
+    const timer = timeoutMs === undefined ? undefined : this.#store.clock.timer(timeoutMs, onTimeout);
     try {
       for (;;) {
         const found = await this.#queue.holder(request.name, { signal: controller.signal });
@@ -77,7 +79,10 @@ export class ElectionService {
         yield { header: found.header, kv: found.kv };
         yield* this.#valuesOf(found.kv, revision, controller.signal);
       }
+    } catch (error) {
+      throw controller.signal.aborted ? controller.signal.reason : error;
     } finally {
+      timer?.cancel();
       signal?.removeEventListener("abort", onAbort);
       controller.abort();
     }

@@ -329,6 +329,8 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
     const left = elections.observe(m.LeaderRequest.make({ name }));
     await left.next();
     expect(await Promise.all([left.next(), left.return()])).toMatchObject([{ done: true }, { done: true }]);
+    const vacant = elections.observe(m.LeaderRequest.make({ name: utf8("vacant") }), { timeoutMs: 50 });
+    expect(await failureOf(vacant.next())).toMatchObject({ code: "TIMEOUT" });
     let bytes = 0;
     for await (const { blob } of maintenance.snapshot()) bytes += blob.length;
     expect(bytes).toBeGreaterThan(1_000);
