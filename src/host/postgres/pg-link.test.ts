@@ -1,3 +1,5 @@
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { runInNewContext } from "node:vm";
 import { defaults, types } from "pg";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -10,6 +12,22 @@ const one = { name: "one", text: "select 1 as one" };
 
 whenInstalled(postgresBinDirectory !== undefined, "PgLink (PostgreSQL, Debian: postgresql)", () => {
   describe("PgLink", () => {
+    it("closes although the server has fallen silent", async () => {
+      const url = new URL((await sharedPostgres()).url);
+      const [host, port] = [url.hostname, Number(url.port)];
+      const proxy = createServer({ allowHalfOpen: true }, (client) => {
+        const server = connect(port, host);
+        client.pipe(server).pipe(client, { end: false });
+        for (const socket of [client, server]) socket.on("error", () => undefined).unref();
+      }).listen(0, "127.0.0.1");
+      onTestFinished(() => void proxy.close());
+      await once(proxy, "listening");
+      url.host = `127.0.0.1:${(proxy.address() as AddressInfo).port}`; // a TCP address
+      const link = await PgLink.open(url.href);
+      await new Promise((resolve) => link.listen("test", resolve));
+      await expect(link.close()).resolves.toBeUndefined();
+    });
+
     it("pg-link/retry-until-timeout, pg-link/no-crash: continues when the server was restarted, and receives notifications again", async () => {
       const server = await sharedPostgres();
       const link = await PgLink.open(server.url);

@@ -192,6 +192,8 @@ export class PgLink implements PostgresLink {
   }
 }
 
+const END_MS = 1_000;
+
 /** One connection that listens for notifications. It reconnects automatically. */
 class Listener {
   readonly #connect: () => Client;
@@ -211,7 +213,11 @@ class Listener {
   async close(): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#timer);
-    await this.#client?.end().catch(() => undefined);
+    const client = this.#client;
+    // `end` waits for the server to close the connection, which a frozen or unreachable one never does.
+    const limit = setTimeout(() => client?.connection.stream.destroy(), END_MS);
+    await client?.end().catch(() => undefined);
+    clearTimeout(limit);
   }
 
   async #open(): Promise<void> {
