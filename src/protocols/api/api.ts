@@ -214,6 +214,7 @@ export class JsonApi {
   ): Promise<void> {
     const closed = new AbortController();
     response.once("close", () => closed.abort());
+    if (response.destroyed) closed.abort(); // the client has left during its authentication
     if (route.isLongPoll === true) longPolls.add(response);
     let result: object;
     try {

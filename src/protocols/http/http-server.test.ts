@@ -6,10 +6,13 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { HttpServer, type HttpServerOptions, PIPELINED_MAX } from "./http-server.ts";
 
 /** Sends all requests in one write. The test ends the responses. */
-async function pipeline(count: number): Promise<{ readonly client: Socket; readonly started: ServerResponse[] }> {
+async function pipeline(
+  count: number,
+  stalledMs?: number,
+): Promise<{ readonly client: Socket; readonly started: ServerResponse[] }> {
   const started: ServerResponse[] = [];
   const mounts: HttpServerOptions["mounts"] = { "/": (_, __, response) => started.push(response) > 0 };
-  const http = new HttpServer({ mounts, trustHosts: true } as HttpServerOptions); // a mount needs no other option
+  const http = new HttpServer({ mounts, trustHosts: true, stalledMs } as HttpServerOptions); // a mount needs no other option
   const listener = createServer((socket) => http.take(socket)).listen(0, "127.0.0.1");
   await once(listener, "listening");
   const client = connect((listener.address() as AddressInfo).port, "127.0.0.1").on("error", () => undefined);
@@ -40,4 +43,21 @@ test("http/one-at-a-time: a connection with too many pipelined requests is close
   const { client, started } = await pipeline(PIPELINED_MAX + 1);
   await new Promise((resolve) => client.resume().once("close", resolve));
   expect(started).toHaveLength(1);
+});
+
+test("http/request-limits: a connection is closed if its client does not read the response", async () => {
+  const { started } = await pipeline(1, 200);
+  const response = await vi.waitUntil(() => started[0], { interval: 1, timeout: 30_000 });
+  await once(response.end(new Uint8Array(64 * 1024 * 1024)), "close");
+  expect(response.req.socket.destroyed).toBe(true);
+});
+
+test("http/request-limits: the timeout of a response that was read does not apply to the next one", async () => {
+  const { client, started } = await pipeline(2);
+  client.resume();
+  const first = await vi.waitUntil(() => started[0], { interval: 1, timeout: 30_000 });
+  const { socket } = first.end(new Uint8Array(16 * 1024 * 1024)).req;
+  expect(socket.timeout).toBe(60_000);
+  await vi.waitUntil(() => started[1], { interval: 1, timeout: 30_000 });
+  expect(socket.timeout).toBe(0);
 });

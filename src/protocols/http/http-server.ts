@@ -3,7 +3,8 @@
  * mounts by prefix.
  *
  * http/request-limits. Request headers are limited to 16 KiB and 10 s. A whole request may take 60 s; uploads may take
- *     longer, as long as bytes arrive (`s3/http-body.ts`). An idle connection is closed after 75 s.
+ *     longer, as long as bytes arrive (`s3/http-body.ts`). An idle connection is closed after 75 s, and one whose client
+ *     reads nothing of a complete response after 60 s.
  * http/one-at-a-time. A pipelined request starts when the responses before it have been sent. Otherwise one connection
  *     that reads nothing could fill the memory with responses. One with more than `PIPELINED_MAX` requests is closed.
  * http/same-origin. Cross-origin requests from web pages are rejected (`origin-guard.ts`), except that pages of the
@@ -57,6 +58,8 @@ export interface HttpServerOptions {
   readonly traffic?: Traffic | undefined;
   /** The timeout for the headers of a request. Default 10 s. */
   readonly headersMs?: number | undefined;
+  /** How long a client may read nothing of a complete response. Default 60 s. */
+  readonly stalledMs?: number | undefined;
 }
 
 const REQUEST_MS = 60_000;
@@ -159,7 +162,7 @@ export class HttpServer {
     const count = (this.#requests.get(socket) ?? 0) + 1;
     this.#requests.set(socket, count);
     response.once("close", () => this.#requests.set(socket, (this.#requests.get(socket) ?? 1) - 1));
-    response.on("error", () => undefined);
+    response.on("error", () => undefined).once("prefinish", () => this.#limitSending(response, socket));
     if (response.socket !== null) return this.#serve(request, response);
     if (count > PIPELINED_MAX) return void socket.destroy();
     // node:http is still assigning the socket during this event.
@@ -168,6 +171,13 @@ export class HttpServer {
         if (!socket.destroyed) this.#serve(request, response);
       });
     });
+  }
+
+  /** http/request-limits: until a response is sent, its connection is not idle and has no timeout of node:http. */
+  #limitSending(response: ServerResponse, socket: Socket): void {
+    if (socket.writableLength === 0 || (socket.timeout ?? 0) > 0) return;
+    socket.setTimeout(this.#options.stalledMs ?? REQUEST_MS); // node:http then destroys it; progress restarts the timer
+    response.prependOnceListener("finish", () => socket.setTimeout(0)); // before node:http sets the keep-alive timeout
   }
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
