@@ -39,6 +39,7 @@ async function nodeOne(
   for (const tag of own) await store.put({ id: pieceId(blob, tag), slot: tag * 1_024, parts: [new Uint8Array(451)] });
   const clock = { laterIteration: queueMicrotask, monotonicMs: () => 0 };
   const pieces = new LocalPieces(clock, async () => store);
+  const policies = isCoded ? [{ bucket: "größe", layout }] : [];
   const upkeep = new ShardUpkeep({
     ...{ pieces, combine: combinePlain, blobBytes: 1_000, codedBytesMin: 500, fetchedCopies: () => 0 },
     ports: { clock, observer: { observe: () => undefined } },
@@ -54,7 +55,7 @@ async function nodeOne(
       ...{ owners: () => all, substitutes: () => [], shardOwners: () => all, shardNodes: () => all },
       ...placement,
     },
-    policies: async () => (isCoded ? [{ bucket: "größe", layout }] : []),
+    policies: async () => [...policies],
     withBuckets: (work) => work([bucket(isCoded ? layout : undefined)]),
     readBlob: async function* () {
       yield new Uint8Array(900);
@@ -67,7 +68,7 @@ async function nodeOne(
   for (const tag of own) audit?.claims(pieceId(blob, tag));
   const missing: number[] = [];
   await audit?.finish((id) => missing.push(tagOfPiece(id)));
-  return { upkeep, pieces, missing };
+  return { upkeep, pieces, missing, policies };
 }
 
 /** Node 1 audits its disk and converts. */
@@ -90,6 +91,14 @@ describe("erasure/delete-after-complete", () => {
     ["the others have another slot table", kept(SECOND), kept(THIRD), 2],
   ])("the copy stays while %s", async (_, second, third, version) => {
     expect((await round([COPY, FIRST], [second, third], version)).has).toEqual([COPY, FIRST]);
+  });
+
+  test("the copy stays if the policy was removed after the audit", async () => {
+    const { upkeep, pieces, policies } = await nodeOne([COPY, FIRST], [kept(COPY, SECOND), kept(COPY, THIRD)]);
+    policies.pop();
+    await upkeep.situation();
+    await upkeep.convert(1, () => false);
+    expect(pieces.has(blob, COPY)).toBe(true);
   });
 
   test("without a policy, a shard stays until all copies exist", async () => {

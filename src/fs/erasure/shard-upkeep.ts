@@ -70,6 +70,8 @@ export class ShardUpkeep {
   readonly #options: ShardUpkeepOptions;
   #policies: readonly BucketPolicy[] = [];
   #work: Work = noWork();
+  /** The policies that `#work` follows, as text. */
+  #plannedFor = "";
   /** The layouts at the last audit, and their nodes. Undefined: it had nothing to do with shards. */
   #audited: { readonly layouts: readonly ErasureLayout[]; readonly owners: string } | undefined;
 
@@ -113,12 +115,15 @@ export class ShardUpkeep {
     return this.#options.placement.eligible.map(({ id }) => id).join();
   }
 
+  get #policiesText(): string {
+    return this.#policies.map(({ bucket, layout }) => `${bucket}:${layoutText(layout)}`).join();
+  }
+
   /** Reads the policies. The result changes whenever an audit could find other work for this class. */
   async situation(): Promise<string> {
     this.#policies = await this.#options.policies();
     if (this.#policies.length === 0 && this.#audited === undefined) return "";
-    const layouts = this.#policies.map(({ bucket, layout }) => `${bucket}:${layoutText(layout)}`);
-    return ` ${this.#members} ${this.#options.fetchedCopies()} ${layouts.join()}`;
+    return ` ${this.#members} ${this.#options.fetchedCopies()} ${this.#policiesText}`;
   }
 
   /** Undefined: there are neither policies nor shards. Fails as database reads do. */
@@ -133,7 +138,7 @@ export class ShardUpkeep {
     const pace = pacer({ clock: ports.clock, signal });
     const stored = await storedLayouts(nodes, placement);
     const layouts = distinct([...stored, ...this.#policies.map(({ layout }) => layout)]);
-    const owners = this.#ownersOf(layouts);
+    const [owners, policies] = [this.#ownersOf(layouts), this.#policiesText];
     const plan = await this.#options.withBuckets((buckets) => this.#plan(buckets, stored, pace));
     const work = noWork();
     let hasMore = false;
@@ -164,6 +169,7 @@ export class ShardUpkeep {
         }
         if (lacking.length > 0) await review();
         this.#work = work;
+        this.#plannedFor = policies;
         this.#audited = { layouts, owners };
         return { hasMore };
       },
@@ -184,6 +190,7 @@ export class ShardUpkeep {
 
   /** Builds shards for at most `forMs`, and deletes what is no longer needed. Returns true if it ran out of time. */
   async convert(forMs: number, isOver: () => boolean): Promise<boolean> {
+    if (this.#plannedFor !== this.#policiesText) return false; // it would delete what the new policies need
     const { clock } = this.#options.ports;
     const { unbuilt, surplus } = this.#work;
     const untilMs = clock.monotonicMs() + forMs;
