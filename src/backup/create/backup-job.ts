@@ -265,15 +265,23 @@ class BackupRun {
     if (retainMs === undefined) return;
     let expired = this.#saved.get("expired") as readonly string[] | undefined;
     if (expired === undefined) {
-      // The schedule may have been corrected or deleted while this backup was running.
-      const current = (await this.#env.rows.schedules()).find(({ name }) => name === job.schedule);
-      if (current === undefined || current.retainMs > retainMs) return;
+      if (!(await this.#isRetentionCurrent(retainMs))) return;
       const own = (await collection.allManifests()).filter(({ schedule }) => schedule === job.schedule);
       expired = expiredBackups(own, { retainMs, nowMs: this.#env.time.earliestMs() });
       // A backup whose manifest is gone would not be found again.
       if (expired.length > 0) await job.checkpoint("expired", expired);
     }
-    for (const id of expired) await collection.remove(id);
+    let isCurrent = true;
+    for (const id of expired) {
+      isCurrent &&= await this.#isRetentionCurrent(retainMs);
+      await (isCurrent ? collection.remove(id) : collection.removeIncomplete(id)); // an earlier attempt may have begun
+    }
+  }
+
+  /** False if the schedule has been deleted or given a longer retention since this backup started. */
+  async #isRetentionCurrent(retainMs: number): Promise<boolean> {
+    const schedules = await this.#env.rows.schedules();
+    return schedules.some((one) => one.name === this.#job.schedule && one.retainMs <= retainMs);
   }
 }
 
