@@ -256,8 +256,8 @@ function lockOf(action: string, { lock, waitMs }: LockOptions): LockOptions {
 }
 
 /**
- * The rest of a range after `key`. A key of the maximum length is not a prefix of any other key. That maximum is not the
- * configured one, because keys may have been written under a higher limit.
+ * The rest of a range after `key`. A key of the maximum length is not a prefix of any other key. That maximum is not
+ * the configured one, because keys may have been written under a higher limit.
  */
 export function rangeAfter(key: Uint8Array, to: Uint8Array | undefined): KeyRange | undefined {
   if (key.length < defaultLimits.keyBytesMax) return { from: successor(key), to };

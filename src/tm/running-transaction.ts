@@ -72,7 +72,7 @@ export class RunningTransaction {
   #logged: readonly number[] | undefined;
   /** The number of ended branches in the last report of a failed commit that the log has accepted. */
   #reportedCount = 0;
-  /** Somebody else has ended the decision in the log, so failed commits are no longer retried. */
+  /** An operator or another manager has ended the decision in the log, so failed commits are no longer retried. */
   #isReleased = false;
   #lastError: unknown;
   #replyTimer: Timer | undefined;

@@ -3,8 +3,8 @@
  * mounts by prefix.
  *
  * http/request-limits. Request headers are limited to 16 KiB and 10 s. A whole request may take 60 s; uploads may take
- *     longer, as long as bytes arrive (`s3/http-body.ts`). An idle connection is closed after 75 s, and one whose client
- *     reads nothing of a complete response after 60 s.
+ *     longer, as long as bytes arrive (`s3/http-body.ts`). An idle connection is closed after 75 s, and one whose
+ *     client reads nothing of a complete response after 60 s.
  * http/one-at-a-time. A pipelined request starts when the responses before it have been sent. Otherwise one connection
  *     that reads nothing could fill the memory with responses. One with more than `PIPELINED_MAX` requests is closed.
  * http/same-origin. Cross-origin requests from web pages are rejected (`origin-guard.ts`), except that pages of the
