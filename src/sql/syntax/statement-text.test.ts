@@ -20,8 +20,17 @@ describe("redactedStatement() (statement-text/no-constants)", () => {
     ['set app.k to "a;S3cret"; select a', "set app.k to …; select a"],
     ['/**/set"app" . "k=;"=secret', 'set"app" . "k=;"= …'],
     ["set search_path to a; update t set a.b = c", "set search_path to a; update t set a.b = c"],
-    ["alter table s.t set (toast.a = b)", "alter table s.t set (toast.a = b)"],
+    ["alter role set set app.k to secret", "alter role set set app.k to …"],
+    ["alter function f set a from current set app.k = secret", "alter function f set a from current set app.k = …"],
+    [`set session U&"a" uescape '!'.k to secret`, 'set session U&"a" uescape $1.k to …'],
   ])("of %j", (text, expected) => expect(redactedStatement(text)).toBe(expected));
+
+  it.each([
+    "alter table s.t set (toast.a = b)",
+    "create table c (a int references p on delete set null, b s.ty, d interval day to second, e int)",
+    'create table c (a int references p on delete set null, "b" "s"."ty" default "x" = y, e int)',
+    "alter table t alter c set data type s.ty using a = b, add d int",
+  ])("keeps %j", (text) => expect(redactedStatement(text)).toBe(text));
 
   it("agrees with PostgreSQL's scanner on what is inside a string, wherever the text is truncated", () => {
     const pieces = ["'", "'", "e'", "\\", "$$", "$é$", "/*", "*/", "--", "\n", "\u2028", "\u00a0", " ", "||", '"'];

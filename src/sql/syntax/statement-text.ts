@@ -13,6 +13,7 @@ export interface TextToken {
 }
 
 const LETTER = String.raw`a-z_\u0080-\uffff`;
+const WORD = new RegExp(`^[${LETTER}]`);
 const LINE_COMMENT = String.raw`--[^\n\r]*`;
 /** Two strings with a line break between them are one constant, and the second has the escapes of the first. */
 const CONTINUED = String.raw`'[ \t\f]*(?:${LINE_COMMENT})?[\n\r](?:[ \t-\r]|${LINE_COMMENT}[\n\r])*'`;
@@ -74,6 +75,7 @@ export function normalizedTokens(text: string): readonly TextToken[] {
 function withoutCustomValues(tokens: readonly TextToken[]): string {
   let result = "";
   let command: string | undefined;
+  let previous = "";
   let state: "other" | "name" | "custom-name" | "value" = "other";
   for (const { type, text } of tokens) {
     if (text === ";") [command, state] = [undefined, "other"];
@@ -82,9 +84,13 @@ function withoutCustomValues(tokens: readonly TextToken[]): string {
     if (type !== "other" || text === ";") continue;
     const word = text.toLowerCase();
     command ??= word;
+    // Two adjacent words are not one name, as in SET DATA TYPE s.t.
+    const followsWord = WORD.test(previous) && !["set", "local", "session"].includes(previous);
+    if (followsWord && WORD.test(word) && word !== "to") state = "other";
+    previous = word;
     if (state === "custom-name" && (word === "=" || word === "to")) [state, result] = ["value", `${result} …`];
     else if (state === "name" && word.includes(".")) state = "custom-name";
-    else if (word === "(" || word === "=" || word === "to") state = "other";
+    else if (["(", ",", "=", "to"].includes(word)) state = "other";
     else if (state === "other" && word === "set" && ["set", "alter", "create"].includes(command)) state = "name";
   }
   return result;
