@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { defaultTimings } from "../../config/limits.ts";
+import { MemoryDisk } from "../../host/memory-disk.ts";
 import type { Watchdog } from "../../ports/watchdog.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 import { outcomeOf } from "../values/testing/test-environment.ts";
@@ -214,6 +215,32 @@ describe("sql-budget/memory-limit: memory", () => {
     await client.run(`CREATE TABLE t (g int); INSERT INTO t SELECT g FROM ${rows}`);
     expect((await server.measure(client, text)).state).toMatch(/^(53200|54000)$/);
     expect(client.session.environment.budget.createdBytes).toBeLessThan(80 * MB);
+  });
+
+  test.for(["generate_series(1, 1000) g", "shared"])(
+    "a subquery that runs once releases its CTE over %s",
+    async (from) => {
+      const client = await new MemoryServer().connect();
+      await client.run("SET work_mem = '400kB'");
+      const count = `(WITH c AS MATERIALIZED (SELECT g, repeat('x', 100) FROM ${from}) SELECT count(*) FROM c)`;
+      const text = `WITH shared AS MATERIALIZED (SELECT generate_series(1, 1000) g) SELECT ${count}, ${count}, ${count}`;
+      expect(await client.rows(text)).toEqual([["1000", "1000", "1000"]]);
+    },
+  );
+
+  test.for(["STABLE", "VOLATILE"])("results of a %s function in FROM do not add up across rescans", async (kind) => {
+    const pool = new MemoryPool({ bytesMax: 64 * MB, statementBytesMax: 6 * MB });
+    const client = await new MemoryServer([], {
+      pool,
+      ...(kind === "VOLATILE" && { disk: new MemoryDisk() }),
+    }).connect();
+    await client.run(`CREATE FUNCTION big(n int) RETURNS TABLE (g int, v text) ${kind} LANGUAGE plpgsql AS $$ BEGIN
+      RAISE NOTICE 'called'; RETURN QUERY SELECT i, repeat('x', 1000) FROM generate_series(1, n) i; END $$`);
+    const sums = Array.from({ length: 6 }, () => "(SELECT sum(g + length(v)) + x FROM big(1000))");
+    const found = await client.rows(`SELECT ${sums.join(", ")} FROM generate_series(1, 2) x`);
+    expect(found).toEqual(["1500501", "1500502"].map((sum) => sums.map(() => sum)));
+    if (kind === "VOLATILE") expect(client.received.notices).toHaveLength(sums.length);
+    expect(pool.heldBytes).toBe(0);
   });
 
   test("an INSERT whose defaults are large writes more than its memory limit", async () => {

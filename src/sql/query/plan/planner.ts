@@ -59,6 +59,8 @@ export class Planner implements Planning {
   readonly #scanned: Cte[] = [];
   /** The number of recursive terms around the node that is being planned. */
   #recursionDepth = 0;
+  /** The `#reopenTest` of each WITH clause that has been planned. */
+  readonly #reopenTests: (() => boolean)[] = [];
 
   constructor(context: PlanContext) {
     this.#context = context;
@@ -246,14 +248,20 @@ export class Planner implements Planning {
     return [planned, frame?.references === references && !readsVarying];
   }
 
+  /** Whether the node that is being planned may be opened more than once. The answer is known only after planning. */
+  #reopenTest(frame: Frame | undefined): () => boolean {
+    const [isInRecursion, varying] = [this.#recursionDepth > 0, [...this.#varying]];
+    if (isInRecursion || frame === undefined) return () => isInRecursion;
+    return () => !frame.isUncorrelated || varying.some((cte) => frame.shared.has(cte));
+  }
+
   #functionScan(
     node: QueryNode & { readonly type: "functions" },
     { needed, frame }: RequiredProperties,
     condition?: Expression,
   ): Planned {
     const layout = this.layoutOf({ variables: [] }, frame);
-    const isInRecursion = this.#recursionDepth > 0;
-    const mayReopen = (): boolean => isInRecursion || frame?.runsOnce === false; // known only after planning
+    const mayReopen = this.#reopenTest(frame);
     // As in PostgreSQL, a rescan repeats only the calls whose arguments depend on it, also within ROWS FROM.
     const sets = node.functions.map((set): CompiledSet => {
       const [args, isInvariant] = this.#withInvariance(frame, () => set.args.map((arg) => compileAsync(arg, layout)));
@@ -300,6 +308,8 @@ export class Planner implements Planning {
 
   #with(node: QueryNode & { readonly type: "with" }, required: RequiredProperties): Planned {
     const { frame } = required;
+    const testCount = this.#reopenTests.push(this.#reopenTest(frame));
+    const isKept = (): boolean => tests.some((mayReopen) => mayReopen());
     const queries = node.ctes.flatMap((cte) => {
       const { query, variables } = cte;
       if (query === undefined) return [];
@@ -308,10 +318,12 @@ export class Planner implements Planning {
         this.plan(query, { needed: idsOf(variables), frame, rowGoal }),
       );
       if (!isInvariant) this.#varying.add(cte); // a CTE reads only earlier ones
-      const isKept = isInvariant && (frame !== undefined || this.#recursionDepth > 0);
-      return [{ cte, operator: this.ordered(operator, variables), isKept }];
+      const mayKeep = isInvariant && (frame !== undefined || this.#recursionDepth > 0);
+      return [{ cte, operator: this.ordered(operator, variables), isKept: mayKeep ? isKept : undefined }];
     });
     const input = this.plan(node.input, required);
+    // With those of nested WITH clauses, whose kept CTEs may read these.
+    const tests = this.#reopenTests.slice(testCount - 1);
     for (const { cte } of queries) {
       frame?.removeShared(cte);
       this.#varying.delete(cte);

@@ -30,8 +30,8 @@ export class Frame {
   readonly shared: Set<Cte> = new Set();
   /** How many references to outer variables have been compiled. */
   references = 0;
-  /** Set after planning, for an uncorrelated subquery that runs at most once. */
-  runsOnce = false;
+  /** Set after planning, for a subquery that runs again only if one of `shared` is recomputed. */
+  isUncorrelated = false;
 
   constructor(outer: RowLayout) {
     this.outer = outer;

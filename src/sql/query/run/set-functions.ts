@@ -3,6 +3,7 @@ import type { FieldComparison } from "../../buckets/record-pump.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlRecord, SqlValue } from "../../values/sql-value.ts";
 import type { SetFunction, Variable } from "../bound/bound-tree.ts";
+import { isVolatile } from "../bound/expression.ts";
 import type { AsyncCompute, Compute } from "./compute.ts";
 import {
   type Batch,
@@ -13,6 +14,8 @@ import {
   type Operator,
   type OperatorInfo,
 } from "./operator.ts";
+import { rowFormat } from "./row-file.ts";
+import { RowStore } from "./row-store.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 
 export interface CompiledSet {
@@ -29,28 +32,53 @@ interface Call {
 }
 
 /** The rows of one call, each with one value for each of the set's variables. */
-async function start(compiled: CompiledSet, row: SqlRow, runtime: Runtime): Promise<Iterator<readonly SqlValue[]>> {
+function* rowsOf(set: SetFunction, { values, rows }: Call, runtime: Runtime): Generator<SqlRow, void> {
+  const isSpread = set.variables.length > 1;
+  for (const value of rows ?? set.call.rows(runtime.environment, ...values)) {
+    if (!isSpread) yield [value];
+    else yield value === null ? set.variables.map(() => null) : (value as SqlRecord).fields;
+  }
+}
+
+/** Keeps a result for rescans. If memory is short, a volatile call spills, and any other is repeated instead. */
+async function keep(set: SetFunction, call: Call, runtime: Runtime): Promise<Call | RowStore | undefined> {
+  const bytes = bytesOf(call.values) + bytesOf(call.rows ?? []);
+  if (!runtime.budget.hasCapacity(bytes)) {
+    if (set.call.volatility !== "volatile" && !set.args.some(isVolatile)) return undefined;
+    if (call.rows !== undefined && runtime.hasEnd && runtime.execution.temporaryFiles !== undefined) {
+      const store = runtime.register(new RowStore(runtime, () => rowFormat(set, runtime)));
+      for (const row of rowsOf(set, call, runtime)) {
+        await store.add([row]);
+        await runtime.spend(1);
+      }
+      return store;
+    }
+  }
+  runtime.retain(bytes);
+  return call;
+}
+
+async function start(compiled: CompiledSet, row: SqlRow, runtime: Runtime): Promise<Iterator<SqlRow>> {
   const { set, args, isKept } = compiled;
-  const saved = isKept?.() === true ? runtime.stateOf(compiled, (): { call?: Call } => ({})) : undefined;
-  let call = saved?.call;
+  const saved =
+    isKept?.() === true ? runtime.stateOf<{ result?: Call | RowStore | undefined }>(compiled, () => ({})) : undefined;
+  if (saved?.result instanceof RowStore) {
+    const rows: SqlRow[] = [];
+    for await (const batch of saved.result.batches()) {
+      rows.push(...batch);
+      await runtime.spend(batch.length);
+    }
+    return rows.values();
+  }
+  let call = saved?.result;
   if (call === undefined) {
     const given: SqlValue[] = [];
     for (const arg of args) given.push(await arg(row, runtime));
     const isEmpty = set.call.isStrict && given.includes(null);
     call = { values: given, rows: isEmpty ? [] : set.sessionRows && (await set.sessionRows(runtime.execution, given)) };
-    if (saved !== undefined) {
-      runtime.retain(bytesOf(given) + bytesOf(call.rows ?? []));
-      saved.call = call;
-    }
+    if (saved !== undefined) saved.result = await keep(set, call, runtime);
   }
-  const { values, rows } = call;
-  const isSpread = set.variables.length > 1;
-  return (function* () {
-    for (const value of rows ?? set.call.rows(runtime.environment, ...values)) {
-      if (!isSpread) yield [value];
-      else yield value === null ? set.variables.map(() => null) : (value as SqlRecord).fields;
-    }
-  })();
+  return rowsOf(set, call, runtime);
 }
 
 /** Advances all sets in lockstep. Exhausted sets yield nulls. Returns undefined when all are exhausted. */

@@ -65,7 +65,7 @@ export interface SharedQuery {
    * The rows are kept until the execution ends, because reopening the query cannot change them. They may be only partly
    * computed, so every CTE that the query reads must stay open as long as the query has readers.
    */
-  readonly isKept: boolean;
+  readonly isKept: (() => boolean) | undefined;
 }
 
 /** The owner of a runtime's kept rows. They are found by CTE, because a subquery may be planned several times. */
@@ -92,7 +92,8 @@ export function withShared(
   const begin = (runtime: Runtime): (() => Promise<void>) => {
     const shared: SharedRows[] = [];
     for (const { cte, operator, isKept } of queries) {
-      const kept = isKept && runtime.hasEnd ? runtime.stateOf(keptRows, () => new Map<Cte, SharedRows>()) : undefined;
+      const keeps = runtime.hasEnd && isKept?.() === true;
+      const kept = keeps ? runtime.stateOf(keptRows, () => new Map<Cte, SharedRows>()) : undefined;
       let rows = kept?.get(cte);
       if (rows === undefined) {
         runtime.invalidate(cte);

@@ -60,7 +60,7 @@ export function compileSubquery(e: Expression & SubqueryExpression, layout: RowL
   const owner = {};
 
   if (reads.length === 0) {
-    frame.runsOnce = frame.shared.size === 0;
+    frame.isUncorrelated = true;
     return (row, runtime) => {
       const known = runtime.stateOf<{ last?: Cached<MaybePromise<Result>> }>(owner, () => ({}));
       const epoch = frame.shared.size === 0 ? 0 : runtime.epochOf(frame.shared);
