@@ -1,6 +1,7 @@
 /** The file API over an object store in memory: what programs see, and which errors they get when they are wrong. */
 import { Blob } from "node:buffer";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { Deferred } from "../../base/deferred.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
@@ -184,6 +185,26 @@ describe("the signal of a file call", () => {
     const writing = files.write("notes/a", new ReadableStream<Uint8Array>(), { signal: stop.signal });
     stop.abort();
     await expect(writing).rejects.toMatchObject(aborted);
+  });
+
+  it("prevents the later requests of a call", async () => {
+    await files.write("notes/a", "x");
+    const stop = new AbortController();
+    const { signal } = stop;
+    const [asked, ended] = [new Deferred<undefined>(), new Deferred<undefined>()];
+    const emptySource = async function* (): AsyncGenerator<Uint8Array> {
+      asked.resolve(undefined);
+      await ended.promise;
+      yield* [];
+    };
+    const writing = files.write("notes/a", emptySource(), { signal });
+    await asked.promise;
+    const removing = files.remove("notes/", { recursive: true, signal });
+    stop.abort();
+    for (const call of [writing, removing]) await expect(call).rejects.toMatchObject(aborted);
+    ended.resolve(undefined);
+    for (let i = 0; i < 20; i++) await files.write("notes/b", "y"); // more round trips than those calls need
+    expect(await files.text("notes/a")).toBe("x");
   });
 
   it("ends a stream that has begun", async () => {

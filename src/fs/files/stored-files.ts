@@ -100,7 +100,10 @@ export class StoredFiles implements FileService {
     request: FileCalls[Name]["request"],
     options: FileCallOptions = {},
   ): Promise<FileCalls[Name]["response"]> {
-    return this.#handlers[name](request, options);
+    const { signal } = options;
+    if (signal?.aborted !== true) return this.#handlers[name](request, options);
+    const message = `Cannot call the file operation ${name}: its signal was aborted; nothing was changed`;
+    return Promise.reject(new AlthingError("ABORTED", message, { cause: signal.reason }));
   }
 
   /** For writers in this process. The digest is not verified, because the bytes cannot have changed in transit. */
@@ -171,6 +174,7 @@ export class StoredFiles implements FileService {
         await writer.write(chunk);
       }
       await check?.();
+      if (signal?.aborted === true) throw aborted(target.path, signal);
       return { content: await writer.finish(), encryption };
     } catch (error) {
       writer.abandon();

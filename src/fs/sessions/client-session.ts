@@ -168,6 +168,8 @@ export class ClientSession {
           await this.#service.call("cancel", earlier, options); // client-session/no-late-change
           this.#inDoubt.delete(earlier);
         }
+        if (options.signal?.aborted === true)
+          throw new AlthingError("ABORTED", "Cannot change the file: the signal was aborted; nothing was changed");
         const slot = this.#freeSlots.pop();
         assert(slot !== undefined, "client-session/one-request-per-slot: the semaphore counts the free slots");
         const sequenced = { bucket: this.#bucket, session: this.id, slot, sequence: ++this.#sequence };
