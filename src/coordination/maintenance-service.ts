@@ -170,7 +170,10 @@ export class MaintenanceService {
     }, options);
   }
 
-  /** Yields this node's state as the chunks of a file (`snapshot-file.ts`). Stops when `signal` aborts. */
+  /**
+   * Yields this node's state as the chunks of a file (`snapshot-file.ts`). Stops when `signal` aborts. `timeoutMs`
+   * limits only the wait for the first chunk.
+   */
   snapshot(options?: CallOptions): AsyncGenerator<SnapshotResponse, void, undefined> {
     return this.#snapshot(() => this.#store.handle.exportSnapshot(), options);
   }
