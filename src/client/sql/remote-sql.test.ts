@@ -1,9 +1,11 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
-import { describe, expect, onTestFinished, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Sql } from "../../database/sql-api.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
+import { POOLED_PARAMETER } from "../../protocols/pg/startup.ts";
+import { CANCEL_MS } from "./pg-session.ts";
 import { remoteSqlSessions } from "./remote-sql.ts";
 import { openSql } from "./sql.ts";
 
@@ -115,4 +117,23 @@ describe.each<[string, (sql: Sql) => Promise<unknown>]>([
     expect(await nodeOf(sql)).toBe("A");
     expect(a.sockets).toHaveLength(1);
   });
+});
+
+test.each(["ROLLBACK", "DISCARD ALL"])("a connection is closed if the pool's %s gets no response", async (reset) => {
+  const a = await fakeNode("A");
+  const sessions = remoteSqlSessions([a.url]);
+  const session = await sessions.open();
+  const [socket] = a.sockets as [Socket];
+  const state = reset === "ROLLBACK" ? [message("Z", "T")] : [message("S", `${POOLED_PARAMETER}\0on\0`), READY];
+  a.onSuspendedInput = () => socket.write(Buffer.concat(state));
+  await sessions.run({ session, text: "select", parameters: undefined });
+  a.onSuspendedInput = () => undefined;
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const released = sessions.close(session);
+  expect(String(await once(socket, "data"))).toContain(reset);
+  expect(vi.getTimerCount()).toBe(1);
+  const closed = new Promise((resolve) => socket.on("close", resolve));
+  await vi.advanceTimersByTimeAsync(2 * CANCEL_MS);
+  await Promise.all([released, closed]);
 });

@@ -57,7 +57,7 @@ export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {},
     } finally {
       signal?.removeEventListener("abort", suspect);
     }
-  });
+  }, CANCEL_MS);
 }
 
 /**

@@ -54,6 +54,7 @@ type Waiter = (connection: SqlConnection | Promise<SqlConnection>) => void;
 
 export class SqlSessions implements SqlService {
   readonly #connect: (signal?: AbortSignal) => Promise<SqlConnection>;
+  readonly #resetMs: number | undefined;
   readonly #idle: SqlConnection[] = [];
   readonly #waiting: Waiter[] = [];
   readonly #urgent: Waiter[] = [];
@@ -63,9 +64,13 @@ export class SqlSessions implements SqlService {
   #lastId = 0;
   #isClosed = false;
 
-  /** The signal of `connect` is aborted if the caller stops waiting. The connection then joins the pool. */
-  constructor(connect: (signal?: AbortSignal) => Promise<SqlConnection>) {
+  /**
+   * The signal of `connect` is aborted if the caller stops waiting. The connection then joins the pool.
+   * `resetMs`: the pool's own ROLLBACK or DISCARD ALL is cancelled after this time, because no caller can cancel it.
+   */
+  constructor(connect: (signal?: AbortSignal) => Promise<SqlConnection>, resetMs?: number) {
     this.#connect = connect;
+    this.#resetMs = resetMs;
   }
 
   async open({ signal, isUrgent = false, enclosing = [] }: OpenOptions = {}): Promise<number> {
@@ -154,10 +159,8 @@ export class SqlSessions implements SqlService {
 
   /** Never fails: a connection that cannot be reset is closed, which rolls back too. */
   async #release(connection: SqlConnection): Promise<void> {
-    if (connection.inTransaction && !connection.isBroken)
-      await connection.run({ text: "ROLLBACK", parameters: undefined }).catch(() => undefined);
-    if (connection.hasState && !connection.isBroken)
-      await connection.run({ text: "DISCARD ALL", parameters: undefined }).catch(() => undefined);
+    if (connection.inTransaction && !connection.isBroken) await this.#reset(connection, "ROLLBACK");
+    if (connection.hasState && !connection.isBroken) await this.#reset(connection, "DISCARD ALL");
     const isClean = !connection.inTransaction && !connection.hasState; // sql-pool/no-shared-state
     if (!isClean || connection.isBroken || this.#isClosed || this.#count > this.#connectionsMax) {
       this.#discard(connection);
@@ -166,6 +169,12 @@ export class SqlSessions implements SqlService {
     const next = this.#urgent.shift() ?? this.#waiting.shift();
     if (next === undefined) this.#idle.push(connection);
     else next(connection);
+  }
+
+  #reset(connection: SqlConnection, text: string): Promise<void> {
+    const timer = this.#resetMs === undefined ? undefined : setTimeout(() => connection.cancel(), this.#resetMs);
+    const stop = (): void => clearTimeout(timer);
+    return connection.run({ text, parameters: undefined }).then(stop, stop);
   }
 
   /** Lets the next caller replace a connection that is gone. */
