@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { hasCode, messageOf } from "../../base/errors.ts";
-import { PgSession } from "../../client/sql/pg-session.ts";
+import { CANCEL_MS, PgSession } from "../../client/sql/pg-session.ts";
 import type { SqlResponse } from "../../client/sql/sql-service.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -36,7 +36,7 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
   const { output, signal } = context;
   const client = await connectTo(context, options);
   const shell = new SqlShell(client, context, options.csv === true);
-  const onAbort = (): void => client.cancel();
+  const onAbort = (): void => shell.cancel();
   signal.addEventListener("abort", onAbort);
   try {
     const given = [...(options.command ?? [])];
@@ -46,6 +46,10 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
     if (scripts.length === 0) await runInteractive(shell, client, context);
     for (const text of scripts) await (isCommand(text) ? runCommand(shell, text.trim(), output) : shell.runAll(text));
     if (client.transaction === "open") output.note("The open transaction is rolled back, because it has no COMMIT");
+  } catch (error) {
+    // An interrupted command prints no error.
+    if (signal.aborted && shell.isDisconnected) output.failure(unansweredCancel());
+    throw error;
   } finally {
     signal.removeEventListener("abort", onAbort);
     await client.close();
@@ -77,6 +81,7 @@ async function connectTo(context: CommandContext, options: SqlOptions): Promise<
       database: options.database,
       applicationName: "althing sql",
       connectTimeoutMs: options.timeout ?? CONNECT_MS,
+      signal: context.signal,
       password: () => passwordFor(user, credentials.password),
       onNotice: (severity, notice) => output.note(noticeText(severity, notice)),
     });
@@ -113,11 +118,22 @@ function failureOf({ code, message, hint, fields }: SqlError): CliFailure {
   return new CliFailure(exit, `${message} (${code})${detail}`, { next });
 }
 
+function unansweredCancel(): CliFailure {
+  const cause = `the node did not respond within ${CANCEL_MS / 1_000} s, so the connection was closed`;
+  return new CliFailure("unreachable", `Cannot cancel the statement: ${cause}, and the outcome is unknown`, {
+    next: "check whether the statement has taken effect before you run it again",
+  });
+}
+
 class SqlShell {
   readonly #client: PgSession;
   readonly #output: Output;
   readonly #signal: AbortSignal;
   readonly #isCsv: boolean;
+  #isRunning = false;
+  #cancelTimer: NodeJS.Timeout | undefined;
+  /** The shell has closed its connection, because the node did not respond to a cancel request. */
+  isDisconnected = false;
   isTimed = false;
   /** Prints each value on its own line, without truncation. */
   isExpanded = false;
@@ -129,6 +145,15 @@ class SqlShell {
     this.#isCsv = isCsv;
   }
 
+  cancel(): void {
+    if (!this.#isRunning) return;
+    this.#client.cancel();
+    this.#cancelTimer ??= setTimeout(() => {
+      this.isDisconnected = true;
+      void this.#client.close();
+    }, CANCEL_MS);
+  }
+
   /** Stops at the first error. */
   async runAll(text: string): Promise<void> {
     const { statements, rest } = splitStatements(text);
@@ -138,10 +163,16 @@ class SqlShell {
   async run(statement: string): Promise<void> {
     this.#signal.throwIfAborted(); // a cancel request between two statements has no effect
     const from = performance.now();
+    this.#isRunning = true;
     try {
       for (const result of await this.#client.query(statement)) this.#show(result);
     } catch (error) {
+      if (this.isDisconnected) throw unansweredCancel();
       throw error instanceof SqlError ? failureOf(error) : error;
+    } finally {
+      this.#isRunning = false;
+      clearTimeout(this.#cancelTimer);
+      this.#cancelTimer = undefined;
     }
     if (this.isTimed) this.#output.note(`Time: ${(performance.now() - from).toFixed(1)} ms`);
   }
@@ -213,7 +244,7 @@ const HELP = `Statements end with a semicolon.
   \\i FILE    run a file      \\q         quit (also Ctrl-D)`;
 
 async function runInteractive(shell: SqlShell, client: PgSession, { output, signal }: CommandContext): Promise<void> {
-  const lines = await LineReader.open(join(homedir(), ".althing_sql_history"), () => client.cancel(), signal);
+  const lines = await LineReader.open(join(homedir(), ".althing_sql_history"), () => shell.cancel(), signal);
   output.note("\\? for help, \\q to quit");
   /** The incomplete statement, and all input since the last complete one. */
   let [pending, entry] = ["", ""];
@@ -240,7 +271,7 @@ async function runInteractive(shell: SqlShell, client: PgSession, { output, sign
         if (command !== undefined) await runCommand(shell, command, output);
         for (const statement of statements) await shell.run(statement);
       } catch (error) {
-        if (!(error instanceof CliFailure)) throw error;
+        if (!(error instanceof CliFailure) || shell.isDisconnected) throw error;
         output.note(`ERROR:  ${error.message}${error.next === undefined ? "" : `\nHINT:  ${error.next}`}`);
       }
     }

@@ -25,6 +25,8 @@ export interface PgSessionOptions {
   readonly credentials?: Credentials | undefined;
   /** The timeout for each node, including the login. */
   readonly connectTimeoutMs: number;
+  /** Ends the attempts to connect. `open` then fails with its reason. */
+  readonly signal?: AbortSignal;
   /** The node reports `hasState`, and keeps `currval` only until the end of a transaction. */
   readonly isPooled?: boolean;
   readonly onNotice?: (severity: string, notice: SqlError) => void;
@@ -77,6 +79,7 @@ export class PgSession {
     const { default: pg } = await import("pg");
     let failure: unknown;
     for (const url of urls) {
+      options.signal?.throwIfAborted();
       const { hostname, port, protocol } = new URL(url);
       let passwordError: unknown;
       const host = hostname.replace(/^\[|\]$/g, "");
@@ -105,16 +108,21 @@ export class PgSession {
       if (options.isPooled === true) addStartupParameter(client as Driver, POOLED_PARAMETER, "on");
       client.on("notice", (notice) => options.onNotice?.(notice.severity ?? "NOTICE", sqlErrorOf(notice)));
       const session = new PgSession(url, client as Driver);
+      const onAbort = (): void => void client.connection.stream.destroy();
+      options.signal?.addEventListener("abort", onAbort);
       try {
         await client.connect();
         session.#client.unref(); // see `query`
         return session;
       } catch (error) {
         client.connection.stream.destroy();
+        options.signal?.throwIfAborted();
         if (error === passwordError) throw error;
         failure = error instanceof pg.DatabaseError ? sqlErrorOf(error) : error;
         // Another node would reject the login too, unless this one is stopping, partitioned or out of connections.
         if (failure instanceof SqlError && !/^(?:57P0|53300)/.test(failure.code)) throw failure;
+      } finally {
+        options.signal?.removeEventListener("abort", onAbort);
       }
     }
     if (failure instanceof SqlError) throw failure;
