@@ -28,6 +28,8 @@ export interface S3Call {
   /** Returns the error for a response that is not retried. `reason` has the server's status, code and message. */
   readonly rejected: (status: number, reason: string) => AlthingError;
   readonly signal?: AbortSignal | undefined;
+  /** For calls without `signal`: the deadline of each request, including its retries and the body of its response. */
+  readonly timeoutMs?: number;
 }
 
 export interface S3Request extends S3Call {
@@ -74,7 +76,8 @@ export class S3Client {
 
   /** `read` is part of each attempt, so a body that breaks off while it reads is requested again. */
   async #request<T>(request: S3Request, read: (response: HttpResponse) => T | Promise<T>): Promise<T> {
-    const { action, bucket, method = "GET", target, headers = {}, body, signal } = request;
+    const { action, bucket, method = "GET", target, headers = {}, body, timeoutMs } = request;
+    const signal = request.signal ?? (timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs));
     const { sessionToken } = this.#access;
     const { url, front } = addressOf(this.#access, bucket);
     const all = sessionToken === undefined ? headers : { ...headers, "x-amz-security-token": sessionToken };

@@ -24,6 +24,9 @@ export const SUCCESS = "_SUCCESS";
 /** S3 allows 10,000 parts of at least 5 MiB. */
 const PART_BYTES = 8 * 1024 * 1024;
 const CONCURRENT_FILES = 4;
+/** Longer than all attempts of a request to a silent server, so it only ends a response that trickles. */
+const REQUEST_MS = 180_000;
+const GRACE_MS = 60_000;
 /** The names that `mapreduce/master/stage-run.ts` gives to files. Other clients may have stored objects meanwhile. */
 const OUTPUT_FILE = /^(?:_bad\/[^/]+|(?:[^/]+\/)?part-\d{5}[^/]*)$/;
 
@@ -56,66 +59,91 @@ export class S3Sink implements OutputSink {
   }
 
   async check(): Promise<undefined> {
-    for await (const { key } of this.#client.list(this.#call, this.#prefix, 2)) {
+    await this.#bounded((call) => this.#checkEmpty(call));
+  }
+
+  async deliver(job: string, { storage, folder }: StagedOutput, signal: AbortSignal | undefined): Promise<void> {
+    const call = { ...this.#call, signal };
+    if ((await this.#read(call, SUCCESS)) === job) return await this.#delete(call, STARTED);
+    await this.#claim(call, job);
+    await this.#abortUploads(call); // those of earlier attempts
+    const files = [...(await storage.list(folder)), ...(await storage.list(`${folder}/_bad`))];
+    if (files.length === 0) throw new AlthingError("JOB_FAILED", `Cannot write ${this.#path}: ${folder} was removed`);
+    const id = Buffer.from(job);
+    const success = await this.#upload(call, SUCCESS, id.length, [id]);
+    const uploads: Upload[] = [];
+    await inGroups(files, async (file) => {
+      uploads.push(await this.#upload(call, file.path.slice(folder.length + 1), file.size, storage.read(file, 0)));
+    });
+    await inGroups(uploads, (upload) => withGrace(call, (late) => this.#complete(late, upload)));
+    await withGrace(call, async (late) => {
+      await this.#complete(late, success); // s3-output/success-last
+      await this.#delete(late, STARTED);
+    });
+  }
+
+  withdraw(job: string): Promise<"delivered" | "withdrawn"> {
+    return this.#bounded((call) => this.#withdraw(call, job));
+  }
+
+  async #withdraw(call: S3Call, job: string): Promise<"delivered" | "withdrawn"> {
+    // First, because it is deleted after `_SUCCESS` is written.
+    const isClaimed = (await this.#read(call, STARTED)) === job;
+    if ((await this.#read(call, SUCCESS)) === job) return "delivered";
+    if (!isClaimed) return "withdrawn"; // s3-output/claimed
+    await this.#abortUploads(call);
+    if ((await this.#read(call, SUCCESS)) === job) return "delivered"; // its upload was completed before the abort
+    for await (const { key } of this.#client.list(call, this.#prefix)) {
+      const name = key.slice(this.#prefix.length);
+      if (OUTPUT_FILE.test(name)) await this.#delete(call, name);
+    }
+    await this.#delete(call, STARTED);
+    return "withdrawn";
+  }
+
+  /** For work that nobody can cancel. The deadline applies to each request, so a large folder may take longer. */
+  async #bounded<T>(work: (call: S3Call) => Promise<T>): Promise<T> {
+    try {
+      return await work({ ...this.#call, timeoutMs: REQUEST_MS });
+    } catch (cause) {
+      if (!hasCode(cause, "ABORTED")) throw cause;
+      const reason = `the server did not complete a response within ${REQUEST_MS / 1_000} s`;
+      throw new AlthingError("TIMEOUT", `Cannot write ${this.#path}: ${reason}`, { cause });
+    }
+  }
+
+  async #checkEmpty(call: S3Call): Promise<void> {
+    for await (const { key } of this.#client.list(call, this.#prefix, 2)) {
       if (key !== this.#prefix) throw this.#exists(); // consoles create an object for an empty folder
     }
   }
 
-  async deliver(job: string, { storage, folder }: StagedOutput, signal: AbortSignal | undefined): Promise<void> {
-    if ((await this.#read(SUCCESS)) === job) return await this.#delete(STARTED);
-    await this.#claim(job);
-    await this.#abortUploads(); // those of earlier attempts
-    const files = [...(await storage.list(folder)), ...(await storage.list(`${folder}/_bad`))];
-    if (files.length === 0) throw new AlthingError("JOB_FAILED", `Cannot write ${this.#path}: ${folder} was removed`);
-    const id = Buffer.from(job);
-    const success = await this.#upload(SUCCESS, id.length, [id], signal);
-    const uploads: Upload[] = [];
-    await inGroups(files, async (file) => {
-      uploads.push(await this.#upload(file.path.slice(folder.length + 1), file.size, storage.read(file, 0), signal));
-    });
-    signal?.throwIfAborted();
-    await inGroups(uploads, (upload) => this.#complete(upload));
-    await this.#complete(success); // s3-output/success-last
-    await this.#delete(STARTED);
-  }
-
-  async withdraw(job: string): Promise<"delivered" | "withdrawn"> {
-    const isClaimed = (await this.#read(STARTED)) === job; // first, because it is deleted after `_SUCCESS` is written
-    if ((await this.#read(SUCCESS)) === job) return "delivered";
-    if (!isClaimed) return "withdrawn"; // s3-output/claimed
-    await this.#abortUploads();
-    if ((await this.#read(SUCCESS)) === job) return "delivered"; // its upload was completed before the abort
-    for await (const { key } of this.#client.list(this.#call, this.#prefix)) {
-      const name = key.slice(this.#prefix.length);
-      if (OUTPUT_FILE.test(name)) await this.#delete(name);
-    }
-    await this.#delete(STARTED);
-    return "withdrawn";
-  }
-
   /** s3-output/claimed */
-  async #claim(job: string): Promise<void> {
-    if ((await this.#read(STARTED)) === job) return;
-    await this.check();
-    const request = { method: "PUT", target: this.#targetOf(STARTED), body: Buffer.from(job) };
-    await this.#send({ ...request, headers: { "if-none-match": "*" } }).catch((error: unknown) => {
-      if (!hasCode(error, "ALREADY_EXISTS")) throw error; // it may be ours, after a lost response
+  async #claim(call: S3Call, job: string): Promise<void> {
+    if ((await this.#read(call, STARTED)) === job) return;
+    await this.#checkEmpty(call);
+    // The grace covers the checks too: a withdrawal trusts `_STARTED`, and would delete the files of the other job.
+    await withGrace(call, async (late) => {
+      const request = { method: "PUT", target: this.#targetOf(STARTED), body: Buffer.from(job) };
+      await this.#send(late, { ...request, headers: { "if-none-match": "*" } }).catch((error: unknown) => {
+        if (!hasCode(error, "ALREADY_EXISTS")) throw error; // it may be ours, after a lost response
+      });
+      if ((await this.#read(late, STARTED)) !== job) throw this.#exists();
+      // Another job may have begun and finished since the check.
+      if ((await this.#read(late, SUCCESS)) === undefined) return;
+      await this.#delete(late, STARTED);
+      throw this.#exists();
     });
-    if ((await this.#read(STARTED)) !== job) throw this.#exists();
-    // Another job may have begun and finished since the check.
-    if ((await this.#read(SUCCESS)) === undefined) return;
-    await this.#delete(STARTED);
-    throw this.#exists();
   }
 
   async #upload(
+    call: S3Call,
     name: string,
     size: number,
     chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-    signal: AbortSignal | undefined,
   ): Promise<Upload> {
     const object = this.#targetOf(name);
-    const started = await this.#send({ method: "POST", target: `${object}?uploads=`, signal });
+    const started = await this.#send(call, { method: "POST", target: `${object}?uploads=` });
     const id = textOf(await readXml(started.text, "InitiateMultipartUploadResult"), "UploadId") ?? "";
     const target = `${object}?uploadId=${encode(id)}`;
     const etags: string[] = [];
@@ -124,8 +152,8 @@ export class S3Sink implements OutputSink {
     const flush = async (): Promise<void> => {
       const body = part.subarray(0, length);
       const headers = { "content-md5": createHash("md5").update(body).digest("base64") };
-      const request = { method: "PUT", target: `${target}&partNumber=${etags.length + 1}`, headers, body, signal };
-      etags.push((await this.#send(request)).etag);
+      const request = { method: "PUT", target: `${target}&partNumber=${etags.length + 1}`, headers, body };
+      etags.push((await this.#send(call, request)).etag);
       length = 0;
     };
     for await (const chunk of chunks) {
@@ -141,10 +169,10 @@ export class S3Sink implements OutputSink {
     return { target, etags };
   }
 
-  async #complete({ target, etags }: Upload): Promise<void> {
+  async #complete(call: S3Call, { target, etags }: Upload): Promise<void> {
     const parts = etags.map((etag, i) => `<Part><PartNumber>${i + 1}</PartNumber><ETag>${etag}</ETag></Part>`);
     const body = Buffer.from(`<CompleteMultipartUpload>${parts.join("")}</CompleteMultipartUpload>`);
-    const { text } = await this.#send({ method: "POST", target, body });
+    const { text } = await this.#send(call, { method: "POST", target, body });
     // S3 sends the status 200 before it knows the outcome.
     if (!text.includes("<CompleteMultipartUploadResult"))
       throw new AlthingError(
@@ -153,14 +181,14 @@ export class S3Sink implements OutputSink {
       );
   }
 
-  async #abortUploads(): Promise<void> {
+  async #abortUploads(call: S3Call): Promise<void> {
     for (let isTruncated = true; isTruncated; ) {
-      const { text } = await this.#send({ target: `/?uploads=&prefix=${encode(this.#prefix)}` });
+      const { text } = await this.#send(call, { target: `/?uploads=&prefix=${encode(this.#prefix)}` });
       const page = await readXml(text, "ListMultipartUploadsResult");
       const uploads = childrenOf(page, "Upload");
       for (const upload of uploads) {
         const id = encode(textOf(upload, "UploadId") ?? "");
-        await this.#sendIfExists({
+        await this.#sendIfExists(call, {
           method: "DELETE",
           target: `${objectTarget(childOf(upload, "Key")?.text ?? "")}?uploadId=${id}`,
         });
@@ -169,23 +197,23 @@ export class S3Sink implements OutputSink {
     }
   }
 
-  async #read(name: string): Promise<string | undefined> {
-    return (await this.#sendIfExists({ target: this.#targetOf(name) }))?.text;
+  async #read(call: S3Call, name: string): Promise<string | undefined> {
+    return (await this.#sendIfExists(call, { target: this.#targetOf(name) }))?.text;
   }
 
-  async #delete(name: string): Promise<void> {
-    await this.#sendIfExists({ method: "DELETE", target: this.#targetOf(name) });
+  async #delete(call: S3Call, name: string): Promise<void> {
+    await this.#sendIfExists(call, { method: "DELETE", target: this.#targetOf(name) });
   }
 
-  #sendIfExists(request: Request): Promise<Reply | undefined> {
-    return this.#send(request).catch((error: unknown) => {
+  #sendIfExists(call: S3Call, request: Request): Promise<Reply | undefined> {
+    return this.#send(call, request).catch((error: unknown) => {
       if (error instanceof AlthingError && error.details["status"] === 404) return undefined;
       throw error;
     });
   }
 
-  async #send(request: Request): Promise<Reply> {
-    const response = await this.#client.send({ ...this.#call, ...request });
+  async #send(call: S3Call, request: Request): Promise<Reply> {
+    const response = await this.#client.send({ ...call, ...request });
     return { etag: response.headers.etag ?? "", text: await textIn(response) };
   }
 
@@ -202,11 +230,30 @@ export class S3Sink implements OutputSink {
   }
 }
 
-type Request = Omit<S3Request, "action" | "bucket" | "rejected">;
+type Request = Omit<S3Request, keyof S3Call>;
 
 interface Reply {
   readonly etag: string;
   readonly text: string;
+}
+
+/**
+ * For requests that create an object. A cancellation prevents `work`, but interrupts it only after `GRACE_MS`: the
+ * server would still process the request, and the object could appear after the withdrawal has listed the folder.
+ */
+async function withGrace(call: S3Call, work: (late: S3Call) => Promise<void>): Promise<void> {
+  const { signal } = call;
+  signal?.throwIfAborted();
+  const late = new AbortController();
+  let timer: NodeJS.Timeout | undefined;
+  const onAbort = (): void => void (timer = setTimeout(() => late.abort(signal?.reason), GRACE_MS));
+  signal?.addEventListener("abort", onAbort);
+  try {
+    await work({ ...call, signal: late.signal });
+  } finally {
+    signal?.removeEventListener("abort", onAbort);
+    clearTimeout(timer);
+  }
 }
 
 /** Fails only when no call is running, so that a withdrawal finds all that they have written. */
