@@ -16,7 +16,7 @@ import {
   settingsOf,
 } from "./dialect.ts";
 import { PostgresDialect } from "./postgres-dialect.ts";
-import { SqlResource } from "./sql-resource.ts";
+import { abortable, SqlResource } from "./sql-resource.ts";
 
 /** The part of `pg.Pool` that the resource uses. The second signature lets TypeScript infer `Client` from `pg`'s. */
 export interface PostgresPool<Client> {
@@ -43,6 +43,9 @@ interface PgClient {
   off(event: "error", listener: (error: Error) => void): unknown;
 }
 
+/** For a pool without `connectionTimeoutMillis`. */
+const SPARE_CONNECT_MS = 30_000;
+
 const ignore = (): undefined => undefined;
 const guardedPools = new WeakSet<object>();
 
@@ -57,23 +60,17 @@ export function postgresResource<Client>(pool: PostgresPool<Client>, options?: S
   // Scans leave an idle client in the pool. Without a listener, a restart of the server would end the process.
   if (!guardedPools.has(pool)) pool.on("error", ignore);
   guardedPools.add(pool);
-  let spare: PgPool | undefined;
-  const connectSpare = async (full: PgPool): Promise<unknown> => {
-    spare ??= sparePoolOf(full);
-    return await spare.connect();
-  };
-  const connect = async (isUrgent: boolean): Promise<Connection<Client>> => {
+  const connectUrgently = urgentConnector(pool);
+  const connect = async (isUrgent: boolean, signal: AbortSignal): Promise<Connection<Client>> => {
     if (pool.ending === true) throw closedPool();
-    const full = isUrgent ? asFull(pool) : undefined;
-    const client = full && (await connectSpare(full).catch(ignore)); // the server may have none left
-    return new PgConnection((client ?? (await pool.connect())) as PgClient);
+    return new PgConnection((await (isUrgent ? connectUrgently(signal) : pool.connect())) as PgClient);
   };
   return new SqlResource("postgres", connect, new PostgresDialect(settings), settings);
 }
 
 /** The part of `pg.Pool` that spare connections need. A wrapper of a pool may lack it, and then has none. */
 interface PgPool {
-  readonly options: { readonly max: number; readonly password?: unknown };
+  readonly options: { readonly max: number; readonly password?: unknown; readonly connectionTimeoutMillis?: number };
   readonly totalCount: number;
   readonly idleCount: number;
   readonly waitingCount: number;
@@ -82,18 +79,48 @@ interface PgPool {
   emit(event: "connect", client: unknown): unknown;
 }
 
-/** Returns the pool if the next caller would have to wait for another one's connection. */
-function asFull(pool: object): PgPool | undefined {
-  const { options, totalCount = 0, idleCount = 0, waitingCount = 0 } = pool as Partial<PgPool>;
-  return options !== undefined && totalCount - idleCount + waitingCount >= options.max ? (pool as PgPool) : undefined;
+/**
+ * resource/spare-connection. `pg` cannot cancel `connect`, and by default waits forever for a login. Recovery therefore
+ * has at most one such call pending in the application's pool. Otherwise its retries would take every slot.
+ */
+function urgentConnector(given: PostgresPool<unknown>): (signal: AbortSignal) => Promise<unknown> {
+  if ((given as Partial<PgPool>).options === undefined) return () => given.connect();
+  const pool = given as unknown as PgPool;
+  let spare: PgPool | undefined;
+  let isPending = false;
+  const waiters = new Set<() => void>();
+  const connectSpare = async (): Promise<unknown> => await (spare ??= sparePoolOf(pool)).connect();
+  return async (signal) => {
+    for (;;) {
+      const { options, totalCount, idleCount, waitingCount } = pool;
+      if (idleCount > waitingCount) return await pool.connect();
+      const isFull = totalCount - idleCount + waitingCount >= options.max;
+      const client = isFull || isPending ? await connectSpare().catch(ignore) : undefined;
+      if (client !== undefined) return client; // the server may have none left
+      signal.throwIfAborted();
+      if (!isPending) break;
+      const { promise, resolve } = Promise.withResolvers<void>();
+      waiters.add(resolve);
+      await abortable(promise, signal).finally(() => waiters.delete(resolve));
+    }
+    isPending = true;
+    try {
+      return await pool.connect();
+    } finally {
+      isPending = false;
+      for (const wake of waiters) wake();
+    }
+  };
 }
 
 /** resource/spare-connection. It keeps no idle client, so the application need not end it. */
 function sparePoolOf(pool: PgPool): PgPool {
   const { options } = pool;
   const { password } = options; // not enumerable
+  const { connectionTimeoutMillis: timeoutMs = 0 } = options;
+  const connectionTimeoutMillis = timeoutMs > 0 ? timeoutMs : SPARE_CONNECT_MS;
   const spare = Reflect.construct(pool.constructor, [
-    { ...options, password, max: SPARE_CONNECTIONS, maxUses: 1 },
+    { ...options, password, connectionTimeoutMillis, max: SPARE_CONNECTIONS, maxUses: 1 },
   ]) as PgPool;
   spare.on("connect", (client) => pool.emit("connect", client));
   spare.on("error", ignore);

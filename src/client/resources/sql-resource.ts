@@ -40,7 +40,7 @@ const states: Readonly<Record<string, BranchState>> = {
 } satisfies Record<Witness, BranchState>;
 
 /** `isUrgent`: resource/spare-connection. */
-type Connect<Client> = (isUrgent: boolean) => Promise<Connection<Client>>;
+type Connect<Client> = (isUrgent: boolean, signal: AbortSignal) => Promise<Connection<Client>>;
 
 /** A branch whose connection this process holds. */
 interface Branch<Client> {
@@ -251,7 +251,7 @@ export class SqlResource<Client> implements Resource<Client> {
 
   async #acquire(signal: AbortSignal, isUrgent: boolean): Promise<Connection<Client>> {
     signal.throwIfAborted();
-    const connecting = this.#connect(isUrgent);
+    const connecting = this.#connect(isUrgent, signal);
     try {
       return await abortable(connecting, signal);
     } catch (error) {
@@ -274,7 +274,7 @@ function release(connection: Connection): void {
   }
 }
 
-function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+export function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => reject(signal.reason as unknown);
     if (signal.aborted) onAbort();
