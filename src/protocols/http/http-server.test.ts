@@ -61,3 +61,11 @@ test("http/request-limits: the timeout of a response that was read does not appl
   await vi.waitUntil(() => started[1], { interval: 1, timeout: 30_000 });
   expect(socket.timeout).toBe(0);
 });
+
+test("http/request-limits: over TLS, the timeout of a response allows for its size", async () => {
+  const { started } = await pipeline(1);
+  const response = await vi.waitUntil(() => started[0], { interval: 1, timeout: 30_000 });
+  const socket = Object.assign(response.req.socket, { encrypted: true });
+  response.end(new Uint8Array(30_000_000));
+  expect(socket.timeout).toBeGreaterThan(3_000_000);
+});

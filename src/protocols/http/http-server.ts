@@ -4,7 +4,7 @@
  *
  * http/request-limits. Request headers are limited to 16 KiB and 10 s. A whole request may take 60 s; uploads may take
  *     longer, as long as bytes arrive (`s3/http-body.ts`). An idle connection is closed after 75 s, and one whose
- *     client reads nothing of a complete response after 60 s.
+ *     client reads nothing of a complete response after 60 s. Over TLS, that time grows with the response's size.
  * http/one-at-a-time. A pipelined request starts when the responses before it have been sent. Otherwise one connection
  *     that reads nothing could fill the memory with responses. One with more than `PIPELINED_MAX` requests is closed.
  * http/same-origin. Cross-origin requests from web pages are rejected (`origin-guard.ts`), except that pages of the
@@ -63,6 +63,8 @@ export interface HttpServerOptions {
 }
 
 const REQUEST_MS = 60_000;
+/** The slowest reader of a response over TLS that is never disconnected: 10 kB per second. */
+const TLS_BYTES_PER_MS_MIN = 10;
 export const PIPELINED_MAX = 32;
 /** A page sends its token in a header, which causes a CORS preflight request. */
 const PREFLIGHT_HEADERS = { "access-control-allow-headers": "authorization", "access-control-max-age": "600" };
@@ -176,7 +178,9 @@ export class HttpServer {
   /** http/request-limits: until a response is sent, its connection is not idle and has no timeout of node:http. */
   #limitSending(response: ServerResponse, socket: Socket): void {
     if (socket.writableLength === 0 || (socket.timeout ?? 0) > 0) return;
-    socket.setTimeout(this.#options.stalledMs ?? REQUEST_MS); // node:http then destroys it; progress restarts the timer
+    // Progress restarts the timer, but a TLS socket reports none within one write.
+    const sendingMs = "encrypted" in socket ? socket.writableLength / TLS_BYTES_PER_MS_MIN : 0;
+    socket.setTimeout((this.#options.stalledMs ?? REQUEST_MS) + sendingMs); // node:http then destroys the socket
     response.prependOnceListener("finish", () => socket.setTimeout(0)); // before node:http sets the keep-alive timeout
   }
 
