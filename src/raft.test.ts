@@ -91,6 +91,22 @@ test("rejects arguments of the wrong type, and changes nothing", async () => {
   expect(group.members).toHaveLength(1);
 });
 
+test("does not execute a call whose signal is already aborted", async () => {
+  await using node = await open();
+  const { group } = node;
+  await group.propose(utf8("a"));
+  group.onCall((request) => Promise.resolve(request));
+  const options = { signal: AbortSignal.abort() };
+  const [outcome, error] = [{ type: "unknown", reason: "aborted" }, { code: "ABORTED" }];
+  expect(await group.propose(utf8("b"), options)).toEqual(outcome);
+  expect(await new Promise((done) => group.submit(utf8("c"), done, options))).toEqual(outcome);
+  expect(await new Promise((ready) => group.whenReadable("linearizable", ready, options))).toMatchObject(error);
+  await expect(group.read(undefined, { ...linearizable, ...options })).rejects.toMatchObject(error);
+  await expect(group.callLeader(utf8("d"), options)).rejects.toMatchObject(error);
+  await expect(group.call(nodeId(1), utf8("e"), options)).rejects.toMatchObject(error);
+  expect(await group.read(undefined, linearizable)).toEqual(["a"]);
+});
+
 test("rejects the id of a node that is not a member", async () => {
   await using node = await open();
   await expect(node.removeMember(2)).rejects.toThrow("Cannot remove a member: there is no member 2");

@@ -13,6 +13,7 @@ import { checkKnownOptions, withKnownOptions } from "../base/known-options.ts";
 import { notify } from "../base/notify.ts";
 import type { FieldInfo, Message } from "../base/protobuf.ts";
 import { NESTING_MAX } from "../base/protobuf-wire.ts";
+import { EtcdError } from "../coordination/etcd-error.ts";
 import * as m from "../coordination/messages.ts";
 import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
 import { type CallOptions, callOptionNames } from "../group/handle.ts";
@@ -99,7 +100,12 @@ function withRequests<T extends object>(service: T, schemas: { readonly [Name in
             const open = prepare(request, options);
             return endedByReturn((returned) => copiesOf(open, options, returned));
           }
-        : async (request: unknown, options: unknown) => copyOf(await prepare(request, options)(options));
+        : async (request: unknown, options?: CallOptions) => {
+            const call = prepare(request, options);
+            // The services notice only an abort during a call.
+            if (options?.signal?.aborted === true) throw new EtcdError("ABORTED");
+            return copyOf(await call(options));
+          };
   }
   const others = withKnownOptions(service, {}); // binds the methods
   return new Proxy(others, {

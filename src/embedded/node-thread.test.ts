@@ -56,6 +56,16 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
   });
   afterAll(() => node?.close());
 
+  test("does not execute a coordination call whose signal is already aborted", async () => {
+    const { kv, leases } = node.coordination;
+    const options = { signal: AbortSignal.abort() };
+    const { id } = await leases.grant({ id: 0n, ttl: 600 });
+    await expect(kv.put(put("aborted", "a"), options)).rejects.toMatchObject({ code: "ABORTED" });
+    await expect(leases.revoke({ id }, options)).rejects.toMatchObject({ code: "ABORTED" });
+    await leases.revoke({ id }); // it still exists
+    expect((await kv.range(m.RangeRequest.make({ key: utf8("aborted") }))).kvs).toEqual([]);
+  });
+
   test("has file handles, whose errors keep their errno", async () => {
     await node.files.createBucket("handles");
     await using file = await node.files.open("handles/a/b", "w+");

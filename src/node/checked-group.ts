@@ -15,6 +15,10 @@ import { copyOfBytes, copyOfMessage, originalChunks } from "./checked-machine.ts
 
 const isLevel = isOneOf(["linearizable", "lease", "session", "stale"] satisfies ReadLevel[]);
 const isId = isIntegerFrom(1);
+/** The group notices only an abort during a call, and would execute a call whose signal was aborted before. */
+const isAborted = (options: CallOptions | undefined): boolean => options?.signal?.aborted === true;
+const aborted = (action: string): AlthingError =>
+  new AlthingError("ABORTED", `Cannot ${action}: the operation was aborted`);
 
 /** `failure` returns the cause once the node has failed. From then on, the state may be incomplete, so calls fail. */
 export function checkedGroup<Result, Query, QueryResult>(
@@ -31,19 +35,23 @@ export function checkedGroup<Result, Query, QueryResult>(
   return {
     async propose(command, options) {
       check("propose", options);
-      return await group.propose(copyOfBytes("propose", "the command", command), options);
+      const copy = copyOfBytes("propose", "the command", command);
+      return isAborted(options) ? { type: "unknown", reason: "aborted" } : await group.propose(copy, options);
     },
     submit(command, done, options) {
       check("propose", options);
       checkCallback("propose", "done", done);
       // The group reports outcomes between the commands of an entry, where a checkpoint would lose the later ones.
       const report: typeof done = (outcome) => queueMicrotask(() => done(outcome));
-      group.submit(copyOfBytes("propose", "the command", command), report, options);
+      const copy = copyOfBytes("propose", "the command", command);
+      if (isAborted(options)) report({ type: "unknown", reason: "aborted" });
+      else group.submit(copy, report, options);
     },
     read: (query, options) =>
       new Promise((resolve, reject) => {
         check("read", options, ["level"]);
         checkArgument("read", "level", options?.level, isLevel);
+        if (isAborted(options)) throw aborted("read");
         // The query runs inside the callback, while the level holds. Its exception becomes a rejection.
         const run = async (): Promise<QueryResult> => group.query(query);
         group.whenReadable(options.level, (error) => (error === undefined ? resolve(run()) : reject(error)), options);
@@ -52,7 +60,8 @@ export function checkedGroup<Result, Query, QueryResult>(
       check("read", options);
       checkArgument("read", "level", level, isLevel);
       checkCallback("read", "ready", ready);
-      group.whenReadable(level, (error) => notify(() => ready(error)), options);
+      if (isAborted(options)) queueMicrotask(() => notify(() => ready(aborted("read"))));
+      else group.whenReadable(level, (error) => notify(() => ready(error)), options);
     },
     query(query) {
       check("read");
@@ -93,11 +102,13 @@ export function checkedGroup<Result, Query, QueryResult>(
     },
     async callLeader(request, options) {
       check("call the leader", options);
+      if (isAborted(options)) throw aborted("call the leader");
       return await group.callLeader(copyOfMessage("call the leader", "the request", request), options);
     },
     async call(node, request, options) {
       check("call a node", options);
       checkArgument("call a node", "the node id", node, isId);
+      if (isAborted(options)) throw aborted("call a node");
       return await group.call(node, copyOfMessage("call a node", "the request", request), options);
     },
     onCall(handler) {
