@@ -46,6 +46,17 @@ test("an embedded node keeps decisions and keys across a restart", async () => {
   expect(await second.outcome(txId)).toBe("committed");
 }, 120_000);
 
+test("settle() leaves the key unused if it is aborted before its commit", async () => {
+  await using node = await start({ memory: true, listen: false });
+  await using tm = await openTransactionManager({ log: node, resources: { ledger: ledger().resource } });
+  const stop = new AbortController();
+  const settling = tm.settle("k", { signal: stop.signal });
+  stop.abort();
+  await expect(settling).rejects.toMatchObject({ code: "ABORTED" });
+  await tm.settle("other"); // by its end, the first call would have committed
+  expect(await tm.run((tx) => tx.use("ledger"), { key: "k" })).toMatchObject({ replayed: false });
+});
+
 test("resource/awaited-work: an unawaited statement of Kysely fails the transaction", async () => {
   await using node = await start({ memory: true, listen: false });
   await node.sql`create table ids (id int)`;

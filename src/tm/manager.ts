@@ -187,10 +187,13 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
     const { signal, timeoutMs = TIMEOUT_MS } = options;
     const deadline = new Deadline(clock, "settle the key", { signal, timeoutMs });
     const settle = (): Promise<KeyRecord | undefined> =>
-      rows.db.transaction(async (tx) => {
-        await claimKeys(this.#context, tx, [{ key, record: {} }]);
-        return await readKey(rows, tx, key);
-      });
+      rows.db.transaction(
+        async (tx) => {
+          await claimKeys(this.#context, tx, [{ key, record: {} }]);
+          return await readKey(rows, tx, key);
+        },
+        { signal: deadline.signal },
+      );
     try {
       const record = await deadline.race(retryIdempotent(settle));
       return record?.txId === undefined ? undefined : await this.#replay(record, "applied", deadline);
