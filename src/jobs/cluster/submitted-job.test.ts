@@ -83,15 +83,28 @@ test.each(["UNREACHABLE", "UNAUTHENTICATED"] as const)(
   },
 );
 
+const stage = {
+  ...{ name: "a", inputs: [{ paths: [], canSplit: true }], hasReduce: false, isSorted: false, suffix: "" },
+  ...{ partitions: undefined, output: undefined, outputs: {}, badRecordsMax: 0, sideFiles: {} },
+};
+const [input, output] = [{ type: "cluster", path: "b/in" } as const, { type: "cluster", path: "b/out" } as const];
+const job = { stages: [stage], inputs: [[[input]]], output, program: "", s3: undefined };
+
 test("the outcome is unknown if the submission times out", async () => {
   const submit = (): Promise<never> => Promise.reject(new AlthingError("TIMEOUT", "Cannot complete the request"));
   const jobs = { beginUpload: () => Promise.resolve(), submit } as unknown as JobClient;
   const storage = { put: () => Promise.resolve() } as unknown as JobStorage;
-  const stage = {
-    ...{ name: "a", inputs: [{ paths: [], canSplit: true }], hasReduce: false, isSorted: false, suffix: "" },
-    ...{ partitions: undefined, output: undefined, outputs: {}, badRecordsMax: 0, sideFiles: {} },
-  };
-  const [input, output] = [{ type: "cluster", path: "b/in" } as const, { type: "cluster", path: "b/out" } as const];
-  const job = { stages: [stage], inputs: [[[input]]], output, program: "", s3: undefined };
   await expect(submitJob(jobs, storage, job, {})).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+});
+
+test("a job that is cancelled during its upload is not submitted, and the upload is removed", async () => {
+  const stop = new AbortController();
+  const resolving = () => vi.fn(() => Promise.resolve());
+  const [submit, deleteUpload, removeFolder] = [resolving(), resolving(), resolving()];
+  const jobs = { beginUpload: resolving(), submit, deleteUpload } as unknown as JobClient;
+  const storage = { put: () => Promise.resolve(stop.abort()), removeFolder } as unknown as JobStorage;
+  await expect(submitJob(jobs, storage, job, { signal: stop.signal })).rejects.toMatchObject({ code: "ABORTED" });
+  expect(submit).not.toHaveBeenCalled();
+  expect(removeFolder).toHaveBeenCalledOnce();
+  expect(deleteUpload).toHaveBeenCalledOnce();
 });

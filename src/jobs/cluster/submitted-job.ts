@@ -100,6 +100,8 @@ export async function submitJob(
     await options.confirm?.();
     const own = { ...header, stages: await uploadSideFiles(storage, header) };
     await storage.put(file, programPath(staging));
+    if (options.signal?.aborted === true)
+      throw new AlthingError("ABORTED", `Cannot submit ${header.name}: it was cancelled; there is no output`);
     await jobs.submit(own, s3).catch((error: unknown) => {
       throw error instanceof AlthingError && error.retry === "unsafe" ? lostJob(id, error) : error;
     });
