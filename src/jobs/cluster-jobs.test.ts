@@ -7,6 +7,7 @@ import { expect, test, vi } from "vitest";
 import { start } from "../althing.ts";
 import { fromUtf8 } from "../base/bytes.ts";
 import type { StoredFile } from "../mapreduce/job-storage.ts";
+import type { JobRunEvent } from "./job-options.ts";
 import { KeyspaceStorage } from "./keyspace-storage.ts";
 import { runJobFile } from "./run-job.ts";
 
@@ -57,6 +58,29 @@ test("job-storage/atomic-publish a job reads files and rows of a cluster, and wr
     await rm(folder, { recursive: true, force: true });
   }
 }, 180_000); // three jobs, each with processes of its own
+
+test("a local job that is cancelled after its last stage writes no rows", async () => {
+  await using node = await start({ memory: true });
+  await node.files.createBucket("books");
+  await node.files.write("books/in", "a b a\n");
+  const stop = new AbortController();
+  let isLastStage = false;
+  const onEvent = (event: JobRunEvent): void => {
+    isLastStage ||= event.type === "stage" && event.stage === event.stages - 1;
+  };
+  // The job checks the prefix before its first stage, and again before it writes the rows.
+  using _ = vi.spyOn(KeyspaceStorage.prototype, "exists").mockImplementation(() => {
+    if (isLastStage) stop.abort();
+    return Promise.resolve(false);
+  });
+  const chain = fileURLToPath(new URL("./testing/chain-job.ts", import.meta.url));
+  const options = { input: "books/in", output: 'keyspace:["count"]', endpoints: [node.address], executors: 1 };
+  await expect(runJobFile(chain, { ...options, where: "here", signal: stop.signal, onEvent })).rejects.toMatchObject({
+    code: "ABORTED",
+    message: 'Cannot write keyspace:["count"]: the job was cancelled. None of its rows is there',
+  });
+  expect(await Array.fromAsync(node.db.scan({ prefix: ["count"] }))).toEqual([]);
+}, 180_000);
 
 test("a job does not start where its folder could not be renamed", async () => {
   await using node = await start({ memory: true });

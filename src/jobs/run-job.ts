@@ -460,11 +460,19 @@ class JobRun {
     const target = { job, prefix, pointer: this.#options.pointer, isLocal: true };
     const forget = (): Promise<void> => transact((tx) => Promise.resolve(tx.delete(receiptOf(target))));
     if (!(await keyspace.exists(prefix))) await forget(); // a user may have removed the rows of a killed run
+    // Only for the writes: the rows of a cancelled job must still be withdrawn.
+    const unlessCancelled: typeof transact = async (work) => {
+      if (this.#options.signal?.aborted === true)
+        throw new AlthingError("ABORTED", `Cannot write ${KEYSPACE}${prefix}: the job was cancelled`);
+      return await transact(work);
+    };
     try {
-      await storeRows(await this.#storages.at(from.type), from.path, target, transact);
+      await storeRows(await this.#storages.at(from.type), from.path, target, unlessCancelled);
     } catch (cause) {
       const reason = await withdrawRows(cause, target, transact);
-      if (reason !== undefined) throw new AlthingError(failureCodeOf(reason), reason, { cause });
+      if (reason === undefined) return;
+      const code = failureCodeOf(reason);
+      throw new AlthingError(code === "JOB_FAILED" && hasCode(cause, "ABORTED") ? "ABORTED" : code, reason, { cause });
     } finally {
       journal.end();
       await forget().catch(() => undefined); // a leftover receipt is harmless
