@@ -90,6 +90,10 @@ export class LockQueue {
    * Enters the queue and runs `use`, in which `becomeHolder` resolves when no earlier key is left. If `use` fails or
    * the caller aborts, the key is deleted again, unless another call may hold the lock with it. Fails with `expired`
    * if the caller's lease ends meanwhile.
+   *
+   * The creation of the key ignores `signal`. If its outcome is unknown (no quorum), the call can fail up to about 5 s
+   * after the abort, and the key may appear later and hold the lock until its lease ends, as with etcd's own client.
+   * The caller should then repeat the call with the same lease, which shares the key, or revoke the lease.
    */
   async enter<T>(
     request: LockQueueRequest,
