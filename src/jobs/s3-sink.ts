@@ -101,7 +101,7 @@ export class S3Sink implements OutputSink {
     return "withdrawn";
   }
 
-  /** For work that nobody can cancel. The deadline applies to each request, so a large folder may take longer. */
+  /** For work that has no signal. The deadline applies to each request, so a large folder may take longer. */
   async #bounded<T>(work: (call: S3Call) => Promise<T>): Promise<T> {
     try {
       return await work({ ...this.#call, timeoutMs: REQUEST_MS });

@@ -113,7 +113,7 @@ function urgentConnector(given: PostgresPool<unknown>): (signal: AbortSignal) =>
   };
 }
 
-/** resource/spare-connection. It keeps no idle client, so the application need not end it. */
+/** resource/spare-connection: it keeps no idle client, so the application need not end it. */
 function sparePoolOf(pool: PgPool): PgPool {
   const { options } = pool;
   const { password } = options; // not enumerable
