@@ -79,7 +79,9 @@ test("a local job that is cancelled after its last stage writes no rows", async 
     code: "ABORTED",
     message: 'Cannot write keyspace:["count"]: the job was cancelled. None of its rows is there',
   });
-  expect(await Array.fromAsync(node.db.scan({ prefix: ["count"] }))).toEqual([]);
+  const rows: unknown[] = [];
+  for await (const row of node.db.scan({ prefix: ["count"] })) rows.push(row);
+  expect(rows).toEqual([]);
 }, 180_000);
 
 test("a job does not start where its folder could not be renamed", async () => {

@@ -80,8 +80,9 @@ interface PgPool {
 }
 
 /**
- * resource/spare-connection. `pg` cannot cancel `connect`, and by default waits forever for a login. Recovery therefore
- * has at most one such call pending in the application's pool. Otherwise its retries would take every slot.
+ * `pg` cannot cancel `connect`, and by default waits forever for a login. Recovery therefore
+ * has at most one such call pending in the application's pool. Otherwise its retries would take every slot
+ * (resource/spare-connection).
  */
 function urgentConnector(given: PostgresPool<unknown>): (signal: AbortSignal) => Promise<unknown> {
   if ((given as Partial<PgPool>).options === undefined) return () => given.connect();
