@@ -8,6 +8,7 @@
 import { type Duplex, duplexPair } from "node:stream";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import { TIMER_MS_MAX } from "../base/timer-limit.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { Observer } from "../ports/observer.ts";
@@ -16,7 +17,7 @@ import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { PgTransport } from "./pg-socket.ts";
 
 /** A blocked application cannot be told apart from a slow one, so the startup message has no deadline in practice. */
-const STARTUP_MS = 2 ** 31 - 1;
+const STARTUP_MS = TIMER_MS_MAX;
 
 class Pipe {
   readonly serverEnd: Duplex;

@@ -5,6 +5,7 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../base/assert.ts";
 import { EMPTY_BYTES } from "../base/bytes.ts";
+import { TIMER_MS_MAX } from "../base/timer-limit.ts";
 import { decodeCall, encodeCallResponse } from "../database/remote/call-wire.ts";
 import { OpenTransactions } from "../database/remote/open-transactions.ts";
 import { TransactionSessions } from "../database/remote/transaction-sessions.ts";
@@ -46,7 +47,7 @@ export interface OpenedNode {
  * Clients in other processes may vanish, so their idle transactions time out. The application in this process cannot,
  * so a transaction waits for it even if it blocks its event loop for a long time.
  */
-const IDLE_MS = 2 ** 31 - 1;
+const IDLE_MS = TIMER_MS_MAX;
 
 export function serveNode(): void {
   const port = parentPort;

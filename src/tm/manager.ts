@@ -5,6 +5,7 @@
  */
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
+import { TIMER_MS_MAX } from "../base/timer-limit.ts";
 import type { Database } from "../database/database.ts";
 import { retryIdempotent } from "../database/retry-idempotent.ts";
 import type { RunPorts } from "../database/transaction-runner.ts";
@@ -41,8 +42,6 @@ export interface ManagerPorts extends RunPorts {
 }
 
 const TIMEOUT_MS = 30_000;
-/** The longest delay of a timer. */
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 /** Transactions whose end is not recorded yet. Only a second phase that keeps failing accumulates them. */
 export const RUNNING_MAX = 10_000;
 /** `open` waits this long for resources, and `close` for the log. */
@@ -237,7 +236,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
   async #close(): Promise<void> {
     const { lifetime } = this.#context;
     const wait = (timeoutMs: number, work: () => Promise<unknown>): Promise<unknown> =>
-      lifetime.call("close", Math.min(timeoutMs, TIMEOUT_MS_MAX), work).catch(() => undefined);
+      lifetime.call("close", Math.min(timeoutMs, TIMER_MS_MAX), work).catch(() => undefined);
     const allEnded = (): Promise<unknown> => Promise.all([...this.#running.values()].map(({ ended }) => ended));
     for (const { epoch } of this.#running.values()) epoch.writer.hurry();
     await wait(this.#shutdownTimeoutMs, allEnded);
@@ -354,6 +353,6 @@ function checkRun(work: unknown, options: RunOptions): void {
   checkWaitOptions(action, options);
   const { ack = "applied", timeoutMs = 0, key } = options;
   if (ack !== "applied" && ack !== "decided") throw invalid('ack must be "applied" or "decided"');
-  if (timeoutMs > TIMEOUT_MS_MAX) throw invalid(`timeoutMs must be at most ${TIMEOUT_MS_MAX}`);
+  if (timeoutMs > TIMER_MS_MAX) throw invalid(`timeoutMs must be at most ${TIMER_MS_MAX}`);
   if (key !== undefined) checkKey(key);
 }

@@ -12,6 +12,7 @@ import { constantDelay } from "../../base/backoff.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, hasCode, messageOf } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { TIMER_MS_MAX } from "../../base/timer-limit.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
@@ -207,7 +208,7 @@ export class ParticipantClient implements HttpResource {
         if (branch.count === CALLS_MAX) throw invalid(`a branch has at most ${CALLS_MAX} calls`);
         const number = ++branch.count;
         const timeoutMs = Math.max(1, Math.ceil(branch.deadlineMs - this.#ports.clock.monotonicMs()));
-        const body = { operation, input: copy as JsonCompatible, timeoutMs: Math.min(timeoutMs, 2 ** 31 - 1) };
+        const body = { operation, input: copy as JsonCompatible, timeoutMs: Math.min(timeoutMs, TIMER_MS_MAX) };
         const fields = await this.#request(action, `/branches/${xid}/calls/${number}`, body, branch.stop.signal, true);
         if (!("result" in fields)) throw this.#malformed(action, "result");
         branch.done.push(number);
