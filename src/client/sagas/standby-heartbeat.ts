@@ -26,25 +26,43 @@ export interface HeartbeatState {
 /** A monotonic clock that has the same value in all threads of the process. */
 export const sharedClockMs = (): number => Number(process.hrtime.bigint() / 1_000_000n);
 
-export function standbyHeartbeat(address: JournalAddress, report: (event: SagaEvent) => void): StandbyHeartbeat {
-  const failed = (error: unknown): void => report({ type: "heartbeat-thread-failed", error });
+/** Starts the thread. Each failure is reported, and the first heartbeat after `restartMs` starts another thread. */
+export function standbyHeartbeat(
+  address: JournalAddress,
+  report: (event: SagaEvent) => void,
+  restartMs = 60_000,
+): StandbyHeartbeat {
   let thread: Worker | undefined;
-  try {
-    // `execArgv`: flags of the application, such as `--input-type`, could keep the thread from starting.
-    thread = new Worker(siblingModule(import.meta.url, "heartbeat-thread"), {
-      workerData: address,
-      execArgv: [],
-      name: "althing saga heartbeat",
-      resourceLimits: { maxYoungGenerationSizeMb: 3 },
-    });
-    thread.on("error", failed).unref();
-  } catch (error) {
-    failed(error);
-  }
+  let failedAtMs = 0;
+  let isClosed = false;
+  const failed = (error: unknown): void => {
+    thread = undefined;
+    failedAtMs = sharedClockMs();
+    report({ type: "heartbeat-thread-failed", error });
+  };
+  const start = (): void => {
+    try {
+      // `execArgv`: flags of the application, such as `--input-type`, could keep the thread from starting.
+      thread = new Worker(siblingModule(import.meta.url, "heartbeat-thread"), {
+        workerData: address,
+        execArgv: [],
+        name: "althing saga heartbeat",
+        resourceLimits: { maxYoungGenerationSizeMb: 3 },
+      });
+      thread.on("error", failed).unref();
+    } catch (error) {
+      failed(error);
+    }
+  };
+  start();
   return {
-    cover: (worker, blockMsMax) =>
-      thread?.postMessage({ worker, atMs: sharedClockMs(), blockMsMax } satisfies HeartbeatState),
+    cover: (worker, blockMsMax) => {
+      const atMs = sharedClockMs();
+      if (thread === undefined && !isClosed && worker !== undefined && atMs >= failedAtMs + restartMs) start();
+      thread?.postMessage({ worker, atMs, blockMsMax } satisfies HeartbeatState);
+    },
     close: async () => {
+      isClosed = true;
       await thread?.terminate();
     },
   };

@@ -45,7 +45,10 @@ export type SagaEvent =
   | { readonly type: "worker-full"; readonly runs: number }
   /** Another worker missed its heartbeats, and its runs are being taken over. */
   | { readonly type: "worker-lost"; readonly worker: string }
-  /** The heartbeat thread has failed. A step that blocks the event loop now loses its run after three seconds. */
+  /**
+   * The heartbeat thread has failed, and is restarted after a minute. Until then, a step that blocks the event loop
+   * loses its run after three seconds.
+   */
   | { readonly type: "heartbeat-thread-failed"; readonly error: unknown }
   /** The backlog of the saga's subscription was discarded, so no event starts it any more. */
   | { readonly type: "subscription-overflowed"; readonly saga: string; readonly reason: string }
