@@ -12,7 +12,10 @@ export interface EmbeddedServer {
 export async function openEmbeddedServer(given: ServerOptions): Promise<EmbeddedServer> {
   const options = (given.jobSlots ?? 0) === 0 ? given : { ...given, jobConfinement: confinementProbe() };
   const server = await openServer(options);
-  const jobs = await openJobHost(server, options);
+  const jobs = await openJobHost(server, options).catch(async (error: unknown) => {
+    await server.close();
+    throw error;
+  });
   const close = async (): Promise<void> => {
     await jobs?.close();
     await server.close();

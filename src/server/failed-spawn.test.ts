@@ -54,6 +54,36 @@ test("the job host reports a worker that gets no descriptors", () => {
   expect(output).toContain("too many open files");
 });
 
+test("closing the job host kills a worker that is suspended", () => {
+  const output = run(`
+    import children from "node:child_process";
+    import { syncBuiltinESMExports } from "node:module";
+    import { JobHost } from ${urlOf("jobs/cluster/job-host.ts")};
+    import { OpenJobs } from ${urlOf("mapreduce/cluster/open-jobs.ts")};
+    const { fork } = children;
+    const forked = Promise.withResolvers();
+    children.fork = (...args) => {
+      const worker = fork(...args);
+      worker.kill("SIGSTOP");
+      forked.resolve(worker);
+      return worker;
+    };
+    syncBuiltinESMExports();
+    OpenJobs.prototype.exist = async () => true;
+    const host = new JobHost({
+      directory: directory + "/work", access: { issueToken: () => "" },
+      keyspace: { descriptors: [{}], database: { withValues: () => ({ watch: () => ({ close() {} }) }) } },
+      confinement: async () => ({ type: "none" }), observer: { observe() {} },
+    });
+    const worker = await forked.promise;
+    const later = setTimeout;
+    later(() => worker.kill("SIGCONT"), 20_000).unref(); // without the kill, it would outlive the test
+    globalThis.setTimeout = (callback, ms) => later(callback, ms / 100);
+    await host.close();
+    print(worker.signalCode);`);
+  expect(output).toBe("SIGKILL");
+});
+
 test.each(["undefined", '{ command: ["sh"], runsDirectory: directory }'])(
   "an executor that gets no descriptors reports its exit (sandbox: %s)",
   (sandbox) => {

@@ -81,6 +81,8 @@ const WORKER_TOKEN_MS = 10 * 365 * 86_400_000;
 const TASK_TOKEN_MS = 10 * 60_000;
 const POLL_MS = 1_000;
 const RESTART_MS = 5_000;
+/** A responsive worker exits within three seconds of its disconnection. */
+const EXIT_MS = 5_000;
 
 export class JobHost {
   readonly #options: JobHostOptions;
@@ -100,12 +102,14 @@ export class JobHost {
     void this.#watch();
   }
 
-  /** The worker hands over its jobs and exits. */
+  /** The worker hands over its jobs and exits. An unresponsive one is killed, and its jobs move when its lease ends. */
   async close(): Promise<void> {
     this.#stop.abort();
     this.#jobs.close();
     if (this.#worker?.connected === true) this.#worker.disconnect();
+    const timer = setTimeout(() => this.#worker?.kill("SIGKILL"), EXIT_MS);
     await this.#ended;
+    clearTimeout(timer);
   }
 
   async #watch(): Promise<void> {

@@ -39,6 +39,7 @@ async function work(start: WorkerStart): Promise<void> {
   const clock = new NodeClock({ keepsAlive: true });
   const random = new NodeRandom();
   const db = openDatabase(await openRemoteTransactions(access.urls, access.credentials), { clock, random });
+  if (!process.connected) process.exit(); // the node is closing, and `disconnect` was emitted without a listener
   const storages = new Storages(access);
   const ask = hostRequests();
   const grants = new JobGrants(`unix:${workerSocket}`, async (header) => (await ask({ type: "grant", header })).grant);
