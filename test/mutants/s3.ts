@@ -1,8 +1,6 @@
 /** Bugs of the S3 protocol: signatures that cover too little, missing permissions, and the ends of pages. */
 import type { Mutant } from "./mutant.ts";
 
-const enforcement = "src/protocols/s3/enforcement.test.ts";
-
 export const s3Mutants: readonly Mutant[] = [
   {
     name: "older-locked-version-removed",
@@ -62,7 +60,7 @@ export const s3Mutants: readonly Mutant[] = [
     name: "version-not-signed-in-old-urls",
     engine: "unit",
     invariant: "sigv2/signed-parts",
-    test: enforcement,
+    test: "src/protocols/s3/signatures.test.ts",
     edits: [{ file: "src/protocols/s3/signature-v2.ts", find: '  "versionId",\n', replace: "" }],
     why: "a presigned URL of signature version 2 reads or deletes any version of its object",
   },
@@ -84,7 +82,7 @@ export const s3Mutants: readonly Mutant[] = [
     name: "next-marker-in-utf16-order",
     engine: "unit",
     invariant: "s3-list/each-entry-once",
-    test: enforcement,
+    test: "src/protocols/s3/documents.test.ts",
     edits: [
       { file: "src/protocols/s3/list-operations.ts", find: ".sort(compareUtf8).at(-1)", replace: ".sort().at(-1)" },
     ],
@@ -94,7 +92,7 @@ export const s3Mutants: readonly Mutant[] = [
     name: "object-size-from-first-page-of-parts",
     engine: "unit",
     invariant: "s3-multipart/parts-match",
-    test: enforcement,
+    test: "src/protocols/s3/checksums-and-conditions.test.ts",
     edits: [
       {
         file: "src/protocols/s3/multipart-operations.ts",
