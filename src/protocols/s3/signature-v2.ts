@@ -7,12 +7,14 @@
  * sigv2/signed-parts. The signature covers the method, the path, `x-amz-` headers and the query parameters that select
  *     an operation or a version. It does not cover the body or the host, so prefer version 4 wherever there is a
  *     choice.
- * sigv2/unambiguous. The signed text has no escapes. So a parameter or header that contains the next one is rejected:
- *     `response-expires=0%26versionId%3D7` has the text of two parameters, but would read the newest version.
+ * sigv2/unambiguous. The signed text has no escapes. So a request is rejected if one of its parts contains the
+ *     separator before another: `response-expires=0%26versionId%3D7` has the text of two parameters, but would read the
+ *     newest version, and a content type with line breaks could supply the lines of the expiry and the path.
  */
 import { createHmac } from "node:crypto";
 import { S3Error } from "../aws/s3-error.ts";
 import { type SignedRequest, timingSafeEqualStrings } from "../aws/signature.ts";
+import { METADATA_PREFIX } from "./attributes.ts";
 import { headerBytes } from "./s3-request.ts";
 
 /** Parameters that are signed, if the query has them. For `attributes`, boto3 signs only the required header. */
@@ -66,7 +68,16 @@ const isSigned = (name: string): boolean => signedParameters.has(name) || name.s
 /** sigv2/unambiguous. Other ampersands are allowed, as in `attachment; filename="Q&A.pdf"`. */
 function hidesParameter([name, value]: readonly [string, string]): boolean {
   const [, ...rest] = value.split("&");
-  return /[&=]/.test(name) || rest.some((piece) => isSigned(piece.split("=", 1).join("")));
+  return /[&=\n]/.test(name) || value.includes("\n") || rest.some((piece) => isSigned(piece.split("=", 1).join("")));
+}
+
+/**
+ * A name from the query may have any character, of which only the low byte would be signed. Spaces around a value are
+ * not signed, but in the source of a copy or in a tag they would change its meaning (sigv2/unambiguous).
+ */
+function isAmbiguousHeader([name, value]: readonly [string, string]): boolean {
+  if (/[^ -~]|:/.test(name) || value.includes("\n")) return true;
+  return !name.startsWith(METADATA_PREFIX) && /^ | $/.test(value);
 }
 
 export interface V2Claim {
@@ -95,18 +106,21 @@ export function verifyV2Url(
   { query, bucketInHost }: { readonly query: ReadonlyMap<string, string>; readonly bucketInHost: string | undefined },
   { signature, secret }: { readonly signature: string; readonly secret: string },
 ): void {
+  const lines = [method, headers["content-md5"] ?? "", headers["content-type"] ?? "", query.get("Expires") ?? ""];
   const names = Object.keys(headers).filter((name) => name.startsWith("x-amz-"));
   const signed = [...query].filter(([name]) => isSigned(name));
-  const hidesHeader = (name: string): boolean => /[:\n]/.test(name) || headers[name]?.includes("\n") === true;
-  // sigv2/unambiguous
-  if (names.some(hidesHeader) || signed.some(hidesParameter)) throw new S3Error("SignatureDoesNotMatch");
+  const isAmbiguous =
+    lines.some((line) => line.includes("\n")) ||
+    names.some((name) => isAmbiguousHeader([name, headers[name] ?? ""])) ||
+    /[/?%]/.test(bucketInHost ?? "") ||
+    signed.some(hidesParameter);
+  if (isAmbiguous) throw new S3Error("SignatureDoesNotMatch"); // sigv2/unambiguous
   const amz = names.sort().map((name) => `${name}:${(headers[name] ?? "").replaceAll(/^ +|(?<! ) +$/g, "")}\n`);
   const parameters = signed
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, value]) => (value === "" ? name : `${name}=${value}`));
   const search = parameters.length === 0 ? "" : `?${headerBytes(parameters.join("&"))}`;
   const resource = `${bucketInHost === undefined ? "" : `/${bucketInHost}`}${path}`;
-  const lines = [method, headers["content-md5"] ?? "", headers["content-type"] ?? "", query.get("Expires") ?? ""];
   const textOf = (end: string): Uint8Array =>
     Buffer.from(`${lines.join("\n")}\n${amz.join("")}${resource}${end}${search}`, "latin1");
   // boto3 requests `/photos`, but signs `/photos/`. Both mean the bucket.
