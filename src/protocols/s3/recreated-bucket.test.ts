@@ -1,7 +1,11 @@
-/** pinned-bucket/same-bucket: requests whose body arrives after their public bucket was replaced by a private one. */
+/**
+ * pinned-bucket/same-bucket, s3/authorize-when-read: requests whose body arrives after their public bucket was replaced
+ * by a private one, or after the policy that allows them has ended.
+ */
+import { createHmac } from "node:crypto";
 import { request as httpRequest } from "node:http";
 import { text } from "node:stream/consumers";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { type RawCall, rawCall, S3Rig } from "../testing/s3-rig.ts";
 import { FORM_HEADERS, formBody } from "../testing/s3-samples.ts";
 
@@ -28,11 +32,11 @@ async function asAdmin(method: string, path: string, body = ""): Promise<string>
   return response.text;
 }
 
-function publicPolicy(bucket: string): string {
+function publicPolicy(bucket: string, Condition?: object): string {
   const Resource = [`arn:aws:s3:::${bucket}`, `arn:aws:s3:::${bucket}/*`];
   return JSON.stringify({
     Version: "2012-10-17",
-    Statement: [{ Effect: "Allow", Principal: "*", Action: "s3:*", Resource }],
+    Statement: [{ Effect: "Allow", Principal: "*", Action: "s3:*", Resource, Condition }],
   });
 }
 
@@ -95,4 +99,43 @@ test.each(Object.entries(calls))("%s changes only the bucket that has admitted i
   await asAdmin("PUT", `/${bucket}/a`, "private");
   expect(await finish()).toMatch(/NoSuchBucket|NOT_FOUND/);
   expect(await asAdmin("GET", `/${bucket}/a`)).toBe("private");
+});
+
+describe("s3/authorize-when-read", () => {
+  const inOneMinute = (): string => new Date(Date.now() + 60_000).toISOString();
+  function passTwoMinutes(): void {
+    const clock = vi.spyOn(Date, "now").mockReturnValue(Date.now() + 120_000);
+    onTestFinished(() => clock.mockRestore());
+  }
+
+  describe.each(Object.entries(calls).filter(([name]) => /^(PostObject|DeleteObjects)$/.test(name)))("%s", (_, of) => {
+    test.each(["deleted", "expired"])("is denied if the bucket policy is %s before the key arrives", async (end) => {
+      const bucket = `slow-${count++}`;
+      const policy = publicPolicy(bucket, { DateLessThan: { "aws:CurrentTime": inOneMinute() } });
+      await asAdmin("PUT", `/${bucket}`);
+      await asAdmin("PUT", `/${bucket}?policy`, policy);
+      expect(await (await begin(of(bucket)))()).toMatch(/^20[04] (?!.*<Error>)/s);
+      await asAdmin("PUT", `/${bucket}/a`, "old");
+
+      const finish = await begin(of(bucket));
+      if (end === "deleted") await asAdmin("DELETE", `/${bucket}?policy`);
+      else passTwoMinutes();
+      expect(await finish()).toContain("AccessDenied");
+      expect(await asAdmin("GET", `/${bucket}/a`)).toBe("old");
+    });
+  });
+
+  test("a form is denied if its POST policy expires before its fields arrive", async () => {
+    await asAdmin("PUT", "/signed");
+    const conditions = [{ bucket: "signed" }, { key: "a" }];
+    const policy = btoa(JSON.stringify({ expiration: inOneMinute(), conditions }));
+    const signature = createHmac("sha1", rig.admin.secret).update(policy).digest("base64");
+    const body = formBody({ key: "a", AWSAccessKeyId: rig.admin.id, policy, signature });
+    const call = { method: "POST", path: "/signed", headers: FORM_HEADERS, body };
+    expect(await (await begin(call))()).toBe("204 ");
+
+    const finish = await begin(call);
+    passTwoMinutes();
+    expect(await finish()).toContain("Policy expired");
+  });
 });

@@ -18,6 +18,8 @@
  *
  * s3/authorize-before-body. No part of a request's body is read before the request is authorized, except for
  *     what the decision depends on: the fields of a form, the keys to delete, and the tags or lock that a policy tests.
+ * s3/authorize-when-read. A form and a list of keys to delete are judged by the time and the bucket's settings after
+ *     they have been read. Otherwise a client that sends slowly could choose its keys long after a policy has ended.
  * s3/no-key-disclosure. A caller that may not list a bucket learns nothing about its keys: it gets AccessDenied for a
  *     missing object.
  * s3/unknown-after-catch-up. The access key of a signed request or form is reported as unknown only after this node has
@@ -26,6 +28,7 @@
 
 import type { Authenticator } from "../../access/authenticator.ts";
 import type { S3Action } from "../../access/policy/actions.ts";
+import { lazy } from "../../base/lazy.ts";
 import { type BucketIdentity, type BucketInfo, type BucketSettings, isMissing } from "../../fs/objects/object-store.ts";
 import { pinBucket } from "../../fs/objects/pinned-bucket.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -296,12 +299,21 @@ export class S3Service {
     return isAllowed(this.#options.store, request, access, settings, new Map()); // reads no object
   }
 
+  /** s3/authorize-when-read. Fails with NoSuchBucket, also if `found` has been replaced by a bucket of its name. */
+  async #refreshed(request: S3Request, found: Bucket | undefined): Promise<{ request: S3Request; bucket: Bucket }> {
+    const { store, nowMs = Date.now } = this.#options;
+    const bucket = await store.bucket(request.bucket);
+    if (bucket.id !== found?.id) throw new S3Error("NoSuchBucket");
+    return { request: { ...request, nowMs: nowMs() }, bucket };
+  }
+
   /** The body must be read before the caller is known. Only the fields are read, and their size is limited. */
-  async #postObject(request: S3Request, operation: S3Operation, bucket: Bucket | undefined): Promise<S3Response> {
-    if (!isForm(request))
+  async #postObject(received: S3Request, operation: S3Operation, found: Bucket | undefined): Promise<S3Response> {
+    if (!isForm(received))
       throw new S3Error("InvalidRequest", "A POST of a bucket needs ?delete, or a form as multipart/form-data");
-    const file = new FormBody(request.body, request.headers["content-type"] ?? "");
+    const file = new FormBody(received.body, received.headers["content-type"] ?? "");
     const fields = withFileName(await file.fields());
+    const { request, bucket } = await this.#refreshed(received, found);
     const form = {
       ...request,
       key: keyOfForm(fields),
@@ -314,7 +326,7 @@ export class S3Service {
     if (origin === undefined || (await this.#cors(request, origin)) === undefined) this.#rejectCrossOrigin(form);
     checkHeaders(operation, form.headers);
     checkOwner(bucket, form.headers["x-amz-expected-bucket-owner"]);
-    const settings = bucket?.settings;
+    const { settings } = bucket;
     const declared = await this.#withDeclaredValues(form, operation);
     const accesses = accessesOf(operation, form, settings);
     const checks: ObjectChecks = new Map();
@@ -334,13 +346,15 @@ export class S3Service {
     if (caller.type === "anonymous" && !mayBeOpen) throw denied(caller, action);
     const bypassGovernance = bypassesGovernance(request, settings);
     const actions: readonly S3Action[] = bypassGovernance ? [action, "s3:BypassGovernanceRetention"] : [action];
+    const refreshed = lazy(() => this.#refreshed(request, found));
     const rules: DeleteRules = {
       bypassGovernance,
       authorize: async (key, versionId, ifMatch) => {
+        const now = await refreshed();
         const checks: ObjectChecks = new Map();
         for (const one of confirmsEtag(ifMatch) ? [...actions, "s3:GetObject" as const] : actions) {
           const access = { action: one, bucket, key, versionId };
-          if (!(await isAllowedInTurn(this.#options.store, request, access, settings, checks)))
+          if (!(await isAllowedInTurn(this.#options.store, now.request, access, now.bucket.settings, checks)))
             throw denied(caller, one);
         }
         return checks.get(key);
