@@ -3,8 +3,10 @@
  * ETCDCTL_ENDPOINTS, else the nearest local cluster, else the default port on loopback. `client/connection-settings.ts`
  * resolves the profile and the credentials.
  */
+
 import { readFileSync } from "node:fs";
 import path from "node:path";
+import { redactedUrl } from "../base/redacted-url.ts";
 import type { FoundProfile } from "../client/client-profile.ts";
 import { resolveConnection } from "../client/connection-settings.ts";
 import type { Credentials } from "../client/credentials.ts";
@@ -100,7 +102,7 @@ export function parseEndpoints(list: string, source: EndpointSource): readonly s
 function parseEndpoint(text: string, source: EndpointSource): string {
   const read = parseEndpointUrl(text);
   if ("url" in read) return read.url;
-  throw new CliFailure("usage", `Cannot use the endpoint ${text} of ${source}: ${read.reason}`, {
+  throw new CliFailure("usage", `Cannot use the endpoint ${redactedUrl(text)} of ${source}: ${read.reason}`, {
     next: "use host:port, for example 127.0.0.1:7400",
   });
 }

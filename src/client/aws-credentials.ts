@@ -4,12 +4,14 @@
  * Source  AWS SDKs and Tools Reference Guide: "Standardized credential providers", "Shared config files".
  * Leaves  profiles that assume a role or use IAM Identity Center to the AWS CLI, which also keeps their sessions.
  */
+
 import { exec, execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { AlthingError, messageOf } from "../base/errors.ts";
+import { redactedUrl } from "../base/redacted-url.ts";
 import { fieldOf, jsonOf } from "./http/response-error.ts";
 import type { S3Access } from "./s3-client.ts";
 
@@ -132,7 +134,7 @@ async function ofContainer(env: Environment): Promise<Key | undefined> {
   if (url === undefined) return undefined;
   const { protocol, hostname } = new URL(url);
   const isLocal = /^(localhost|127(\.\d+){3}|\[::1\]|169\.254\.170\.23?|\[fd00:ec2::23\])$/.test(hostname);
-  if (protocol !== "https:" && !isLocal) throw new Error(`${url} is neither local nor HTTPS`);
+  if (protocol !== "https:" && !isLocal) throw new Error(`${redactedUrl(url)} is neither local nor HTTPS`);
   const token = file === undefined ? env["AWS_CONTAINER_AUTHORIZATION_TOKEN"] : (await readFile(file, "utf8")).trim();
   return keyIn(await textAt(url, { headers: token === undefined ? {} : { authorization: token } }));
 }

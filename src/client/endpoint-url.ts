@@ -2,7 +2,9 @@
  * Parses endpoints as users write them: `host:port`, a host, or a URL.
  * Source  WHATWG URL, section 4 (parts of a URL); RFC 3986, section 3.2.3 (ports).
  */
+
 import { AlthingError } from "../base/errors.ts";
+import { redactedUrl } from "../base/redacted-url.ts";
 
 export const DEFAULT_PORT = 7400;
 
@@ -48,7 +50,7 @@ export function urlsOf(endpoints: string | readonly string[]): readonly string[]
     const read = parseEndpointUrl(text);
     if ("url" in read) return read.url;
     const next = "write host:port, for example 127.0.0.1:7400";
-    throw new AlthingError("CONFIG_INVALID", `Cannot use the endpoint ${text}: ${read.reason}; ${next}`);
+    throw new AlthingError("CONFIG_INVALID", `Cannot use the endpoint ${redactedUrl(text)}: ${read.reason}; ${next}`);
   });
   if (urls.length === 0) throw new AlthingError("CONFIG_INVALID", "Cannot connect: no endpoint is given");
   return [...new Set(urls)];

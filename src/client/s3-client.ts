@@ -2,7 +2,9 @@
  * Requests to any S3 server, for jobs and for backups.
  * Source  Amazon S3 API Reference: ListObjectsV2; "Best practices design patterns" (timeouts and retries).
  */
+
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
+import { redactedUrl } from "../base/redacted-url.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { Retries } from "../ports/retry.ts";
 import { encode } from "../protocols/aws/signature.ts";
@@ -165,7 +167,7 @@ export function addressOf(
   if (url === null || !/^https?:$/.test(url.protocol))
     throw new AlthingError(
       "REQUEST_INVALID",
-      `Cannot use the S3 at ${endpoint}: write it as http://HOST:PORT or https://HOST`,
+      `Cannot use the S3 at ${redactedUrl(endpoint ?? region)}: write it as http://HOST:PORT or https://HOST`,
     );
   return { url: url.origin, front: `${url.pathname.replace(/\/$/, "")}/${bucket}` };
 }

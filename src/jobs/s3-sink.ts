@@ -9,9 +9,11 @@
  *     It is a multipart upload too, begun before the others. A withdrawal aborts it before it deletes a file, so a
  *     master that was suspended cannot complete it afterwards.
  */
+
 import { createHash } from "node:crypto";
 import { allFinished } from "../base/all-finished.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { redactedUrl } from "../base/redacted-url.ts";
 import { objectTarget, type S3Access, type S3Call, S3Client, type S3Request, textIn } from "../client/s3-client.ts";
 import { PARTS_MAX } from "../fs/objects/object-store.ts";
 import type { OutputSink, StagedOutput } from "../mapreduce/output-sink.ts";
@@ -44,7 +46,10 @@ export class S3Sink implements OutputSink {
   constructor(access: S3Access, path: string) {
     const [, bucket, key] = /^s3:\/\/([\w.-]+)\/(.+)$/s.exec(path) ?? [];
     if (bucket === undefined || key === undefined || key.includes("*"))
-      throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: name a folder, as in s3://BUCKET/result`);
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot write ${redactedUrl(path)}: name a folder, as in s3://BUCKET/result`,
+      );
     this.#client = new S3Client(access);
     this.#path = path;
     this.#prefix = `${key}/`;

@@ -5,7 +5,9 @@
  * job-s3/one-version. All bytes of an object come from the version that was listed. An interrupted download resumes at
  *     its offset, with the same precondition.
  */
+
 import { AlthingError } from "../base/errors.ts";
+import { redactedUrl } from "../base/redacted-url.ts";
 import { objectTarget, S3_ATTEMPTS, type S3Access, type S3Call, S3Client } from "../client/s3-client.ts";
 import {
   fixedPart,
@@ -128,7 +130,10 @@ const callFor = (path: string): S3Call => ({
 function partsOf(path: string): { readonly bucket: string; readonly key: string } {
   const [, bucket, key = ""] = /^s3:\/\/([\w.-]+)(?:\/(.*))?$/s.exec(path) ?? [];
   if (bucket !== undefined) return { bucket, key };
-  throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: it names no bucket; write s3://BUCKET/FOLDER`);
+  throw new AlthingError(
+    "REQUEST_INVALID",
+    `Cannot read ${redactedUrl(path)}: it names no bucket; write s3://BUCKET/FOLDER`,
+  );
 }
 
 function rejectOutput(): Promise<never> {

@@ -1,8 +1,10 @@
 /** The targets and the codec of backups on Node.js. The other files of the format also run in the simulator. */
+
 import { randomBytes } from "node:crypto";
 import path from "node:path";
 import { promisify } from "node:util";
 import { constants, zstdCompress, zstdDecompress } from "node:zlib";
+import { redactedUrl } from "../../base/redacted-url.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { DirectoryTarget } from "./directory-target.ts";
 import type { BackupCodec } from "./frames.ts";
@@ -32,7 +34,7 @@ export function canonicalUrl(url: string): string {
   if (isText && bucket !== undefined && !folders.some((folder) => /^\.\.?$/.test(folder)))
     return [`s3://${bucket}`, ...folders].join("/");
   if (isText && path.isAbsolute(url)) return path.resolve(url);
-  const message = `Cannot use ${url.slice(0, 200)} as a backup target: it is neither a directory nor an S3 location`;
+  const message = `Cannot use ${redactedUrl(url)} as a backup target: it is neither a directory nor an S3 location`;
   throw backupError("REQUEST_INVALID", message, "give an absolute path, or s3://BUCKET/PREFIX");
 }
 

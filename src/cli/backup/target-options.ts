@@ -1,4 +1,5 @@
 /** The target of a backup command, from its argument, its flags and the environment variables of the AWS tools. */
+
 import { readFile } from "node:fs/promises";
 import path from "node:path";
 import type { TargetInput } from "../../backup/backup-routes.ts";
@@ -6,6 +7,7 @@ import { BackupCollection } from "../../backup/format/backup-collection.ts";
 import { KEY_BYTES } from "../../backup/format/frames.ts";
 import { nodeCodec, openTarget } from "../../backup/format/node-backends.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { redactedUrl } from "../../base/redacted-url.ts";
 import { readPrivateFile } from "../../host/private-file.ts";
 import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
@@ -24,8 +26,10 @@ export async function targetFrom(
   const key = options.encryptionKeyFile === undefined ? undefined : keyIn(options.encryptionKeyFile);
   // An unset shell variable must not name the working directory.
   if (location === "") throw new CliFailure("usage", "Cannot use an empty backup target: name a directory or a URL");
-  if (/^s3:(?!\/\/)/i.test(location))
-    throw new CliFailure("usage", `Cannot use the backup target ${location}: an S3 location is s3://BUCKET/PREFIX`);
+  if (/^s3:(?!\/\/)/i.test(location)) {
+    const reason = "an S3 location is s3://BUCKET/PREFIX";
+    throw new CliFailure("usage", `Cannot use the backup target ${redactedUrl(location)}: ${reason}`);
+  }
   if (!/^\w+:\/\//.test(location)) return { url: path.resolve(location), key };
   const bundle = env["AWS_CA_BUNDLE"] ?? "";
   return {

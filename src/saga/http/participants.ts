@@ -7,8 +7,10 @@
  * saga-http/keeps-location. The URL to poll is not in the journal, so a run that polls is not evicted. Otherwise each
  *     wake-up would resend the request, and get the same "accepted" again.
  */
+
 import { utf8 } from "../../base/bytes.ts";
 import { hasCode, messageOf } from "../../base/errors.ts";
+import { redactedUrl } from "../../base/redacted-url.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Outbound, OutboundResponse } from "../../ports/outbound.ts";
@@ -138,7 +140,7 @@ function pollOf(location: string, request: URL): string {
 
 function parsed(text: string, base?: string): URL {
   const invalid = (reason: string): UsageError =>
-    new UsageError(`Cannot call the service ${redacted(text)}: ${reason}`);
+    new UsageError(`Cannot call the service ${redactedUrl(text)}: ${reason}`);
   let url: URL;
   try {
     url = new URL(text, base);
@@ -150,10 +152,3 @@ function parsed(text: string, base?: string): URL {
   if (!url.href.startsWith(`${url.origin}/`)) throw invalid("a URL must not contain credentials; use `headers`");
   return url;
 }
-
-/** For the journal: omits credentials and the query. The text may not be a URL, so any `@` may end the credentials. */
-const redacted = (text: string): string =>
-  text
-    .replace(/^(\w+:\/\/)?.*@/s, "$1***@")
-    .replace(/[?#].*/s, "")
-    .slice(0, 200);
