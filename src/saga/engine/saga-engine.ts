@@ -89,7 +89,7 @@ export class SagaEngine implements api.SagaEngine {
       onWork: () => this.wake(),
     });
     this.schedules = new Schedules(ports, (nextMs) => this.#queues.expect(nextMs));
-    this.#scheduler = new Scheduler(ports, {
+    this.#scheduler = new Scheduler(ports, settings.retentionMs, {
       startDeclared: ({ saga, input }, { id, ...admission }) => this.#start(saga, input, { id, admission }),
       startStored: (run) => this.#startStored(run),
       cancel: (run, reason) => this.run(run).cancel(reason),
@@ -119,8 +119,8 @@ export class SagaEngine implements api.SagaEngine {
 
   /** Resolves when this process may own runs. Fails for an invalid schedule, or if the journal is down for a minute. */
   async open(signal?: AbortSignal): Promise<void> {
-    const { schedules = [], retentionMs } = this.#settings;
-    this.#scheduler.check(schedules, retentionMs);
+    const { schedules = [] } = this.#settings;
+    this.#scheduler.check(schedules);
     for (const { saga, input } of schedules) this.#json(saga.name, await checkedInput(saga, input));
     this.#ports.journal.listen?.((notification) => {
       if (notification.type === "corrupt")

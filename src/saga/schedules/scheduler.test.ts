@@ -4,6 +4,7 @@ import { cronCalendar } from "../../host/cron-calendar.ts";
 import type { StandardSchema } from "../context.ts";
 import { saga } from "../saga.ts";
 import { SagaRig } from "../testing/saga-rig.ts";
+import { readSchedule, writeSchedule } from "./schedule-rows.ts";
 
 const report = saga("report", (ctx, to: string) => ctx.step("send", () => to));
 
@@ -85,4 +86,67 @@ it("time zones have their clock changes, and a wrong pattern is rejected immedia
   expect(() => cronCalendar.next("0 8 * * *", "Europe/Nowhere", march)).toThrow(
     /^Cannot use the time zone Europe\/Nowhere/,
   );
+});
+
+describe("a declared schedule", () => {
+  const declared = (cron: string, catchupWindowMs: number) => ({
+    schedules: [{ id: "s", cron, saga: report, input: "a", catchupWindowMs }],
+  });
+  /** Lets time pass until this many seconds after the next full minute. */
+  const passMinute = (rig: SagaRig, seconds: number): Promise<void> =>
+    rig.clock.advance(60_000 - (rig.clock.wallMs() % 60_000) + seconds * 1_000);
+  const secondsOf = (runs: readonly { readonly id: string }[]): readonly string[] =>
+    runs.map(({ id }) => id.slice(-3, -1)).toSorted();
+
+  it("saga-schedule/one-run: serves the due occurrences of its former times, and no earlier new ones", async () => {
+    const rig = new SagaRig();
+    await passMinute(rig, 1);
+    await rig.until((await rig.engine([report], declared("10,20,30 * * * * *", 0))).close());
+    await rig.clock.advance(35_000);
+    const engine = await rig.engine([report], declared("25,35,45 * * * * *", 20_000));
+    await rig.clock.advance(10_000);
+    expect(secondsOf(await rig.until(engine.list()))).toEqual(["20", "30", "45"]);
+    expect(await rig.until(engine.schedules.get("s"))).toMatchObject({ cron: "25,35,45 * * * * *", missed: 1 });
+  });
+
+  it.each([
+    ["starts a decided run late", 60_000, 1, 0],
+    ["does not start a decided run that may have been deleted", 10_000, 0, 1],
+  ])("saga-schedule/one-run: %s", async (_, retentionMs, runs, missed) => {
+    const rig = new SagaRig();
+    await passMinute(rig, 1);
+    const settings = { ...declared("10 * * * * *", 0), retentionMs };
+    await rig.until((await rig.engine([report], settings)).close());
+    // The row as a process leaves it if it dies before or after it starts the run.
+    const decide = rig.openJournal().share(async (rows) => {
+      const before = await readSchedule(rows, "s");
+      if (before?.nextMs === undefined) throw new Error("the schedule has no next occurrence");
+      writeSchedule(rows, "s", before, { ...before, pendingMs: before.nextMs, nextMs: before.nextMs + 60_000 });
+    });
+    await rig.until(decide);
+    await rig.clock.advance(40_000);
+    const engine = await rig.engine([report], settings);
+    await rig.clock.advance(1_000);
+    expect(rig.events.filter(({ type }) => type === "run-ended")).toHaveLength(runs);
+    expect(await rig.until(engine.schedules.get("s"))).toMatchObject({ missed });
+  });
+
+  it("does not catch up its pause when it returns after a deletion", async () => {
+    const rig = new SagaRig();
+    await passMinute(rig, 1);
+    const engine = await rig.engine([report], declared("40,45,50 * * * * *", 10_000));
+    await rig.until(engine.schedules.pause("s"));
+    await rig.clock.advance(46_000);
+    await rig.until(engine.schedules.delete("s"));
+    await rig.clock.advance(5_000);
+    expect(secondsOf(await rig.until(engine.list()))).toEqual(["50"]);
+  });
+
+  it("saga-schedule/catch-up: is stored intact if its window begins before 1970", async () => {
+    const rig = new SagaRig();
+    const settings = { ...declared("0 0 1 1 *", 100 * 365 * 86_400_000), retentionMs: Number.POSITIVE_INFINITY };
+    const engine = await rig.engine([report], settings);
+    expect(await rig.until(engine.schedules.list())).toHaveLength(1);
+    await rig.until(engine.close());
+  });
 });

@@ -4,7 +4,8 @@
  * Source  the rules for ids in `engine/saga-engine.ts`: starts with the same id are idempotent.
  *
  * saga-schedule/one-run. Each occurrence yields one run or is missed, however many processes serve the schedule and
- *     wherever they die: the row names a decided occurrence until its run exists.
+ *     wherever they die: the row names a decided occurrence until its run exists. If that lasts longer than the
+ *     retention, the run may have been deleted, and is not started.
  * saga-schedule/catch-up. Occurrences that passed while no process was up are started late, if they are at most
  *     `catchupWindowMs` old. For a declared schedule, ended runs are retained at least that long: if its row is
  *     deleted, only they show which occurrences have had a run.
@@ -56,17 +57,21 @@ const definitionOf = (schedule: Schedule): Definition => {
 
 export class Scheduler {
   readonly #ports: EnginePorts;
+  readonly #retentionMs: number;
   readonly #host: SchedulerHost;
   readonly #timers = new Map<Schedule, Timer>();
+  /** The occurrence that each timer waits for. */
+  readonly #awaitedMs = new Map<Schedule, number | undefined>();
   #isClosed = false;
 
-  constructor(ports: EnginePorts, host: SchedulerHost) {
+  constructor(ports: EnginePorts, retentionMs: number, host: SchedulerHost) {
     this.#ports = ports;
+    this.#retentionMs = retentionMs;
     this.#host = host;
   }
 
   /** Fails with AlthingError REQUEST_INVALID for an invalid declaration, or if the retention is too short. */
-  check(schedules: readonly Schedule[], retentionMs: number): void {
+  check(schedules: readonly Schedule[]): void {
     const ids = new Set<string>();
     for (const schedule of schedules) {
       const doing = `use the schedule ${schedule.id}`;
@@ -76,7 +81,7 @@ export class Scheduler {
       checkDefinition(doing, definition, this.#ports, 0);
       if (ids.has(id)) throw invalid(doing, "another schedule has the same id");
       ids.add(id);
-      if (catchupWindowMs <= retentionMs) continue;
+      if (catchupWindowMs <= this.#retentionMs) continue;
       const next = `catchupWindowMs is ${catchupWindowMs}, so retentionMs must not be less`;
       throw invalid(doing, `it would begin deleted runs again; ${next}`);
     }
@@ -103,26 +108,41 @@ export class Scheduler {
     if (stored !== undefined) await this.#advance(stored, undefined);
   }
 
+  /** New times apply from now on, so the due occurrences of the former times are served first. */
   async #declare(schedule: Schedule): Promise<StoredSchedule> {
+    const changeMs = this.#ports.clock.wallMs();
+    for (;;) {
+      const [stored, isComplete] = await this.#store(schedule, changeMs);
+      if (isComplete || this.#isClosed) return stored;
+      await this.#advance(stored, schedule);
+    }
+  }
+
+  /** Resolves with the row, and with false if it retains its former times because one of them is due. */
+  async #store(schedule: Schedule, changeMs: number): Promise<readonly [StoredSchedule, boolean]> {
     const definition = definitionOf(schedule);
     const { id, cron, timeZone, catchupWindowMs } = definition;
     return await this.#ports.journal.share(async (rows) => {
       const before = await readSchedule(rows, id);
       const isKnown = before !== undefined && (before.paused || (before.cron === cron && before.timeZone === timeZone));
-      // saga-schedule/catch-up
-      const sinceMs = this.#ports.clock.wallMs() - (before === undefined ? catchupWindowMs : 0);
-      const nextMs = isKnown ? before.nextMs : calendarOf(this.#ports).next(cron, timeZone, sinceMs);
+      const nowMs = Math.min(changeMs, this.#ports.clock.wallMs());
+      const isBehind = !isKnown && before?.nextMs !== undefined && before.nextMs <= nowMs;
+      // saga-schedule/catch-up. A deleted row does not go back before the awaited occurrence: it may have been paused.
+      const oldestMs = Math.max(0, nowMs - catchupWindowMs, Math.min(nowMs, (this.#awaitedMs.get(schedule) ?? 0) - 1));
+      const sinceMs = before === undefined ? oldestMs : nowMs;
+      const nextMs = isKnown || isBehind ? before.nextMs : calendarOf(this.#ports).next(cron, timeZone, sinceMs);
       const after = {
         paused: false,
         missed: 0,
         ...before,
         ...definition,
+        ...(isBehind ? { cron: before.cron, timeZone: before.timeZone } : {}),
         input: undefined,
         declared: true,
         nextMs,
       };
       writeSchedule(rows, id, before, after);
-      return after;
+      return [after, !isBehind];
     });
   }
 
@@ -130,6 +150,7 @@ export class Scheduler {
   #wait(schedule: Schedule, { pendingMs, nextMs, cron, timeZone }: StoredSchedule): void {
     const nowMs = this.#ports.clock.wallMs();
     const dueMs = pendingMs ?? nextMs ?? calendarOf(this.#ports).next(cron, timeZone, nowMs);
+    this.#awaitedMs.set(schedule, dueMs);
     this.#arm(schedule, Math.min(TIMER_MS_MAX, Math.max(0, (dueMs ?? Number.POSITIVE_INFINITY) - nowMs)));
   }
 
@@ -154,8 +175,9 @@ export class Scheduler {
   /** Handles the next occurrence if it is due. Resolves with the last state that this process knows. */
   async #advance(stored: StoredSchedule, declared: Schedule | undefined): Promise<StoredSchedule> {
     let decided = stored;
-    if (stored.pendingMs === undefined) {
-      if (stored.nextMs === undefined || stored.nextMs > this.#ports.clock.wallMs()) return stored;
+    if (stored.pendingMs === undefined || (await this.#hasExpired(stored, stored.pendingMs))) {
+      const dueMs = stored.pendingMs ?? stored.nextMs;
+      if (dueMs === undefined || dueMs > this.#ports.clock.wallMs()) return stored;
       const [next, missed] = await this.#decide(stored);
       if (!(await this.#replace(stored, next))) return stored;
       for (const event of missed) this.#host.emit(event); // saga-schedule/missed
@@ -175,7 +197,15 @@ export class Scheduler {
     });
   }
 
-  /** Skips late occurrences, and then decides one more if it is due. */
+  /** True: the decided occurrence has no run, and is so old that its run may have ended and been deleted. */
+  async #hasExpired(stored: StoredSchedule, pendingMs: number): Promise<boolean> {
+    const ageMs = this.#ports.clock.wallMs() - pendingMs;
+    if (ageMs <= Math.max(this.#retentionMs, stored.catchupWindowMs, LATE_MS_MIN)) return false;
+    const [view] = await this.#ports.journal.views([this.#runOf(stored, pendingMs)], true);
+    return view === undefined;
+  }
+
+  /** Skips an expired decision and late occurrences, and then decides one more if it is due. */
   async #decide(before: StoredSchedule): Promise<readonly [StoredSchedule, readonly Missed[]]> {
     const { id: schedule, saga, catchupWindowMs, lastRun } = before;
     const nowMs = this.#ports.clock.wallMs();
@@ -191,6 +221,8 @@ export class Scheduler {
         cause,
         reason,
       });
+    if (before.pendingMs !== undefined)
+      miss(before.pendingMs, "late", "no process started it, or its run was deleted after retentionMs");
     let { nextMs, late = 0 } = before;
     while (nextMs !== undefined && nextMs < oldestMs && missed.length < MISSED_PAGE) {
       const isLast = ++late >= LATE_MAX;
@@ -235,12 +267,17 @@ export class Scheduler {
     });
   }
 
-  /** Resolves with false if the run can never start. */
+  /** Resolves with false if the run can never start, or if a later one has superseded it. */
   async #start(stored: StoredSchedule, run: string, declared: Schedule | undefined): Promise<boolean> {
     const { id, saga, input, queue, overlap, lastRun } = stored;
     const place = { id: run, queue, key: overlap === "buffer" || overlap === "cancel" ? `schedule ${id}` : undefined };
-    // A process whose clock is behind can set `nextMs` to the occurrence of the last run again.
-    if (overlap === "cancel" && lastRun !== undefined && lastRun !== run) await this.#cancel(lastRun, run);
+    // A process whose clock is behind can set `nextMs` to the occurrence of the last run again, or to an earlier one.
+    if (overlap === "cancel" && lastRun !== undefined && lastRun !== run) {
+      // The ids of whole seconds sort by time. A last run in the future comes from a clock that was ahead.
+      const present = this.#runOf(stored, Math.floor(this.#ports.clock.wallMs() / 1_000) * 1_000);
+      if (run < lastRun && lastRun <= present) return false;
+      await this.#cancel(lastRun, run);
+    }
     try {
       if (declared !== undefined) await this.#host.startDeclared(declared, place);
       else {

@@ -86,6 +86,38 @@ it("the overlap policy cancel does not cancel the run of an occurrence that a la
   expect(await runsOf(rig, engine, "status")).toEqual(["running"]);
 });
 
+it.each([
+  ["an earlier occurrence that a late client repeats cancels nothing", -15_000, 0, ["aborted", "running"]],
+  ["the run of a clock that was ahead is cancelled", -3_600_000, -3_600_000, ["aborted", "aborted", "running"]],
+])("with the overlap policy cancel, %s", async (_, clientOffsetMs, workerOffsetMs, statuses) => {
+  const rig = new SagaRig();
+  const engine = await rig.engine([slow]);
+  await passNext(rig, 10_000);
+  await rig.until(engine.schedules.create({ id: "s", cron: every(10), saga: slow, overlap: "cancel" }));
+  await passNext(rig, 10_000, 2);
+  await rig.until(engine.schedules.pause("s"));
+  rig.clock.wallOffsetMs += clientOffsetMs;
+  await rig.until(engine.schedules.resume("s"));
+  rig.clock.wallOffsetMs += workerOffsetMs - clientOffsetMs;
+  await rig.clock.advance(workerOffsetMs === 0 ? 8_000 : 15_000);
+  expect((await runsOf(rig, engine, "status")).map(String).toSorted()).toEqual(statuses);
+});
+
+it.each([
+  ["retains a due occurrence", "10,50 * * * * *", ["10"]],
+  ["catches up no occurrence that only they have", "20,50 * * * * *", []],
+])("an update to new times %s", async (_, cron, seconds) => {
+  const rig = new SagaRig();
+  const client = await rig.engine([]);
+  await passNext(rig, 60_000);
+  await rig.until(client.schedules.create({ id: "s", cron: "10 * * * * *", saga: report, input: "a" }));
+  await rig.clock.advance(30_000);
+  await rig.until(client.schedules.update("s", { cron }));
+  await rig.engine([report]);
+  await rig.clock.advance(5_000);
+  expect((await rig.until(client.list())).map(({ id }) => id.slice(-3, -1))).toEqual(seconds);
+});
+
 describe("saga-schedule/missed: after a time without workers", () => {
   const after = async (seconds: number) => {
     const rig = new SagaRig();

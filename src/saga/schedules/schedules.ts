@@ -148,9 +148,14 @@ export class Schedules {
           throw new PermanentConflict(`Cannot ${doing}: ${reason}`, { details: { schedule: id } });
         }
         const after = { ...before, ...given };
-        const nextMs = checkDefinition(doing, after, this.#ports, this.#ports.clock.wallMs());
+        const nowMs = this.#ports.clock.wallMs();
+        const nextMs = checkDefinition(doing, after, this.#ports, nowMs);
         const hasSameTimes = after.cron === before.cron && after.timeZone === before.timeZone;
-        return hasSameTimes || after.paused ? after : { ...after, nextMs };
+        if (hasSameTimes || after.paused) return after;
+        // A due occurrence stays, unless the new times would be caught up from there.
+        const dueMs = before.nextMs !== undefined && before.nextMs <= nowMs ? before.nextMs : undefined;
+        const staysDue = dueMs !== undefined && checkDefinition(doing, after, this.#ports, dueMs) === nextMs;
+        return staysDue ? after : { ...after, nextMs };
       });
     });
   }
