@@ -435,6 +435,25 @@ test.each(["corrected", "deleted"])("a running backup removes no chain if its sc
   await world.run(2, { ...calm, loads: [story], durationMs: 35_000 });
 });
 
+test("a schedule whose backups outlast its interval does not starve another one with the same target", async () => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    await world.call(client, (backups) => backups.prepareTarget(TARGET, SECRETS));
+    world.fault = async (operation) => {
+      if (operation === "put") await client.sleep(1_500);
+    };
+    for (const name of ["first", "second"])
+      await world.call(client, ({ jobs }) =>
+        jobs.putSchedule({ name, target: TARGET, cron: "* * * * * *" }, SECRETS, false),
+      );
+    await client.sleep(25_000);
+    world.fault = () => undefined;
+    const started = await world.call(client, ({ jobs }) => jobs.list());
+    expect(new Set(started.map(({ schedule }) => schedule))).toEqual(new Set(["first", "second"]));
+  });
+  await world.run(2, { ...calm, loads: [story], durationMs: 35_000 });
+});
+
 test("a schedule runs after all clocks were set back, and a manual increment continues its chain", async () => {
   const world = new World();
   const story = storyOf(async (client) => {

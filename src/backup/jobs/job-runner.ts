@@ -129,9 +129,10 @@ export class JobRunner {
       await rows.db.delete(jobKey(id));
     }
     let hasStarted = false;
-    for (const schedule of schedules)
-      if (dueAtMs(schedule, time.nowMs()) <= time.nowMs() && (await store.startScheduled(schedule.name)))
-        hasStarted = true;
+    // The longest overdue first: a schedule whose backups outlast its interval must not keep a shared target forever.
+    const nowMs = time.nowMs();
+    for (const schedule of schedules.toSorted((a, b) => dueAtMs(a, nowMs) - dueAtMs(b, nowMs)))
+      if (dueAtMs(schedule, nowMs) <= nowMs && (await store.startScheduled(schedule.name))) hasStarted = true;
     return hasStarted ? "busy" : "idle";
   }
 
