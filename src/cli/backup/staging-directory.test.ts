@@ -2,10 +2,12 @@
  * Restores into a staging directory: what a killed restore leaves, and what is never deleted. A real `kill -9`:
  * `test/e2e/cli/cli-backup.test.ts`.
  */
+import { promises as files } from "node:fs";
 import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { StagingDirectory } from "./staging-directory.ts";
 
 describe("StagingFolder", () => {
@@ -58,6 +60,33 @@ describe("StagingFolder", () => {
     expect(site.clearedLeftovers).toBe(true);
     expect((await readdir(at("new.restoring"))).toSorted()).toEqual(["dev.lock", "dev.lock.owner"]);
     await site.abandon();
+    expect(await readdir(directory)).toEqual([]);
+  });
+
+  test.each(["open", "abandon"])("staging/marks-last: an interrupted %s leaves the marks", async (call) => {
+    const node = at("new.restoring", "node-1");
+    const data = path.join(node, "wal");
+    const marks = [at("new.restoring", "dev.lock"), path.join(node, "incomplete")];
+    const site = call === "abandon" ? await StagingDirectory.open(at("new")) : undefined;
+    await mkdir(data, { recursive: true });
+    for (const mark of marks) await writeFile(mark, "");
+    // A recursive deletion is interrupted in the data, after it has deleted the small files.
+    const remove = files.rm;
+    const spy = vi.spyOn(files, "rm").mockImplementation(async (target, options) => {
+      if (!data.startsWith(String(target))) return await remove(target, options);
+      for (const mark of marks) if (mark.startsWith(String(target))) await remove(mark);
+      throw new Error("interrupted");
+    });
+    syncBuiltinESMExports();
+    try {
+      await expect(site?.abandon() ?? StagingDirectory.open(at("new"))).rejects.toThrow("interrupted");
+    } finally {
+      spy.mockRestore();
+      syncBuiltinESMExports();
+    }
+    expect(await readdir(at("new.restoring"))).toContain("dev.lock");
+    expect(await readdir(node)).toContain("incomplete");
+    await (site ?? (await StagingDirectory.open(at("new")))).abandon();
     expect(await readdir(directory)).toEqual([]);
   });
 

@@ -7,6 +7,7 @@
  *     when it exits.
  * staging/deletes-only-own-files. A restore deletes the files of an interrupted restore, and nothing else: the lock
  *     file must identify a staging directory, and every name in it must be one that a restore creates.
+ * staging/marks-last. The lock file and the marks are deleted after the data, since a deletion can be interrupted.
  */
 
 import { lstat, mkdir, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
@@ -54,7 +55,7 @@ export class StagingDirectory {
     try {
       const leftovers = (await namesIn(staging)).filter((name) => name !== DEV_LOCK_FILE && name !== OWNER_FILE);
       if (!leftovers.every((name) => OWN_NAMES.test(name))) throw foreign(staging);
-      for (const name of leftovers) await rm(path.join(staging, name), { recursive: true });
+      for (const name of leftovers) await removeEntry(path.join(staging, name));
       return new StagingDirectory(destination, lock, leftovers.length > 0);
     } catch (error) {
       await lock.close();
@@ -92,6 +93,8 @@ export class StagingDirectory {
   }
 
   async abandon(): Promise<void> {
+    for (const name of await namesIn(this.path))
+      if (name !== DEV_LOCK_FILE) await removeEntry(path.join(this.path, name));
     await rm(this.path, { recursive: true, force: true });
     await this.#lock.close();
   }
@@ -124,6 +127,13 @@ export async function requireReplaceable(
     throw rejected(`it is a ${kind}`, `choose a directory in it, such as --dir ${shellWord(path.join(name, "data"))}`);
   }
   if ((await readdir(destination)).length > 0) throw rejected("the directory is not empty");
+}
+
+/** Deletes a file or a node's directory (staging/marks-last). Does not follow a symbolic link. */
+async function removeEntry(entry: string): Promise<void> {
+  const names = (await lstat(entry)).isDirectory() ? await readdir(entry) : [];
+  for (const name of names) if (name !== INCOMPLETE_FILE) await rm(path.join(entry, name), { recursive: true });
+  await rm(entry, { recursive: true });
 }
 
 function stagingPathOf(destination: string): string {
