@@ -36,6 +36,8 @@ export type Entry =
       readonly child?: true;
       /** The child is a MapReduce job. */
       readonly job?: true;
+      /** The step is `ctx.lock`. Its path does not show that, because any step may have such a name. */
+      readonly lock?: true;
       /** The limit of the step's retry policy, if any. Crash recovery needs it before the replay. */
       readonly maxAttempts?: number;
     }
@@ -119,7 +121,7 @@ const flag = optional(oneOf(true));
 const isEntryNumber: Check = (number) => isCount(number) && Number(number) < 2 ** 30;
 const retry = { path: isString, attempt: isCount, dueMs: isNumber, reason: isString };
 const shapes: Readonly<Record<Entry["type"], Shape>> = {
-  step: { path: isString, owes: flag, pivot: flag, child: flag, job: flag, maxAttempts: optional(isNumber) },
+  step: { path: isString, owes: flag, pivot: flag, child: flag, job: flag, lock: flag, maxAttempts: optional(isNumber) },
   sleep: { path: isString, untilMs: isNumber },
   signal: { path: isString, untilMs: optional(isNumber) },
   value: { path: isString },

@@ -284,9 +284,10 @@ describe("saga/pivot: a pivot", () => {
   });
 
   it.each([
-    ["has succeeded", 0],
-    ["is in flight", 900],
-  ])("that %s keeps a failed `all` from cancelling a step, but not a signal", async (_, payMs) => {
+    ["has succeeded", "receipt", 0],
+    ["is in flight", "receipt", 900],
+    ["has succeeded", "lock account", 0], // the path of `ctx.lock("account")`
+  ])("that %s keeps a failed `all` from cancelling the step %s, but not a signal", async (_, name, payMs) => {
     const rig = new SagaRig();
     let [isOpen, sent] = [false, 0];
     const trip = saga("trip", async (ctx) => {
@@ -294,7 +295,7 @@ describe("saga/pivot: a pivot", () => {
       if (payMs === 0) await pivot;
       const all = ctx.all({
         a: (c) => c.child("hotel", hotel, undefined),
-        b: (c) => c.step("receipt", () => (isOpen ? ++sent : closed())),
+        b: (c) => c.step(name, () => (isOpen ? ++sent : closed())),
         c: (c) => c.signal("never"),
       });
       const end = await all.catch((error: SagaAbort) => [error.message, sent]);

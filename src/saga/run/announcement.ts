@@ -10,6 +10,7 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
       const { maxAttempts } = call.retry;
       const pivot = role === "pivot";
       const job = role === "job";
+      const lock = role === "lock";
       const child = job || role === "child";
       return {
         type: "step",
@@ -18,6 +19,7 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
         ...(pivot ? { pivot } : {}),
         ...(child ? { child } : {}),
         ...(job ? { job } : {}),
+        ...(lock ? { lock } : {}),
         ...(Number.isFinite(maxAttempts) ? { maxAttempts } : {}),
       };
     }
@@ -41,7 +43,6 @@ export const isPatch = (path: string): boolean => path.includes("#patched/");
 
 /** The name prefix of `ctx.lock` steps. */
 export const LOCK = "lock ";
-export const isLock = (path: string): boolean => path.startsWith(LOCK, path.lastIndexOf("/") + 1);
 export const lockNameOf = (path: string): string =>
   path.slice(path.lastIndexOf("/") + 1 + LOCK.length).replace(/#\d+$/, "");
 

@@ -34,7 +34,7 @@ import { decodePayload, encodePayload } from "../payload.ts";
 import { type AnySaga, checkedInput } from "../saga.ts";
 import { RunTrace } from "../tracing.ts";
 import type { StoredUpdate } from "../updates.ts";
-import { isLock, lockNameOf } from "./announcement.ts";
+import { lockNameOf } from "./announcement.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
 import { type ChildRuns, childTimesOf } from "./child-runs.ts";
 import type { SqlTarget } from "./cluster-sql-step.ts";
@@ -172,7 +172,7 @@ export class LiveRun implements ProgramHost {
     this.#attempts = new StepAttempts(host, this, this.#settlements, this.#trace);
     // The run may end before the replay reaches its locks. The locks of its children belong to it too.
     this.#hasLocks =
-      before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? isLock(entry.path)));
+      before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? entry.lock));
     this.#last = { status: this.#machine.status, data: undefined, note: start.note };
   }
 
@@ -321,7 +321,7 @@ export class LiveRun implements ProgramHost {
   }
 
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue> {
-    this.#hasLocks ||= isLock(path);
+    this.#hasLocks ||= call.type === "step" && call.role === "lock";
     return new Promise((resolve, reject) => {
       const settle = (outcome: CallOutcome): void => {
         if (outcome.type === "done" && call.type === "step" && call.role === "pivot") this.hasPivoted = true;

@@ -4,7 +4,6 @@
  */
 import type { Entry } from "../entry.ts";
 import type { Failure } from "../failure.ts";
-import { isLock } from "./announcement.ts";
 import { type CallOutcome, cancelled } from "./outcome.ts";
 import type { Call, RequestType } from "./run-events.ts";
 
@@ -169,15 +168,14 @@ export class RunRecord {
   #begin(
     path: string,
     type: RunOperation["type"],
-    given: Partial<Pick<RunOperation, "owes" | "pivot" | "dueMs"> & Record<"child" | "job", boolean>> = {},
+    given: Partial<Pick<RunOperation, "owes" | "pivot" | "dueMs"> & Record<"child" | "job" | "lock", boolean>> = {},
   ): RunOperation {
-    const { owes = false, pivot = false, child = false, job = false, dueMs } = given;
-    const lock = type === "step" && isLock(path) ? "lock" : undefined;
+    const { owes = false, pivot = false, child = false, job = false, lock = false, dueMs } = given;
     const operation: RunOperation = {
       path,
       type,
       pivot,
-      request: child ? (job ? "job" : "child") : lock,
+      request: child ? (job ? "job" : "child") : lock ? "lock" : undefined,
       owes,
       failures: 0,
       dueMs,
