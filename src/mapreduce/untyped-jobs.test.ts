@@ -115,6 +115,11 @@ test("strings are not concatenated by a sum or a counter", () => {
   expect(() => run({ map })).toThrow('Cannot count "bytes" by a value of type string');
 });
 
+test.each(["Bad records", "Groups"])("a task cannot increment the engine's counter %s", (name) => {
+  const map = (_: unknown, __: unknown, context: TaskContext) => context.count(name);
+  expect(() => run({ map })).toThrow(`Cannot count "${name}": the engine uses this counter`);
+});
+
 test.each([Number.NaN, Number.POSITIVE_INFINITY])("a counter rejects %d, which JSON would drop from its sum", (by) => {
   const map = (_: unknown, __: unknown, context: TaskContext) => context.count("bytes", by);
   expect(() => run({ map })).toThrow(`Cannot count "bytes" by ${by}`);

@@ -7,7 +7,7 @@ import { Arena } from "./arena.ts";
 
 export type Counters = Readonly<Record<string, number>>;
 
-/** The engine's own counters. They start with a capital letter, so they differ from those of users. */
+/** The engine's own counters. Users cannot increment them. */
 export const counterNames = {
   recordsIn: "Records in",
   badRecords: "Bad records",
@@ -86,6 +86,8 @@ export function taskContext(
     if (typeof by !== "number")
       throw new TypeError(`Cannot count "${counter}" by a value of type ${typeof by}: convert it with Number()`);
     if (!Number.isFinite(by)) throw new RangeError(`Cannot count "${counter}" by ${by}: the amount must be finite`);
+    if (ownCounters.has(counter))
+      throw new RangeError(`Cannot count "${counter}": the engine uses this counter. Choose another name`);
     counters.add(counter, by);
   };
   return { taskKey, phase, state: undefined, params, write, sideFile, count };
