@@ -121,7 +121,15 @@ const flag = optional(oneOf(true));
 const isEntryNumber: Check = (number) => isCount(number) && Number(number) < 2 ** 30;
 const retry = { path: isString, attempt: isCount, dueMs: isNumber, reason: isString };
 const shapes: Readonly<Record<Entry["type"], Shape>> = {
-  step: { path: isString, owes: flag, pivot: flag, child: flag, job: flag, lock: flag, maxAttempts: optional(isNumber) },
+  step: {
+    path: isString,
+    owes: flag,
+    pivot: flag,
+    child: flag,
+    job: flag,
+    lock: flag,
+    maxAttempts: optional(isNumber),
+  },
   sleep: { path: isString, untilMs: isNumber },
   signal: { path: isString, untilMs: optional(isNumber) },
   value: { path: isString },

@@ -29,6 +29,10 @@ export interface SqlErrorFields {
 /** The `routine` of an error from RAISE, which can have any SQLSTATE. */
 export const RAISE_ROUTINE = "exec_stmt_raise";
 
+/** Whether a routine has chosen the SQLSTATE and the message, which then say nothing about the server. */
+export const isRaised = (error: unknown): boolean =>
+  error instanceof SqlError && error.fields.routine === RAISE_ROUTINE;
+
 /** Conflicts, lock and statement timeouts, and a lack of nodes, connections or space: the statement had no effect. */
 const SAFE = /^(?:40001|40P01|55P03|57014|57P03|53100|53300|53400)$/;
 /** An unknown commit, a terminated session, and connection and system errors. */

@@ -21,7 +21,7 @@ import { tableModes } from "../../mapreduce/output-sink.ts";
 import { QUERY, QUERY_SUCCEEDED, queryOf, ROWS_END, tableNameOf } from "../../mapreduce/sql-locations.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { JobSession, JobSessions } from "../../sql/contract/job-session.ts";
-import { SqlError } from "../../sql/sql-error.ts";
+import { isRaised, SqlError } from "../../sql/sql-error.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { apiFailure } from "../http/api-error.ts";
@@ -279,7 +279,8 @@ const codes: readonly (readonly [RegExp, ErrorCode])[] = [
 function translated(error: unknown, action: string): unknown {
   if (!(error instanceof SqlError)) return error;
   const { sqlState, message, detail, hint } = error;
-  const code = codes.find(([pattern]) => pattern.test(sqlState))?.[1] ?? "JOB_FAILED";
+  const found = codes.find(([pattern]) => pattern.test(sqlState))?.[1];
+  const code = found === undefined || (found === "OUTCOME_UNKNOWN" && isRaised(error)) ? "JOB_FAILED" : found;
   const notes = [detail, hint].flatMap((note) => note?.slice(0, 1_000).replace(/\.$/, "") ?? []);
   return new AlthingError(code, [`Cannot ${action}: ${message}`, ...notes].join(". "), { cause: error });
 }

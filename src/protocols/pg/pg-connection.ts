@@ -38,7 +38,7 @@ import {
   rejected,
   runCoroutine,
 } from "../../sql/maybe-promise.ts";
-import { SqlError, transactionFailed } from "../../sql/sql-error.ts";
+import { hasState, isRaised, SqlError, transactionFailed } from "../../sql/sql-error.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
 import { isLongRow } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
@@ -334,7 +334,7 @@ export class PgConnection {
       await done;
     } catch (error) {
       // The session is over
-      if (error instanceof Fatal || (error instanceof SqlError && error.sqlState === "57P01")) throw error;
+      if (error instanceof Fatal || (hasState(error, "57P01") && !isRaised(error))) throw error;
       session.fail(); // pg-wire/error-fails-txn
       const sqlError = this.#sqlErrorOf(error);
       this.#hasFailed ||= isServerError(sqlError);

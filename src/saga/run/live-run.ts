@@ -171,8 +171,7 @@ export class LiveRun implements ProgramHost {
     this.#trace = host.services.tracing && new RunTrace(host.services.tracing, start);
     this.#attempts = new StepAttempts(host, this, this.#settlements, this.#trace);
     // The run may end before the replay reaches its locks. The locks of its children belong to it too.
-    this.#hasLocks =
-      before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? entry.lock));
+    this.#hasLocks = before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? entry.lock));
     this.#last = { status: this.#machine.status, data: undefined, note: start.note };
   }
 

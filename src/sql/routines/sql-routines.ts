@@ -9,7 +9,7 @@ import type { RoutineCall } from "../query/routine-call.ts";
 import { resultFormOf } from "../query/routine-results.ts";
 import { SqlError } from "../sql-error.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
-import type { SqlType } from "../values/sql-type.ts";
+import { builtinNameOf, type SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { convert, recordFrom, recordWith, shapeOf } from "./conversions.ts";
 import type { Frame, Program } from "./frame.ts";
@@ -64,7 +64,8 @@ export class SqlProgram implements Program {
     if (sites.length === 0) resultFormOf(this.#call, undefined);
     for (const [i, site] of sites.entries()) {
       frame.place = `statement ${i + 1}`;
-      if (i < sites.length - 1 || this.#call.resultType.name === "void") yield* site.run(frame, frame.slots, 0, false);
+      if (i < sites.length - 1 || builtinNameOf(this.#call.resultType) === "void")
+        yield* site.run(frame, frame.slots, 0, false);
       else if (this.#call.routine.returnsSet) yield* this.#emitAll(frame, site);
       else {
         const { columns, rows } = yield* site.run(frame, frame.slots, 1, true);

@@ -28,7 +28,7 @@ import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes
 import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
-import { RAISE_ROUTINE, SqlError } from "../sql-error.ts";
+import { isRaised, SqlError } from "../sql-error.ts";
 import { newestChunks } from "../storage/large-values.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -39,8 +39,8 @@ export const BACKFILL_BATCH_ROWS = 500;
 const ENTRIES_PER_ROW = 4;
 
 /** Whether the error does not depend on the rows: connections, conflicts, resources and cancels. */
-const isInterruption = ({ sqlState, fields }: SqlError): boolean =>
-  /^(08|40|53|55P03|57|58|XX001)/.test(sqlState) && fields.routine !== RAISE_ROUTINE;
+const isInterruption = (error: SqlError): boolean =>
+  /^(08|40|53|55P03|57|58|XX001)/.test(error.sqlState) && !isRaised(error);
 
 /** Where the next batch begins. A rewritten table has a new storage, so its backfill restarts. */
 interface BackfillPosition {

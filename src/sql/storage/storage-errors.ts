@@ -6,7 +6,7 @@
 import { type AlthingError, type ErrorCode, hasCode } from "../../base/errors.ts";
 import type { RetryReason, TransactionOutcome } from "../../txn/transaction-service.ts";
 import { statementTimeout } from "../budget/budget.ts";
-import { SqlError, transactionFailed } from "../sql-error.ts";
+import { isRaised, SqlError, transactionFailed } from "../sql-error.ts";
 
 const retryDetails: Readonly<Record<Exclude<RetryReason, "disk-full">, string>> = {
   changed: "Another transaction has changed what this one has read.",
@@ -85,6 +85,7 @@ export function storageError(error: AlthingError): SqlError {
  * time limit as a timeout, which then means that the data is unavailable. Other errors are returned unchanged.
  */
 export function withoutTimeout(error: SqlError): SqlError {
+  if (isRaised(error)) return error;
   if (error.message !== statementTimeout().message && !hasCode(error.cause, "TIMEOUT")) return error;
   return new SqlError("57P03", "could not complete the statement: a tablet or its leader did not respond in time", {
     hint: "The transaction has changed nothing. Run `althing status` to find the cause, and retry.",
