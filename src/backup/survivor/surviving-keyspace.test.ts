@@ -3,7 +3,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { groupId } from "../../base/ids.ts";
+import { groupId, term } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { MapEngine } from "../../coordination/testing/map-engine.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
@@ -14,6 +14,7 @@ import { TabletStore } from "../../keyspace/tablet-store.ts";
 import { NaiveTablet } from "../../keyspace/testing/naive-tablet.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { encodeRunMeta } from "../../txn/runs/run-records.ts";
+import { Participant } from "../../txn/tablet/participant.ts";
 import { encodeIntent, setRecord } from "../../txn/tablet/transaction-records.ts";
 import type { RecordState } from "../../txn/tablet-protocol.ts";
 import { batchOf } from "../../txn/testing/programs.ts";
@@ -53,6 +54,13 @@ class Tablet extends NaiveTablet {
 
   decide(number: number, anchor: string, state: Exclude<RecordState, { type: "none" }>): this {
     setRecord(this, txn(number), { anchor: utf8(anchor), state });
+    return this;
+  }
+
+  /** Raises the horizon above all transactions, and forgets their records. */
+  collect(): this {
+    const command = { type: "collect", horizon: timestamp(500), forget: timestamp(400) } as const;
+    new Participant({ state: this, split: () => undefined }).apply(command, term(1));
     return this;
   }
 }
@@ -163,5 +171,39 @@ describe("SurvivingKeyspace", () => {
       { tablet, state: old, within: range("m") },
     ]);
     expect(rowsOf(space)).toEqual({ a: "by 1", b: "2", c: "by 3" });
+  });
+
+  test("recover/forgotten-records: the anchor's version shows whether a lagging tablet's intent was committed", () => {
+    const left = new Tablet(range("", "m")).prepare("a", 1, "y").prepare("b", 2, "z");
+    const right = new Tablet(range("m")).put("y", 100, "by 1").put("y", 600, "later").put("z", 1, "old");
+    right.decide(1, "y", committed(1)).decide(2, "z", { type: "aborted" }).collect();
+    const space = keyspace(left, right);
+    expect(rowsOf(space)).toEqual({ a: "by 1", y: "later", z: "old" });
+    expect([space.unfinished, space.unknownOutcomes]).toEqual([{ kept: 1, rolledBack: 1 }, 0]);
+  });
+
+  test("recover/forgotten-records: a current replica of one key decides the transaction's other intents", () => {
+    const parent = new Tablet(range("")).prepare("a", 1, "z").prepare("n", 1, "z").prepare("b", 2, "b");
+    parent.decide(2, "b", { type: "staging", attempt: 1, at: timestamp(200), keys: [utf8("b"), utf8("p")] });
+    const child = new Tablet(range("m")).put("n", 100, "by 1").put("p", 1, "old").collect();
+    const space = keyspace(parent, child);
+    expect(rowsOf(space)).toEqual({ a: "by 1", n: "by 1", p: "old" });
+    expect(space.unknownOutcomes).toBe(0);
+  });
+
+  test("recover/forgotten-records: the outcome is unknown if the other keys were overwritten or deleted", () => {
+    const left = new Tablet(range("", "m")).prepare("a", 1, "y").flush({ b: 2 }, 2, "z", true).prepare("c", 3, "c");
+    left.decide(3, "c", { type: "staging", attempt: 1, at: timestamp(300), keys: [utf8("c"), utf8("x")] });
+    const space = keyspace(left, new Tablet(range("m")).put("y", 450, "later").collect());
+    expect(rowsOf(space)).toEqual({ c: "by 3", y: "later" });
+    expect([space.unfinished, space.unknownOutcomes]).toEqual([{ kept: 1, rolledBack: 2 }, 3]);
+  });
+
+  test("recover/resolved-elsewhere: an intent from before a split does not replace the child's value", () => {
+    const parent = new Tablet(range("")).put("n", 1, "old").prepare("n", 1, "n");
+    parent.decide(1, "n", { type: "staging", attempt: 1, at: timestamp(100), keys: [utf8("n"), utf8("z")] });
+    const space = keyspace(parent, new Tablet(range("m")).put("n", 1, "old").collect());
+    expect(rowsOf(space)).toEqual({ n: "old" });
+    expect(space.unfinished).toEqual({ kept: 0, rolledBack: 0 });
   });
 });

@@ -8,9 +8,14 @@
  * recover/newest-version-wins. The newest version of a key wins, whichever tablet has it. If a tablet has no value for
  *     the key, the key did not exist at that tablet's GC horizon, because a deletion at or below the horizon leaves no
  *     tombstone.
- * recover/prepared-writes. A prepared write is kept unless the node's own tablets show that its transaction did not
- *     commit. In that case all writes of the transaction are discarded. Acknowledged writes thus survive if the node
- *     has them. The same holds for a provisional run, which cannot have committed unless it is sealed.
+ * recover/prepared-writes. A prepared write is kept if the node's own tablets show that its transaction has committed,
+ *     or if the tablet that would show it is lost. Otherwise all writes of the transaction are discarded. The same
+ *     holds for a provisional run, which cannot have committed unless it is sealed.
+ * recover/forgotten-records. A lagging tablet can have an intent whose record was garbage collected. The versions of
+ *     the transaction's other keys then show the outcome, unless they were overwritten or deleted. In that case it is
+ *     reported as unknown: the writes are kept if a STAGING record remains, and are discarded otherwise.
+ * recover/resolved-elsewhere. An intent is ignored if another tablet with its key has a horizon at or above it. That
+ *     tablet has resolved the intent (participant/horizon-below), and holds the result.
  *
  * Example of recover/newest-version-wins. Tablet 1000 was merged into 999 an hour ago, but its replica here has not
  * applied the merge. Since then the key "m" was deleted, and the tombstone was garbage collected.
@@ -36,7 +41,7 @@ import type { TabletState, Version } from "../../keyspace/tablet-state.ts";
 import { anchorOf, isSealed, ownerOf } from "../../txn/runs/run-records.ts";
 import { lastWrite } from "../../txn/runs/run-rows.ts";
 import { valueOf } from "../../txn/tablet/stored-value.ts";
-import { decodeIntent, type Intent, intentOn, recordOf } from "../../txn/tablet/transaction-records.ts";
+import { decodeIntent, type Intent, intentOn, metadataOf, recordOf } from "../../txn/tablet/transaction-records.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { startOf } from "../../txn/transaction-id.ts";
 import type { KeyspaceRow } from "../keyspace-rows.ts";
@@ -69,6 +74,18 @@ interface KeptRun {
   readonly at: Timestamp | undefined;
 }
 
+/** The intents of one attempt of a transaction. They have the same timestamp and anchor. */
+interface PreparedAttempt {
+  readonly intent: Intent;
+  readonly writes: PreparedWrite[];
+}
+
+interface Outcome {
+  readonly isKept: boolean;
+  /** The evidence is in a lost tablet, or was garbage collected. */
+  readonly isUnknown: boolean;
+}
+
 const PAGE_ROWS = 128;
 
 export class SurvivingKeyspace {
@@ -78,20 +95,23 @@ export class SurvivingKeyspace {
   readonly #writes: readonly PreparedWrite[];
   readonly #runs: KeptRun[] = [];
   /** The outcome of each transaction that has prepared writes. */
-  readonly #outcomes = new Map<string, boolean>();
+  readonly #outcomes = new Map<string, Outcome>();
 
   constructor(tablets: readonly SurvivingState[]) {
     this.#tablets = tablets;
     this.#parts = partsOf(tablets);
-    const writes: PreparedWrite[] = [];
+    const attempts = new Map<string, PreparedAttempt>();
     for (const { state, within } of tablets) {
       for (const run of state.runs) if (rangesOverlap(run.span, within ?? EVERY_KEY)) this.#addRun(state, run);
       for (const [key, bytes] of state.rows("intent", within)) {
         const intent = decodeIntent(bytes);
-        if (!this.#isKept(intent)) continue;
-        writes.push({ key: key.slice(), version: { timestamp: intent.at, value: intent.stored?.slice() } });
+        const name = `${intent.transaction} ${intent.attempt}`;
+        const attempt = attempts.get(name) ?? { intent: { ...intent, anchor: intent.anchor.slice() }, writes: [] };
+        attempts.set(name, attempt);
+        attempt.writes.push({ key: key.slice(), version: { timestamp: intent.at, value: intent.stored?.slice() } });
       }
     }
+    const writes = [...attempts].flatMap(([name, attempt]) => this.#keptWrites(name, attempt));
     this.#writes = writes.sort((a, b) => compareBytes(a.key, b.key));
   }
 
@@ -102,8 +122,13 @@ export class SurvivingKeyspace {
 
   /** The number of in-doubt transactions, by outcome. */
   get unfinished(): { readonly kept: number; readonly rolledBack: number } {
-    const kept = [...this.#outcomes.values()].filter(Boolean).length;
+    const kept = [...this.#outcomes.values()].filter(({ isKept }) => isKept).length;
     return { kept, rolledBack: this.#outcomes.size - kept };
+  }
+
+  /** The number of those whose outcome in the old cluster was lost or garbage collected. */
+  get unknownOutcomes(): number {
+    return [...this.#outcomes.values()].filter(({ isUnknown }) => isUnknown).length;
   }
 
   /** Every key with its value, in key order, in pages that are not empty. */
@@ -156,44 +181,65 @@ export class SurvivingKeyspace {
     const record = records.find(({ type }) => type === "committed" || type === "aborted");
     const at = record?.type === "committed" ? record.at : undefined;
     const isKept = at !== undefined || (record?.type !== "aborted" && this.#isLost(anchor) && isSealed(run));
-    this.#outcomes.set(owner, isKept);
+    const isUnknown = record === undefined && (this.#isLost(anchor) || this.#isForgotten(owner, anchor));
+    this.#outcomes.set(owner, { isKept, isUnknown });
     if (isKept) this.#runs.push({ state, owner, at });
   }
 
   /** recover/prepared-writes. */
-  #isKept(intent: Intent): boolean {
-    const { transaction, attempt } = intent;
-    const name = `${transaction} ${attempt}`;
-    const known = this.#outcomes.get(name);
-    if (known !== undefined) return known;
-    const isKept = this.#wasCommitted(intent);
-    this.#outcomes.set(name, isKept);
-    return isKept;
+  #keptWrites(name: string, attempt: PreparedAttempt): readonly PreparedWrite[] {
+    const { intent, writes } = attempt;
+    const unresolved = writes.filter(({ key }) => !this.#isBelowHorizon(key, intent.at)); // recover/resolved-elsewhere
+    if (unresolved.length === 0) return [];
+    const outcome = this.#outcomeOf(attempt);
+    this.#outcomes.set(name, outcome);
+    return outcome.isKept ? unresolved : [];
   }
 
-  /** Returns false if the transaction did not commit, or cannot have committed. */
-  #wasCommitted({ transaction, attempt, at, anchor }: Intent): boolean {
+  #outcomeOf({ intent, writes }: PreparedAttempt): Outcome {
+    const { transaction, attempt, at, anchor } = intent;
     const records = this.#holding(anchor).flatMap((state) => recordOf(state, transaction)?.state ?? []);
     const isThis = (one: { readonly attempt: number; readonly at: Timestamp }): boolean =>
       one.attempt === attempt && one.at === at;
     const decided = records.find(({ type }) => type !== "staging");
-    if (decided !== undefined) return decided.type === "committed" && isThis(decided);
-    const staged = records.find((record) => record.type === "staging" && isThis(record));
-    if (staged?.type !== "staging") return this.#isLost(anchor); // the decision may have been there
-    return staged.keys.every((key) => this.#isPrepared(key, { transaction, attempt, at }));
+    if (decided !== undefined) return { isKept: decided.type === "committed" && isThis(decided), isUnknown: false };
+    const staged = records.filter((record) => record.type === "staging").find(isThis);
+    const shown = this.#shownByVersions(staged?.keys ?? [anchor, ...writes.map(({ key }) => key)], at);
+    if (shown !== undefined) return { isKept: shown === "committed", isUnknown: false };
+    if (staged === undefined) {
+      const isLost = this.#isLost(anchor); // the decision may have been there
+      return { isKept: isLost, isUnknown: isLost || this.#isForgotten(transaction, anchor) };
+    }
+    const absent = staged.keys.filter((key) => !this.#isPrepared(key, intent));
+    const isKept = absent.every((key) => this.#isLost(key) || this.#isBelowHorizon(key, at));
+    return { isKept, isUnknown: isKept && absent.length > 0 };
   }
 
-  /** Also true if the key's tablet is lost, or resolved the write so long ago that no trace remains. */
-  #isPrepared(key: Uint8Array, write: { transaction: TransactionId; attempt: number; at: Timestamp }): boolean {
-    const { transaction, attempt, at } = write;
-    return (
-      this.#isLost(key) ||
-      this.#holding(key).some((state) => {
-        const intent = intentOn(state, key);
-        if (intent?.transaction === transaction && intent.attempt === attempt && intent.at === at) return true;
-        return at <= state.horizon || state.get(key, at)?.timestamp === at;
-      })
-    );
+  /** recover/forgotten-records. `keys` were written by the attempt with the timestamp `at`, which is unique. */
+  #shownByVersions(keys: readonly Uint8Array[], at: Timestamp): "committed" | "aborted" | undefined {
+    for (const key of keys) {
+      for (const state of this.#holding(key)) {
+        const version = state.get(key, at > state.horizon ? at : state.horizon);
+        if (version?.timestamp === at) return "committed";
+        if (version !== undefined && version.timestamp < at && at <= state.horizon) return "aborted";
+      }
+    }
+    return undefined;
+  }
+
+  #isPrepared(key: Uint8Array, { transaction, attempt, at }: Intent): boolean {
+    return this.#holding(key).some((state) => {
+      const intent = intentOn(state, key);
+      return intent?.transaction === transaction && intent.attempt === attempt && intent.at === at;
+    });
+  }
+
+  #isBelowHorizon(key: Uint8Array, at: Timestamp): boolean {
+    return this.#holding(key).some(({ horizon }) => at <= horizon);
+  }
+
+  #isForgotten(transaction: TransactionId, anchor: Uint8Array): boolean {
+    return this.#holding(anchor).some((state) => startOf(transaction) < metadataOf(state).forgotten);
   }
 
   /** A state that is read only in part is outdated, so the absence of a record or an intent in it shows nothing. */

@@ -222,6 +222,10 @@ function describe({ output }: CommandContext, survivor: SurvivingNode): void {
   }
   if (rolledBack > 0)
     output.line("  That includes those prepared in SQL, even if their coordinator has decided to commit.");
+  if (keyspace.unknownOutcomes > 0) {
+    output.line(`  The original outcome is unknown for ${keyspace.unknownOutcomes} of them, because it was lost or`);
+    output.line("  garbage collected. A committed one may be applied in part, and an aborted one may appear.");
+  }
   for (const range of lostKeys) output.line(`- LOST: this node has no tablet with ${rangeText(range)}.`);
   output.line();
 }
@@ -277,7 +281,7 @@ function planOf(directory: string, survivor: SurvivingNode): Readonly<Record<str
       damaged: isDamaged,
       voter: isVoter,
     })),
-    transactions: keyspace.unfinished,
+    transactions: { ...keyspace.unfinished, unknown: keyspace.unknownOutcomes },
     lost: lostKeys.map(keys),
   };
 }
