@@ -670,3 +670,15 @@ test("a single node that has lost its tablets is not ready", async () => {
   for (const path of [...first.disk.files.keys()]) if (path.startsWith("tablets/")) first.disk.files.delete(path);
   expect(await failedChecks()).toEqual(["the only copy is missing or damaged for 1 of 1 tablets"]);
 });
+
+test("first-administrator/once a recovered cluster remembers that it has had its first administrator", async () => {
+  const world = new World(6);
+  const old = await world.start(configOf(1, 1));
+  await world.settled(databaseOf(old).put("row", "stored"));
+  const changes = [{ name: "first-administrator", bytes: Uint8Array.of(1) }];
+  await world.settled(old.node.coordination.directory.update({ expect: [], changes }));
+  await world.stop(old);
+  const site = await world.start(old.config, (await recovered(old.disk)).disk);
+  expect(site.node.store.directory.get("first-administrator")).toBeDefined();
+  await world.stop(site);
+});

@@ -2,9 +2,9 @@
  * Creates the administrator that the configuration of a new cluster's nodes names.
  *
  * first-administrator/once. The user is created only in a cluster that has never had one. A later start restores
- *     neither a removed administrator nor an old password.
+ *     neither a removed administrator nor an old password. Neither does a restore or a recovery of the cluster.
  */
-import { PASSWORD_MAX } from "../access/user-rows.ts";
+import { FIRST_ADMINISTRATOR_ROW, PASSWORD_MAX } from "../access/user-rows.ts";
 import type { Users } from "../access/users.ts";
 import { hasCode } from "../base/errors.ts";
 import type { Directory } from "../coordination/directory.ts";
@@ -28,7 +28,6 @@ export function firstPassword({ passwordVerifier, passwordFile }: FirstAdministr
   throw fileError("password file", passwordFile, reason, "write the administrator's password into it");
 }
 
-const MARKER = "first-administrator";
 /** A new cluster has no leader until its last node has started, and the user should exist right after that. */
 const POLL_MS = 100;
 
@@ -39,12 +38,12 @@ export function createFirstAdministrator(
 ): BackgroundTask {
   const { users, directory } = node;
   return new BackgroundTask(ports, {
-    name: MARKER,
+    name: "first-administrator",
     intervalMs: POLL_MS,
     step: async (signal) => {
       if (!node.hasLeader()) return "idle";
       await directory.refresh({ signal });
-      if (directory.get(MARKER) !== undefined) return "done"; // first-administrator/once
+      if (directory.get(FIRST_ADMINISTRATOR_ROW) !== undefined) return "done"; // first-administrator/once
       if (users.list({ limit: 1 }).length === 0) {
         const [name, password] = [administrator.name, firstPassword(administrator)];
         await users
@@ -53,7 +52,10 @@ export function createFirstAdministrator(
             if (!hasCode(error, "ALREADY_EXISTS")) throw error; // another node was faster
           });
       }
-      await directory.update({ expect: [], changes: [{ name: MARKER, bytes: Uint8Array.of(1) }] }, { signal });
+      await directory.update(
+        { expect: [], changes: [{ name: FIRST_ADMINISTRATOR_ROW, bytes: Uint8Array.of(1) }] },
+        { signal },
+      );
       return "done";
     },
   });
