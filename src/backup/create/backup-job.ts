@@ -20,9 +20,9 @@ import { blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { BackupEnvironment } from "../backup-environment.ts";
 import { droppedRanges, eachNeededBlob, fileWithBlob } from "../backup-references.ts";
 import { BackupData, blobFilesOf } from "../format/backup-chain.ts";
-import { BackupCollection } from "../format/backup-collection.ts";
+import { BackupCollection, hasMarker } from "../format/backup-collection.ts";
 import { blobIn, DataFileWriter } from "../format/data-file.ts";
-import { type DataFile, MARKER_FILE, type Manifest, type RowsFile } from "../format/manifest.ts";
+import type { DataFile, Manifest, RowsFile } from "../format/manifest.ts";
 import { backupError } from "../format/target.ts";
 import type { BackupRequest } from "../jobs/backup-jobs.ts";
 import type { JobKind, RunningJob } from "../jobs/job-run.ts";
@@ -66,7 +66,7 @@ export async function prepareTarget(
   { incremental = false }: { readonly incremental?: boolean } = {},
 ): Promise<void> {
   using access = await accessOf(env, job, env.closing);
-  if (incremental && (await access.target.get(MARKER_FILE)) === undefined)
+  if (incremental && !(await hasMarker(access.target)))
     throw backupError(
       "NOT_FOUND",
       `Cannot create an incremental backup in ${job.target}: it has no backups; nothing was changed`,

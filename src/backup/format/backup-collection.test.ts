@@ -278,3 +278,33 @@ test("backup-target/bounded-reads: a frame that declares a huge content is not d
   const decoded = new FileFrames(nodeCodec, "f", undefined).decode(concatBytes([body, crc]), 0);
   await expect(decoded).rejects.toThrow("declares 2147483648 bytes");
 });
+
+describe("backup-collection/small-documents", () => {
+  /** Still valid JSON, so that only its size is wrong. */
+  const padded = (json: string): Uint8Array => utf8(json.padEnd(1024 * 1024));
+
+  test("a large marker is not parsed, although no key authenticates it", async () => {
+    const { target, collection } = await threeBackups(KEY);
+    await target.put(MARKER_FILE, padded(JSON.stringify(collection.marker)));
+    const error = { code: "DATA_CORRUPT", message: expect.stringContaining("more than 65536 bytes") };
+    await expect(BackupCollection.open(collection.access)).rejects.toMatchObject(error);
+    await expect(BackupCollection.create(collection.access, OWNER)).rejects.toMatchObject(error);
+  });
+
+  test("a large file among the manifests is not read whole", async () => {
+    const { target, collection } = await threeBackups(KEY);
+    await target.put(manifestName(idOf(4)), padded(""));
+    const get = vi.spyOn(target, "get");
+    expect(await collection.list()).toMatchObject({ manifests: { length: 3 }, damaged: [{ id: idOf(4) }] });
+    const read = get.mock.settledResults.map((result) => (result.type === "fulfilled" ? result.value?.length : 0));
+    expect(Math.max(...read.map((length) => length ?? 0))).toBe(65_537);
+  });
+
+  test("a small manifest with a large content is not decompressed", async () => {
+    const { target, collection } = await threeBackups();
+    const name = manifestName(idOf(3));
+    const content = padded(JSON.stringify(await collection.manifest(idOf(3))));
+    await target.put(name, ...(await new FileFrames(nodeCodec, name, undefined).encode(content, 0)));
+    await expect(collection.manifest(idOf(3))).rejects.toThrow("declares 1048576 bytes");
+  });
+});

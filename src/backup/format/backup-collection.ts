@@ -7,6 +7,8 @@
  * backup-collection/no-downgrade. A reader with a key accepts only encrypted backups. Otherwise a writer of
  *     the target could replace them with forged, unencrypted ones.
  * backup-collection/unbroken-chain. A chain begins with a full backup, and each increment begins where its parent ends.
+ * backup-collection/small-documents. The marker and a manifest have at most `DOCUMENT_BYTES_MAX`. No key authenticates
+ *     the marker, and anyone who can write to the target can add manifests, of which many are read at a time.
  */
 import * as v from "valibot";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -33,7 +35,7 @@ import {
   manifestSchema,
   markerSchema,
 } from "./manifest.ts";
-import { backupError } from "./target.ts";
+import { type BackupTarget, backupError } from "./target.ts";
 
 export interface BackupListing {
   /** Ordered by `to`. */
@@ -43,6 +45,8 @@ export interface BackupListing {
 }
 
 const CONCURRENT_READS = 16;
+/** backup-collection/small-documents. They have a few hundred bytes. */
+const DOCUMENT_BYTES_MAX = 64 * 1024;
 
 /** A timestamp as a time in UTC, for messages. */
 export const timeText = (at: number): string => new Date(Math.floor(at / 1_000)).toISOString();
@@ -61,7 +65,7 @@ export class BackupCollection {
   static async open(access: TargetAccess): Promise<BackupCollection> {
     const { target, codec, key } = access;
     const what = `the backup target ${target.url}`;
-    const bytes = await target.get(MARKER_FILE);
+    const bytes = await readSmall(target, MARKER_FILE);
     if (bytes === undefined) {
       const next = "check the location; a directory must be mounted on every node";
       throw backupError("NOT_FOUND", `Cannot use ${what}: it has no file ${MARKER_FILE}`, next);
@@ -84,7 +88,7 @@ export class BackupCollection {
   /** Opens a target for new backups, and initializes it if it is empty. Fails as `open` does, and with DATA_FOREIGN. */
   static async create(access: TargetAccess, owner: Pick<Marker, "cluster" | "clusterId">): Promise<BackupCollection> {
     const { target, codec, key } = access;
-    if ((await target.get(MARKER_FILE)) === undefined) {
+    if (!(await hasMarker(target))) {
       for await (const { name } of target.list(""))
         if (!name.startsWith(MARKER_FILE)) throw foreignError(access, "it is not empty, and has no backups");
       const marker: Marker = { format: BACKUP_FORMAT, ...owner, keyId: key === undefined ? null : keyIdOf(codec, key) };
@@ -121,7 +125,12 @@ export class BackupCollection {
 
   /** Undefined: there is no such backup. */
   async manifest(id: string): Promise<Manifest | undefined> {
-    return isBackupId(id) ? await this.#read(manifestSchema, manifestName(id)) : undefined;
+    if (!isBackupId(id)) return undefined;
+    const { target, codec, key } = this.access;
+    const name = manifestName(id);
+    const frame = await readSmall(target, name);
+    const frames = new FileFrames(codec, name, key);
+    return frame && parse(manifestSchema, await frames.decode(frame, 0, DOCUMENT_BYTES_MAX), name);
   }
 
   /** As `manifest`, but completes an interrupted `publish` (backup-job/durable). */
@@ -134,7 +143,7 @@ export class BackupCollection {
   /** Fails with DATA_CORRUPT if the files of the backup were removed. */
   async #ifComplete(manifest: Manifest, isParent: boolean): Promise<Manifest | undefined> {
     const { id } = manifest;
-    const first = isParent ? undefined : (await this.#read(contentsSchema, contentsName(id)))?.meta[0];
+    const first = isParent ? undefined : (await this.#contents(id))?.meta[0];
     const required = first === undefined ? contentsName(id) : `${dataFolder(id)}${first.name}`;
     if (await this.#has(required)) return manifest;
     if (!(await this.#has(manifestName(id)))) return undefined; // retention has just removed the backup
@@ -205,7 +214,7 @@ export class BackupCollection {
     const { id, dataFormat } = manifest;
     if (dataFormat !== DATA_FORMAT) throw otherFormat(`backup ${id}`, "data format", dataFormat, DATA_FORMAT);
     checkReadableVersion(`use backup ${id}`, manifest.clusterVersion);
-    const contents = await this.#read(contentsSchema, contentsName(id));
+    const contents = await this.#contents(id);
     if (contents === undefined) throw missingFile(contentsName(id));
     return new OpenBackup(this.access, manifest, contents);
   }
@@ -258,10 +267,11 @@ export class BackupCollection {
     return (await this.access.target.get(name, { offset: 0, length: 1 })) !== undefined;
   }
 
-  async #read<T>(schema: v.GenericSchema<unknown, T>, name: string): Promise<T | undefined> {
+  async #contents(id: string): Promise<Contents | undefined> {
     const { target, codec, key } = this.access;
+    const name = contentsName(id);
     const frame = await target.get(name);
-    return frame && parse(schema, await new FileFrames(codec, name, key).decode(frame, 0), name);
+    return frame && parse(contentsSchema, await new FileFrames(codec, name, key).decode(frame, 0), name);
   }
 
   async #write(name: string, document: Manifest | Contents): Promise<void> {
@@ -269,6 +279,17 @@ export class BackupCollection {
     const frame = await new FileFrames(codec, name, key).encode(utf8(JSON.stringify(document)), 0);
     await target.put(name, ...frame);
   }
+}
+
+/** Fails with DATA_CORRUPT if the marker is too large, and as the target does. */
+export const hasMarker = async (target: BackupTarget): Promise<boolean> =>
+  (await readSmall(target, MARKER_FILE)) !== undefined;
+
+/** backup-collection/small-documents */
+async function readSmall(target: BackupTarget, name: string): Promise<Uint8Array | undefined> {
+  const bytes = await target.get(name, { offset: 0, length: DOCUMENT_BYTES_MAX + 1 });
+  if (bytes === undefined || bytes.length <= DOCUMENT_BYTES_MAX) return bytes;
+  throw damaged(`the backup file ${name}`, `it has more than ${DOCUMENT_BYTES_MAX} bytes`);
 }
 
 async function listingOf<Item extends { readonly id: string }>(

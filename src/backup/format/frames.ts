@@ -74,8 +74,8 @@ export class FileFrames {
     return [...parts, new ByteWriter(CRC_BYTES).u32(crc).finish()];
   }
 
-  /** The content never shares the buffer of `frame`. Fails with DATA_CORRUPT. */
-  async decode(frame: Uint8Array, offset: number): Promise<Uint8Array> {
+  /** The content never shares the buffer of `frame`. Fails with DATA_CORRUPT, also if it exceeds `bytesMax`. */
+  async decode(frame: Uint8Array, offset: number, bytesMax: number = READ_BYTES_MAX): Promise<Uint8Array> {
     const { kernels } = this.#codec;
     const fail = (reason: string, cause?: unknown): AlthingError =>
       damaged(`the backup file ${this.#name}`, `the frame at byte ${offset} ${reason}`, cause);
@@ -87,7 +87,7 @@ export class FileFrames {
     const plain = this.#key === undefined ? body : this.#decrypt({ key: this.#key, context }, body);
     if (plain === undefined) throw fail("was modified, or was not encrypted with this key");
     const length = new ByteReader(plain).u32();
-    if (length > READ_BYTES_MAX) throw fail(`declares ${length} bytes`); // backup-target/bounded-reads
+    if (length > bytesMax) throw fail(`declares ${length} bytes`); // backup-target/bounded-reads
     const stored = plain.subarray(LENGTH_BYTES);
     if (stored.length === length) return plain === body ? new Uint8Array(stored) : stored;
     const content = await this.#codec.decompress(stored, length).catch((cause: unknown) => {
