@@ -23,9 +23,18 @@ const TAIL_BYTES = 64 * 1024;
 const BATCH_VALUES = 64 * 1024;
 /** The estimated memory for the description of a chunk. */
 const CHUNK_BYTES = 512;
+/** Before Arrow 4, parquet-cpp compared each byte of a decimal as signed, also for the new bounds (PARQUET-1655). */
+const MISORDERS_DECIMALS = /^parquet-cpp(?!-arrow)|^parquet-cpp-arrow version [0-3]\./;
 
 interface StoredGroup extends RowGroup {
   readonly chunks: readonly Chunk[];
+}
+
+interface Footer {
+  readonly fields: readonly Field[];
+  readonly groups: readonly StoredGroup[];
+  /** The start of `created_by`. */
+  readonly writer: string;
 }
 
 /** Wraps an error of the source or of `pause`, which is not the file's fault. */
@@ -69,8 +78,7 @@ export async function openParquet(given: FileSource, givenOptions: ParquetOption
     budget.charge(4 * length);
     const isInTail = length + 8 <= tail.bytes.length;
     const footer = isInTail ? tail.bytes.subarray(-length - 8, -8) : await source.read(footerAt, size - 8);
-    const { fields, groups } = await readFooter(new ThriftReader(footer), footerAt, budget, options.pause);
-    return new OpenFile(source, fields, groups, options);
+    return new OpenFile(source, await readFooter(new ThriftReader(footer), footerAt, budget, options.pause), options);
   } catch (error) {
     throw errorAt(path, `at byte ${footerAt}`, error);
   }
@@ -81,14 +89,16 @@ async function readFooter(
   dataEnd: number,
   budget: Budget,
   pause: () => Promise<void>,
-): Promise<{ readonly fields: readonly Field[]; readonly groups: readonly StoredGroup[] }> {
+): Promise<Footer> {
   let fields: readonly Field[] | undefined;
   let declaredRows: unknown;
+  let createdBy: unknown;
   const groups: StoredGroup[] = [];
   let firstRow = 0;
   for (const { id, type } of reader.fields()) {
     if (id === 2 && fields === undefined) fields = fieldsOf(structOf(reader.value(type)));
     else if (id === 3) declaredRows = reader.value(type);
+    else if (id === 6) createdBy = reader.value(type);
     else if (id !== 4) reader.value(type);
     else {
       const leafCount = fields?.reduce((sum, { leaves }) => sum + leaves.length, 0);
@@ -107,7 +117,8 @@ async function readFooter(
   }
   if (fields === undefined) throw new RangeError("the footer has no schema");
   if (declaredRows !== firstRow) throw new RangeError("the row groups do not have the rows that the footer declares");
-  return { fields, groups };
+  const writer = createdBy instanceof Uint8Array ? String.fromCharCode(...createdBy.subarray(0, 64)) : "";
+  return { fields, groups, writer };
 }
 
 function chunkOf(chunk: Struct, dataEnd: number): Chunk {
@@ -133,18 +144,15 @@ class OpenFile implements ParquetFile {
   readonly #source: FileSource;
   readonly #fields: ReadonlyMap<string, Field>;
   readonly #options: Required<ParquetOptions>;
+  readonly #misordersDecimals: boolean;
 
-  constructor(
-    source: FileSource,
-    fields: readonly Field[],
-    groups: readonly StoredGroup[],
-    options: Required<ParquetOptions>,
-  ) {
+  constructor(source: FileSource, { fields, groups, writer }: Footer, options: Required<ParquetOptions>) {
     this.columns = fields.map(({ name, type }) => ({ name, type }));
     this.rowGroups = groups;
     this.#source = source;
     this.#fields = new Map(fields.map((field) => [field.name, field]));
     this.#options = options;
+    this.#misordersDecimals = MISORDERS_DECIMALS.test(writer);
     if (this.#fields.size < fields.length) throw new RangeError("two columns have the same name");
   }
 
@@ -159,6 +167,7 @@ class OpenFile implements ParquetFile {
       const [, oldMax, oldMin, nullCount, , max, min] = group.chunks[leaf.index]?.statistics ?? [];
       if (nullCount === group.rowCount) return false;
       if (leaf.physical === "INT96") return true; // it has no defined order
+      if (this.#misordersDecimals && leaf.type.type === "decimal" && leaf.physical.endsWith("ARRAY")) return true;
       const bounds = min === undefined && leaf.isUnsigned !== true ? [oldMin, oldMax] : [min, max];
       const [lowest, highest] = bounds.map((bytes) => boundOf(leaf, bytes));
       if (!((comparisonWith(leaf.type, highest)?.(lowest) ?? 1) <= 0)) return true;

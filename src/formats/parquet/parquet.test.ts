@@ -91,10 +91,12 @@ test("a constant that is not a value of the type has no comparison", () => {
 
 // Files by hand. Fields are named by their ids in parquet.thrift.
 
+const byId = <T>(fields: Readonly<Record<string, T>>): Record<string, T> =>
+  Object.fromEntries(Object.entries(fields).sort(([a], [b]) => a.localeCompare(b, "en", { numeric: true })));
+
 function thrift(fields: Parameters<typeof serializeTCompactProtocol>[1]): Uint8Array {
   const out = new ByteWriter();
-  const byId = Object.entries(fields).sort(([a], [b]) => a.localeCompare(b, "en", { numeric: true }));
-  serializeTCompactProtocol(out, Object.fromEntries(byId));
+  serializeTCompactProtocol(out, byId(fields));
   return out.getBytes();
 }
 
@@ -105,20 +107,19 @@ interface HandMade {
   readonly header?: object;
   readonly chunk?: object;
   readonly element?: object;
+  readonly createdBy?: string;
 }
 
 /** One required INT32 column in one plain page, unless the arguments change that. */
-function handMade({ page, count, rows = count, header, chunk, element }: HandMade): Uint8Array {
+function handMade({ page, count, rows = count, header, chunk, element, createdBy }: HandMade): Uint8Array {
   const dataHeader = { field_1: count, field_2: 0, field_3: 3, field_4: 3 };
   const head = thrift({ field_1: 0, field_2: page.length, field_3: page.length, field_5: dataHeader, ...header });
   const meta = { field_4: 0, field_5: count, field_7: head.length + page.length, field_9: 4, ...chunk };
   const footer = thrift({
-    field_2: [
-      { field_4: "root", field_5: 1 },
-      { field_1: 1, field_3: 0, field_4: "n", ...element },
-    ],
+    field_2: [{ field_4: "root", field_5: 1 }, byId({ field_1: 1, field_3: 0, field_4: "n", ...element })],
     field_3: rows,
     field_4: [{ field_1: [{ field_3: meta }], field_3: rows }],
+    field_6: createdBy,
   });
   const length = new Uint8Array(Uint32Array.of(footer.length).buffer);
   return concatBytes([utf8("PAR1"), head, page, footer, length, utf8("PAR1")]);
@@ -136,6 +137,27 @@ test.each([
 ])("parquet/safe-skipping bounds that are %s prove nothing", async (_, statistics, element) => {
   const file = await opened(handMade({ page: ints(5), count: 1, element, chunk: { field_12: statistics } }));
   expect(file.mayMatch(0, [{ column: "n", operator: "=", value: 5 }])).toBe(true);
+});
+
+test.each([
+  ["parquet-cpp version 1.5.1-SNAPSHOT", true],
+  ["parquet-cpp-arrow version 3.0.0", true],
+  ["parquet-cpp-arrow version 4.0.0", false],
+  ["parquet-cpp-arrow version 21.0.0", false],
+])("PARQUET-1655 the bounds of a decimal in bytes from %s are ignored: %s", async (createdBy, isIgnored) => {
+  // As signed bytes, 200 is less than 1. So the bounds of 200, 1 and 300 are 200 and 300.
+  const page = Uint8Array.of(0, 200, 0, 1, 1, 44);
+  const chunk = { field_12: { field_5: page.slice(4), field_6: page.slice(0, 2) } };
+  const decimal = { field_6: 5, field_7: 0, field_8: 4 };
+  const element = { field_1: 7, field_2: 2, ...decimal };
+  const conditions = [{ column: "n", operator: "=", value: 1 }] as const;
+  const bytes = handMade({ page, count: 3, chunk, element, createdBy });
+  expect(await rowsOf(bytes)).toEqual([["200"], ["1"], ["300"]]);
+  expect((await opened(bytes)).mayMatch(0, conditions)).toBe(isIgnored);
+
+  const bounds = { field_12: { field_5: ints(5), field_6: ints(5) } };
+  const inInteger = handMade({ page: ints(5), count: 1, chunk: bounds, element: decimal, createdBy });
+  expect((await opened(inInteger)).mayMatch(0, conditions)).toBe(false);
 });
 
 test("parquet/checked-pages a page that fails its checksum is an error that names file, position and next step", async () => {
