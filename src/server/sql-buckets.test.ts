@@ -94,6 +94,41 @@ test("COPY writes and reads each format without loss, and DuckDB reads the same 
   expect(String(await get("😀.out"))).toBe('{"id":1}\n');
 });
 
+/** Replaces `versions/a.csv` while the statement waits for the advisory lock 7. */
+async function withReplacement<T>(start: () => Promise<T>): Promise<T> {
+  await put("versions/a.csv", "1\n");
+  const other = await node.connectSql("anna");
+  await other.query("select pg_advisory_lock(7)");
+  const result = start();
+  const waiting = "select count(*) from pg_locks where locktype = 'advisory' and not granted";
+  await vi.waitFor(async () => expect(await rowsOf(waiting, other)).toEqual(["(1)"]), { timeout: SLOW });
+  await put("versions/a.csv", "2\n");
+  await other.query("select pg_advisory_unlock(7)");
+  return await result;
+}
+
+const version = (path: string): string => `select n from read_csv('s3://lake/versions/' || ${path}) t(n int)`;
+
+test.each([
+  `${version("'a.csv'")} union all select 0 from pg_advisory_xact_lock(7) union all ${version("'*.csv'")}`,
+  `select (${version("path")} where pg_advisory_xact_lock(7 + n - n) is not null) from (values ('a.csv'), ('')) v(path)`,
+])("bucket-sql/one-version a statement fails if a file changes between its scans: %#", async (text) => {
+  expect(await withReplacement(() => failure(text))).toMatchObject({ code: "55000" });
+});
+
+test("bucket-sql/one-version each execution of a statement reads the current version", async () => {
+  const loop = `do $$ declare seen int[]; begin
+    for i in 1..2 loop seen := seen || (${version("'a.csv'")}); perform pg_advisory_xact_lock(7); end loop;
+    assert seen = '{1,2}'; end $$`;
+  await withReplacement(() => sql.query(loop));
+  await sql.query(`prepare version as ${version("'a.csv'")}; begin isolation level repeatable read read only`);
+  for (const n of [3, 4]) {
+    await put("versions/a.csv", `${n}\n`);
+    expect((await sql.query("execute version")).rows).toEqual([{ n }]);
+  }
+  await sql.query("commit");
+});
+
 test("CREATE TABLE AS EXECUTE infers the columns of a file", async () => {
   await put("prepared.csv", "id,name\n1,Þóra\n");
   await sql.query({ name: "from_file", text: "select * from read_csv('s3://lake/prepared.csv')" });

@@ -3,6 +3,8 @@
  *
  * bucket-sql/bounded-steps. Files are decoded in slices, between which the statement yields to the event loop and
  *     checks for cancellation. What the decoder retains is charged to the statement's memory budget.
+ * bucket-sql/one-version. The scans of one execution of a statement read one version of a file, or the statement
+ *     fails. To bound its memory, it remembers only as many files as one path may match.
  */
 import { partitionValues } from "../../formats/hive.ts";
 import { SqlError } from "../sql-error.ts";
@@ -20,7 +22,15 @@ import {
   slicesOf,
   withoutNul,
 } from "./record-pump.ts";
-import { type BucketFile, type FileContext, type FileFormat, fileError, filesAt, urlOf } from "./sql-buckets.ts";
+import {
+  type BucketFile,
+  checkVersion,
+  type FileContext,
+  type FileFormat,
+  fileError,
+  filesAt,
+  urlOf,
+} from "./sql-buckets.ts";
 
 export interface ReadOptions extends CsvOptions {
   readonly format: FileFormat;
@@ -58,6 +68,7 @@ export async function* fileRows(
         : { read: (read: FileRead) => jsonBatches(context, read) };
   try {
     for (const file of await filesAt(context, url, options.isGlob)) {
+      checkVersion(context, file);
       const fixed = fixedValues(context, file, options, fields);
       const { load, comparisons, isExact } = options;
       const read = {

@@ -33,6 +33,8 @@ export interface FileContext {
   readonly environment: SqlEnvironment;
   /** Yields to the event loop. Fails after a cancel request or the statement timeout. */
   readonly pause: () => Promise<void>;
+  /** For a statement that may read a file more than once: the ETag of each path that it has read. */
+  readonly versions?: Map<string, string>;
 }
 
 export const fileFormats = ["csv", "json", "parquet"] as const;
@@ -93,6 +95,21 @@ async function fileAt(buckets: SqlBuckets, url: string): Promise<BucketFile> {
   }
 }
 
+/** bucket-sql/one-version. Fails with 55000. */
+export function checkVersion({ versions }: FileContext, file: BucketFile): void {
+  if (versions === undefined) return;
+  const etag = versions.get(file.path);
+  if (etag !== undefined && etag !== file.etag)
+    throw fileChanged(`The statement has read another version of ${urlOf(file)}.`);
+  if (versions.size < FILES_MAX) versions.set(file.path, file.etag);
+}
+
+const fileChanged = (detail: string): SqlError =>
+  new SqlError("55000", "a file has changed while the statement was reading it", {
+    detail,
+    hint: "Run the statement again.",
+  });
+
 const states: Readonly<Record<string, string>> = {
   ACCESS_DENIED: "42501",
   UNAUTHENTICATED: "42501",
@@ -104,11 +121,7 @@ const states: Readonly<Record<string, string>> = {
 export function fileError(error: unknown): unknown {
   if (error instanceof FormatError) return new SqlError("22P04", error.message);
   if (!isCoreError(error)) return error;
-  if (error.code === "CHECK_FAILED")
-    return new SqlError("55000", "a file has changed while the statement was reading it", {
-      detail: `${error.message}.`,
-      hint: "Run the statement again.",
-    });
+  if (error.code === "CHECK_FAILED") return fileChanged(`${error.message}.`);
   const state = states[error.code];
   return state === undefined ? error : new SqlError(state, error.message);
 }

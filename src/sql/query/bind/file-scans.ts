@@ -92,6 +92,15 @@ function constantText(node: Node | undefined): string | undefined {
   return ival === undefined ? sval && (sval.sval ?? "") : String(ival.ival ?? 0);
 }
 
+/** bucket-sql/one-version. They are kept by the running statement, because a plan may run again. */
+const statementVersions = new WeakMap<object, Map<string, string>>();
+
+function versionsOf(statement: object): Map<string, string> {
+  const versions = statementVersions.get(statement) ?? new Map<string, string>();
+  statementVersions.set(statement, versions);
+  return versions;
+}
+
 export function fileScan(binding: Binding, scope: NameScope, range: RangeFunction, call: FileCall): QueryNode {
   const { name, node } = call;
   binding.context.onCall?.(binding.text, node.location, undefined); // routines/stored-calls-stable
@@ -123,10 +132,11 @@ export function fileScan(binding: Binding, scope: NameScope, range: RangeFunctio
     args: [path],
     variables,
     columns: fields,
-    async *batches({ buckets, environment, check = () => undefined }, [url], isNeeded, comparisons) {
+    async *batches(execution, [url], isNeeded, comparisons) {
+      const { buckets, environment, check = () => undefined, statement = execution } = execution;
       if (buckets === undefined) throw notSupported(`${name} outside a session`);
       if (typeof url !== "string") return;
-      const context = fileContext(buckets(), environment, check);
+      const context = { ...fileContext(buckets(), environment, check), versions: versionsOf(statement) };
       for await (const { rows } of fileRows(context, url, { ...options, comparisons }, fields, isNeeded)) yield rows;
     },
   };
