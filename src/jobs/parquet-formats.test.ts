@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { DuckDBInstance } from "@duckdb/node-api";
 import { expect, onTestFinished, test } from "vitest";
 import { concatBytes } from "../base/bytes.ts";
+import type { ColumnType } from "../formats/columns.ts";
 import { fileOf, rowsOf } from "../formats/testing/parquet-files.ts";
 import { sourceOfBytes } from "../mapreduce/formats/format.ts";
 import { job, run } from "../mapreduce.ts";
@@ -23,13 +24,18 @@ const file = fileOf(
   { rowGroupBytes: 300 },
 );
 
-async function scanned(options: ParquetOptions, splitBytes = file.length, path = "f"): Promise<readonly unknown[]> {
+async function scanned(
+  options: ParquetOptions,
+  splitBytes = file.length,
+  path = "f",
+  bytes = file,
+): Promise<readonly unknown[]> {
   const records: unknown[] = [];
   const sink = { record: (record: unknown) => void records.push(record), bad: () => undefined };
-  for (let start = 0; start < file.length; start += splitBytes) {
+  for (let start = 0; start < bytes.length; start += splitBytes) {
     const range = { start, end: start + splitBytes };
     const { columnar } = parquet([], options).format;
-    for await (const _ of columnar?.scan(sourceOfBytes(path, file), range, sink, { row: 0 }) ?? []);
+    for await (const _ of columnar?.scan(sourceOfBytes(path, bytes), range, sink, { row: 0 }) ?? []);
   }
   return records;
 }
@@ -56,6 +62,34 @@ test("where compares a directory by value, and also applies to a column that the
   expect(await countOf({ paid: true }, "paid=True/f")).toBe(100);
   expect(await countOf({ k: 0 }, "k=/f")).toBe(0);
   expect(await countOf({ n: { lt: 10 } }, "n=0/f")).toBe(10);
+});
+
+const decimal = { type: "decimal", precision: 5, scale: 2 } as const;
+const uuid = "abcdef00-0000-4000-8000-000000000000";
+
+test.each<readonly [ColumnType, string, NonNullable<ParquetOptions["where"]>, number]>([
+  [decimal, "10.00", { x: { gte: "9.50" } }, 1],
+  [decimal, "10.00", { x: "10" }, 1],
+  [decimal, "10.00", { x: { lt: "9.50" } }, 0],
+  [{ type: "time" }, "12:00:00.500", { x: "12:00:00.5" }, 1],
+  [{ type: "uuid" }, uuid, { x: uuid.toUpperCase() }, 1],
+  [{ type: "string" }, "10.00", { x: { gte: "9.50" } }, 0],
+  [{ type: "string" }, "10.00", { x: { lt: "9.50" } }, 1],
+])("where compares a directory as the file's column: %j %s %j", async (type, text, where, count) => {
+  const bytes = fileOf([{ name: "x", type }], [[text]]);
+  expect(await scanned({ where }, bytes.length, `x=${text}/f`, bytes)).toHaveLength(count);
+});
+
+test("a directory without such a column is text, and is not opened if no type would match", async () => {
+  expect(await scanned({ where: { x: "1.1" } }, file.length, "x=1.10/f")).toEqual([]);
+  expect(await scanned({ where: { x: "1.2" } }, 99, "x=1.10/f", new Uint8Array(99))).toEqual([]);
+});
+
+test("where compares a float exactly, as map would", async () => {
+  const bytes = fileOf([{ name: "x", type: { type: "float" } }], [[0.1]]);
+  expect(await scanned({ where: { x: 0.1 } }, bytes.length, "f", bytes)).toEqual([]);
+  const x = Math.fround(0.1);
+  expect(await scanned({ where: { x } }, bytes.length, "f", bytes)).toEqual([{ x }]);
 });
 
 test("inline, an async map reads Parquet, and an error names the row", async () => {

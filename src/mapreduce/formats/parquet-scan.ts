@@ -3,7 +3,7 @@
  *
  * job-input/row-group-ownership. A row group belongs to the split that contains its first byte.
  */
-import { type Column, typeName } from "../../formats/columns.ts";
+import { type Column, type ColumnType, typeName } from "../../formats/columns.ts";
 import type { Compression } from "../../formats/compression.ts";
 import { comparisonWith, holds } from "../../formats/conditions.ts";
 import { FormatError } from "../../formats/format-error.ts";
@@ -30,6 +30,13 @@ interface Selection {
   readonly conditions: readonly Condition[];
 }
 
+/** Their values are strings that do not compare as text. Only the file can tell that a directory has one of them. */
+const STRING_TYPES: readonly ColumnType[] = [
+  { type: "decimal", precision: 76, scale: 76 },
+  { type: "time" },
+  { type: "uuid" },
+];
+
 /** Directories have no types. Their times have a space, as in `at=2026-01-31 12%3A00%3A00`, and records have a `T`. */
 function compareDirectory(text: string, value: Condition["value"]): number {
   if (typeof value === "number" || typeof value === "bigint") {
@@ -41,17 +48,21 @@ function compareDirectory(text: string, value: Condition["value"]): number {
   return Number.isNaN(byTime) ? (comparisonWith({ type: "string" }, value)?.(text) ?? Number.NaN) : byTime;
 }
 
-/** Undefined: the conditions exclude the file's directory, so it is not opened. */
+/** Undefined: the conditions exclude the file's directory. It is opened only if that depends on a type. */
 async function select(source: FileSource, options: ScanOptions): Promise<Selection | undefined> {
   const partitions = partitionsOf(source.path, options);
-  const isExcluded = ({ column, operator, value }: Condition): boolean => {
+  const isExcluded = ({ column, operator, value }: Condition, types: readonly ColumnType[]): boolean => {
     const text = partitions.get(column);
     if (typeof text !== "string") return text === null;
-    return !holds(operator, compareDirectory(text, value));
+    const signs = types.map((type) => comparisonWith(type, value)?.(text) ?? Number.NaN);
+    return ![compareDirectory(text, value), ...signs].some((sign) => holds(operator, sign));
   };
-  if (options.conditions.some(isExcluded)) return undefined;
+  if (options.conditions.some((condition) => isExcluded(condition, STRING_TYPES))) return undefined;
   const file = await openParquet(source, options);
   const stored = new Map(file.columns.map((column) => [column.name, column]));
+  const typesOf = ({ column }: Condition): readonly ColumnType[] =>
+    STRING_TYPES.filter(({ type }) => type === stored.get(column)?.type.type);
+  if (options.conditions.some((condition) => isExcluded(condition, typesOf(condition)))) return undefined;
   // A record has the file's value where a directory has one too, so that must also meet the condition.
   const conditions = options.conditions.filter(({ column }) => stored.has(column) || !partitions.has(column));
   const shown = new Set(options.columns?.filter((name) => stored.has(name) || !partitions.has(name)) ?? stored.keys());
