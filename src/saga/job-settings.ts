@@ -23,6 +23,9 @@ export const jobSettingNames: readonly (keyof JobSettings)[] = [
   ...(["taskTimeoutMs", "queue", "network", "priority", "compress"] as const),
 ];
 
+/** The nodes delete a job this long after its end. */
+export const JOB_RETENTION_MS: number = 7 * 86_400_000;
+
 export interface JobStepResult {
   /** The id of the job, for `althing job show`. */
   readonly job: string;

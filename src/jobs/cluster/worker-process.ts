@@ -20,6 +20,7 @@ import { jobTimings } from "../../mapreduce/cluster/job-timings.ts";
 import { JobWorker } from "../../mapreduce/cluster/job-worker.ts";
 import { WorkStore } from "../../mapreduce/cluster/work-store.ts";
 import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
+import { JOB_RETENTION_MS } from "../../saga/job-settings.ts";
 import { ExecutorPool, loadTimeoutFor, type PoolOptions } from "../executor-pool.ts";
 import { removeTree } from "../remove-tree.ts";
 import { PROGRAM_BYTES_MAX } from "../shipped-commands.ts";
@@ -29,8 +30,6 @@ import { JobGrants } from "./job-grants.ts";
 import type { HostResponse, Numbered, WorkerRequest, WorkerStart } from "./job-host.ts";
 import { RunsDirectory } from "./runs-directory.ts";
 import { programPath } from "./submitted-job.ts";
-
-const RETENTION_MS = 7 * 86_400_000;
 
 async function work(start: WorkerStart): Promise<void> {
   const { node, slots, workerSocket, token, runsDirectory, confinement } = start;
@@ -72,7 +71,7 @@ async function work(start: WorkerStart): Promise<void> {
       openProcesses: async (job, onLine) =>
         await openProcesses(start, { grants, ask }, job, { onLine, s3: await s3Of(job.id) }),
     },
-    { node, slots, timings: jobTimings, retentionMs: RETENTION_MS },
+    { node, slots, timings: jobTimings, retentionMs: JOB_RETENTION_MS },
   );
   process.on("disconnect", () => {
     worker.close();

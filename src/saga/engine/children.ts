@@ -7,7 +7,7 @@ import { type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import { SagaAbort, StepFailed, UsageError } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
-import { type ChildId, EXPIRED_CHILD } from "../run/child-runs.ts";
+import { type ChildId, EXPIRED_CHILD, EXPIRED_NEXT } from "../run/child-runs.ts";
 import { type CallOutcome, cancelled } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
 import { ID_BYTES_MAX } from "../stored-data.ts";
@@ -96,9 +96,7 @@ export class Children {
   async #checkExists(id: string): Promise<void> {
     const [view] = await this.#ports.journal.views([id], true);
     if (view !== undefined) return;
-    const resume = "resume this run to execute every missing child again, including their transactions";
-    const next = `${resume}, or cancel it; after the pivot, cancelling also resumes it`;
-    throw new UsageError(`Cannot find the child run ${id} after retentionMs: ${EXPIRED_CHILD}; ${next}`);
+    throw new UsageError(`Cannot find the child run ${id} after retentionMs: ${EXPIRED_CHILD}; ${EXPIRED_NEXT}`);
   }
 
   async #cancel(id: string): Promise<void> {

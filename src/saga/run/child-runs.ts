@@ -3,6 +3,7 @@
  *
  * saga-child/expired. A child that is missing after the retention may have ended and been deleted, together with the
  *     records that make its transactions exactly-once. Its parent is parked, and starts it again only when resumed.
+ *     The same holds for a job, after the retention of jobs.
  */
 import type { Entry } from "../entry.ts";
 import type { AnySaga } from "../saga.ts";
@@ -27,8 +28,12 @@ export interface ChildRuns {
 
 /** Part of the note of a run that is parked by saga-child/expired. */
 export const EXPIRED_CHILD = "it may have ended and been deleted";
+/** One parking covers all children and jobs of the run (`childTimesOf`). */
+export const EXPIRED_NEXT: string =
+  "resume this run to execute every missing child and job again, including their transactions, " +
+  "or cancel it, and their compensations receive no output; after the pivot, cancelling also resumes it";
 
-/** For each child step, the time of its start, or of the last parking by saga-child/expired if that is later. */
+/** For each child or job step, the time of its start, or of the last parking by saga-child/expired if that is later. */
 export function childTimesOf(entries: readonly (Entry & { readonly atMs?: number })[]): Map<string, number> {
   const toldMs = entries.findLast((entry) => entry.type === "parked" && entry.reason.includes(EXPIRED_CHILD))?.atMs;
   const times = new Map<string, number>();

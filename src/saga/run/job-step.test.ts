@@ -202,3 +202,50 @@ test("a job is submitted with its settings as they were at the call", async () =
   await rig.when(() => days.length === 2);
   expect(days).toEqual([{ day: "Monday" }, { day: "Tuesday" }]);
 });
+
+/** A run that was paused for eight days. Meanwhile its job completed, and was deleted. */
+async function afterRetention() {
+  const rig = new SagaRig();
+  const [submitted, undone]: [string[], unknown[]] = [[], []];
+  let progress: JobProgress | undefined;
+  const none = (): Promise<void> => Promise.resolve();
+  const submit = (id: string): Promise<void> => {
+    const result = { job: id, output: "out", counters: {} };
+    progress = submitted.push(id) === 1 ? { type: "running" } : { type: "done", result };
+    return none();
+  };
+  rig.services = { jobs: { find: () => Promise.resolve(progress), submit, abandon: none, cancel: none } };
+  const report = saga("report", (ctx) =>
+    ctx.job("count", "count.ts", { compensate: (_, { output }) => void undone.push(output) }),
+  );
+  const first = await rig.engine([report]);
+  const started = await rig.until(first.start(report, undefined));
+  await rig.when(() => submitted.length > 0);
+  await rig.until(started.pause());
+  await rig.when(async () => (await started.status()).status === "paused");
+  await rig.until(first.close());
+  await rig.clock.advance(8 * 86_400_000);
+  progress = undefined;
+  // The retention of runs does not apply to jobs.
+  const run = (await rig.engine([report], { retentionMs: 30 * 86_400_000 })).run(started.id);
+  await rig.until(run.resume());
+  await rig.clock.advance(20_000);
+  expect(submitted).toHaveLength(1);
+  const message = expect.stringMatching(/may have ended and been deleted, or it was never submitted/);
+  expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message });
+  return { rig, run, submitted, undone };
+}
+
+test("saga-child/expired: a run that outlasts the retention of its job is parked, and repeats it if resumed", async () => {
+  const { rig, run, submitted } = await afterRetention();
+  await rig.until(run.resume());
+  expect(await rig.until(run.result())).toMatchObject({ output: "out" });
+  expect(submitted).toHaveLength(2);
+});
+
+test("saga-child/expired: if that run is cancelled instead, the compensation of the job has no output", async () => {
+  const { rig, run, submitted, undone } = await afterRetention();
+  await rig.until(run.cancel());
+  await rig.when(async () => (await run.status()).status === "aborted");
+  expect([submitted.length, undone]).toEqual([1, [undefined]]);
+});

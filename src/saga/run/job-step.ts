@@ -15,8 +15,9 @@ import { type Clock, sleep } from "../../ports/clock.ts";
 import { withDeadline } from "../../ports/deadline.ts";
 import type { Attempt } from "../context.ts";
 import { invalid, SagaAbort, UsageError } from "../failure.ts";
-import type { JobSettings, JobStepResult } from "../job-settings.ts";
+import { JOB_RETENTION_MS, type JobSettings, type JobStepResult } from "../job-settings.ts";
 import { encodePayload } from "../payload.ts";
+import { EXPIRED_CHILD, EXPIRED_NEXT } from "./child-runs.ts";
 import type { CallOutcome } from "./outcome.ts";
 
 export type JobProgress =
@@ -85,10 +86,10 @@ export class JobSteps {
     this.#whenOwned = whenOwned;
   }
 
-  /** One attempt of the step. Its signal ends the wait, and not the job. */
-  async run(file: string, settings: JobSettings, { key, signal }: Attempt): Promise<JobStepResult> {
+  /** One attempt of the step. Its signal ends the wait, and not the job. `sinceMs` is from `childTimesOf`. */
+  async run(file: string, settings: JobSettings, { key, signal }: Attempt, sinceMs?: number): Promise<JobStepResult> {
     const id = jobIdOf(key);
-    if ((await this.#runner.find(id)) === undefined) await this.#submit(id, file, settings, signal);
+    if ((await this.#runner.find(id)) === undefined) await this.#submit(id, file, settings, signal, sinceMs);
     for (;;) {
       signal.throwIfAborted();
       const found = await this.#runner.find(id);
@@ -109,7 +110,12 @@ export class JobSteps {
     return found?.type === "running" ? this.#clock.wallMs() + EVICTED_POLL_MS : undefined;
   }
 
-  async #submit(id: string, file: string, settings: JobSettings, signal: AbortSignal): Promise<void> {
+  async #submit(id: string, file: string, settings: JobSettings, signal: AbortSignal, sinceMs?: number): Promise<void> {
+    // saga-child/expired
+    if (sinceMs !== undefined && sinceMs < this.#clock.wallMs() - JOB_RETENTION_MS) {
+      const reason = `${EXPIRED_CHILD}, or it was never submitted; check whether its output exists`;
+      throw new UsageError(`Cannot find the job ${id} a week after its step began: ${reason}, then ${EXPIRED_NEXT}`);
+    }
     const confirm = async (): Promise<void> => {
       await withDeadline(this.#clock, "submit the job", { signal }, this.#whenOwned);
       signal.throwIfAborted();

@@ -440,10 +440,14 @@ export class LiveRun implements ProgramHost {
   async child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
     this.#hasLocks = true; // its locks are ours
     const id = { id: `${this.run}/${path}`, parent: this.run, instance: this.instance, depth: this.#start.depth };
+    return await this.#host.children.child(id, saga, input, signal, this.sinceMs(path));
+  }
+
+  sinceMs(path: string): number | undefined {
     this.#childTimes ??= childTimesOf(this.#beginning.entries);
     const sinceMs = this.#childTimes.get(path);
     if (sinceMs === undefined) this.#childTimes.set(path, this.#host.clock.wallMs()); // for its later attempts
-    return await this.#host.children.child(id, saga, input, signal, sinceMs);
+    return sinceMs;
   }
 
   async #program(): Promise<void> {

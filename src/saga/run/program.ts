@@ -94,6 +94,8 @@ export interface ProgramHost extends TxHost, SqlStepHost, AtomicHost {
   child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
   /** Fails with `UsageError` if the engine cannot run jobs. */
   jobs(): JobSteps;
+  /** Call it for each attempt of a child or job step (saga-child/expired). Undefined: the step has just begun. */
+  sinceMs(path: string): number | undefined;
   /** `nextCall` identifies the call, and is not used inside a step. */
   publish(what: Publication, nextCall: () => string): void;
   confirmChild(path: string): Promise<number | undefined>;
@@ -242,7 +244,8 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
     return checked(name, options, [...jobSettingNames, "compensate"], () => {
       const { compensate, ...settings } = copyOfArgument({ ...options });
       const path = jobFileOf(name, file, this.#host.hasPivoted);
-      const wait = (attempt: Attempt): Promise<JobStepResult> => this.#host.jobs().run(path, settings, attempt);
+      const wait = (attempt: Attempt, step: string): Promise<JobStepResult> =>
+        this.#host.jobs().run(path, settings, attempt, this.#host.sinceMs(step));
       return this.#step(name, wait, { compensate, timeoutMs: SLEEP_MS_MAX }, "job", (step) =>
         this.#host.confirmJob(step),
       );
