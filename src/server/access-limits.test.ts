@@ -257,7 +257,7 @@ describe("the keyspace", () => {
     const narrowed = await node.post(anna, "tokens/narrow", { ttlMs: 600_000, permissions: [] });
     const path = `transactions/${String((await node.post(anna, "transactions/begin", {})).json["handle"])}`;
     for (const other of [bo, { ...anna, token: String(narrowed.json["token"]) }])
-      expect(await statusOf(other, `${path}/commit`, { statements: [put("a/2")] })).toBe(404);
+      expect(await statusOf(other, `${path}/commit`, { statements: [put("a/2")] })).toBe(520); // as for any unknown handle
     expect(await statusOf(anna, `${path}/commit`, { statements: [put("a/2")] })).toBe(200);
     const handle = new Uint8Array(16).fill(7);
     await send(anna, { type: "run", writes: [], step: { type: "read", keys: [stored("a/2")] } }, 1, handle);

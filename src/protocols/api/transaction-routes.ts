@@ -6,7 +6,8 @@
  * Source  RFC 9110, section 9.2.2 (a client automatically retries only idempotent requests).
  *
  * txn-api/idempotent-commit. Commit is idempotent: a retry returns the outcome of the first attempt, so a client whose
- *     connection broke can send it again.
+ *     connection broke can send it again. For a handle that the node does not know, the outcome is unknown: the node
+ *     may have restarted, or forgotten the transaction, after the first attempt committed.
  */
 
 import { randomBytes } from "node:crypto";
@@ -115,8 +116,13 @@ export class TransactionRoutes {
     const outcome = this.#transactions.outcomeOf(handle); // txn-api/idempotent-commit
     if (outcome === "committed") return { results: [] };
     if (isCoreError(outcome)) throw outcome;
-    const committing = this.#transactions.get(handle)?.committing;
-    if (committing !== undefined) return await committing;
+    const open = this.#transactions.get(handle);
+    if (open === undefined && outcome === undefined) {
+      const reason = "this node has restarted, has forgotten it, or is not the node where it began";
+      const next = "This request changed nothing; if you sent a commit before, read the keys before you retry";
+      throw new AlthingError("OUTCOME_UNKNOWN", `Cannot tell whether the transaction committed: ${reason}. ${next}`);
+    }
+    if (open?.committing !== undefined) return await open.committing;
     return await this.#transactions.use(handle, (transaction) => {
       transaction.committing = this.#commitOpen(handle, transaction, statements);
       return transaction.committing;

@@ -232,6 +232,18 @@ describe("transactions over several requests", () => {
     expect((await run(get("a"))).json).toMatchObject({ results: [{ value: text("1") }] });
   });
 
+  it("txn-api/idempotent-commit: the outcome of a commit that is repeated after a restart is unknown", async () => {
+    const handle = await begin();
+    expect((await post(`${handle}/commit`, { statements: [put("a", "1")] })).status).toBe(200);
+    await server.close({ graceMs: 0 });
+    server = await openTestServer({ coordination: memoryEtcd(), keyspace });
+    expect(await post(`${handle}/commit`, { statements: [put("a", "2")] })).toMatchObject({
+      status: 520,
+      ...error("OUTCOME_UNKNOWN", { retry: "unsafe" }),
+    });
+    expect((await run(get("a"))).json).toMatchObject({ results: [{ value: text("1") }] });
+  });
+
   it("txn-api/idempotent-commit: a commit that is repeated while the first one runs waits for the same outcome", async () => {
     const handle = await begin();
     await post(`${handle}/run`, { statements: [put("a", "1"), { type: "savepoint", name: "s" }] });
@@ -395,7 +407,7 @@ describe("transactions of both protocols on one node", () => {
     const read = { type: "read", keys: [Uint8Array.of(1)] } as const;
     const begun = await call(other, { number: 1, action: { type: "run", writes: [], step: read } });
     expect(begun).toMatchObject({ result: { type: "values" } });
-    expect(await post(`${Buffer.from(other).toString("base64url")}/commit`)).toMatchObject({ status: 404 });
+    expect(await post(`${Buffer.from(other).toString("base64url")}/commit`)).toMatchObject({ status: 520 });
     await call(other, { number: 0, action: { type: "abort" } });
   });
 
