@@ -84,7 +84,7 @@ export async function putObjectAcl(context: S3Context, request: S3Request): Prom
     hasUser,
     owner: ownerIn(effectiveAcl(settings, info.acl)),
   });
-  checkNewAcl(settings, acl);
+  checkNewAcl((await store.bucket(bucket)).settings, acl); // s3/authorize-when-read
   // The ACL names the owner of this version, so it must not reach one that has been written since.
   const options = { ...versionOf(query), conditions: { ifMatch: info.etag } };
   const { versionId } = await store.setAttributes({ bucket, key }, { acl }, options);

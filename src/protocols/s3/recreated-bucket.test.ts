@@ -8,6 +8,7 @@ import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { type RawCall, rawCall, S3Rig } from "../testing/s3-rig.ts";
 import { FORM_HEADERS, formBody } from "../testing/s3-samples.ts";
+import { operations } from "./operations.ts";
 
 let rig: S3Rig;
 /** A user without permissions. The file API treats a request without credentials as that of a guest. */
@@ -40,16 +41,17 @@ function publicPolicy(bucket: string, Condition?: object): string {
   });
 }
 
-/** Sends the headers, and waits until the node asks for the body. The result sends it, and returns the response. */
-async function begin({ method, path, headers, body = "" }: RawCall): Promise<() => Promise<string>> {
+/** Waits until the node asks for the body, and sends `sent` bytes. The result sends the rest, and has the response. */
+async function begin({ method, path, headers, body = "" }: RawCall, sent = 0): Promise<() => Promise<string>> {
   const all = { ...headers, expect: "100-continue", "content-length": body.length };
   const request = httpRequest(`${rig.endpoint}${path}`, { method, headers: all, agent: false });
   const response = new Promise<string>((resolve, reject) => {
     request.on("error", reject).on("response", (one) => resolve(text(one).then((it) => `${one.statusCode} ${it}`)));
   });
   await Promise.race([new Promise((resolve) => request.on("continue", resolve)), response]);
+  if (sent > 0) request.write(body.slice(0, sent));
   return () => {
-    request.end(body);
+    request.end(body.slice(sent));
     return response;
   };
 }
@@ -123,6 +125,96 @@ describe("s3/authorize-when-read", () => {
       expect(await finish()).toContain("AccessDenied");
       expect(await asAdmin("GET", `/${bucket}/a`)).toBe("old");
     });
+  });
+
+  const ACL = "<AccessControlPolicy><AccessControlList/></AccessControlPolicy>";
+  const inTags = (names: string, text: string): string =>
+    names.split("/").reduceRight((inner, name) => `<${name}>${inner}</${name}>`, text);
+  /** By the first query parameter of the operation. */
+  const documents: Readonly<Record<string, string>> = {
+    acl: ACL,
+    tagging: TAGS,
+    versioning: inTags("VersioningConfiguration/Status", "Enabled"),
+    encryption: inTags(
+      "ServerSideEncryptionConfiguration/Rule/ApplyServerSideEncryptionByDefault/SSEAlgorithm",
+      "AES256",
+    ),
+    cors: inTags("CORSConfiguration/CORSRule", inTags("AllowedOrigin", "*") + inTags("AllowedMethod", "GET")),
+    publicAccessBlock: "<PublicAccessBlockConfiguration/>",
+    ownershipControls: inTags("OwnershipControls/Rule/ObjectOwnership", "ObjectWriter"),
+    "object-lock": inTags("ObjectLockConfiguration/ObjectLockEnabled", "Enabled"),
+    lifecycle: inTags(
+      "LifecycleConfiguration/Rule",
+      "<Filter/><Status>Enabled</Status>" + inTags("Expiration/Days", "1"),
+    ),
+    notification: "<NotificationConfiguration/>",
+    retention: "<Retention/>",
+    "legal-hold": inTags("LegalHold/Status", "ON"),
+    uploadId: inTags("CompleteMultipartUpload/Part", "<PartNumber>1</PartNumber><ETag>0</ETag>"),
+    delete: inTags("Delete/Object/Key", "a"),
+  };
+  const withDocument = operations.filter(
+    ({ method, query: [first = ""] }) => method.startsWith("P") && !["", "partNumber", "uploads"].includes(first),
+  );
+
+  describe.each(withDocument)("the document of $name", ({ method, on, query: [parameter = ""] }) => {
+    test.each(["deleted", "expired", "deleted, and has tested values"])(
+      "is denied if the policy is %s",
+      async (end) => {
+        const bucket = `slow-${count++}`;
+        const tested = end.endsWith("values") && { Null: { "s3:RequestObjectTag/other": "true" } };
+        const policy = publicPolicy(bucket, { DateLessThan: { "aws:CurrentTime": inOneMinute() }, ...tested });
+        await asAdmin("PUT", `/${bucket}`);
+        await asAdmin("PUT", `/${bucket}/a`, "old");
+        await asAdmin("PUT", `/${bucket}?policy`, policy);
+        const path = `/${bucket}${on === "object" ? "/a" : ""}?${parameter}`;
+        const body = parameter === "policy" ? publicPolicy(bucket) : documents[parameter];
+        expect(body).toBeDefined();
+
+        const finish = await begin({ method, path, body: body ?? "" });
+        if (end === "expired") passTwoMinutes();
+        else await asAdmin("DELETE", `/${bucket}?policy`);
+        expect(await finish()).toContain("AccessDenied");
+      },
+    );
+  });
+
+  test("tags are denied if a policy begins to test them before they arrive", async () => {
+    await asAdmin("PUT", "/tagged");
+    await asAdmin("PUT", "/tagged/a", "old");
+    await asAdmin("PUT", "/tagged?policy", publicPolicy("tagged"));
+    const finish = await begin({ method: "PUT", path: "/tagged/a?tagging", body: TAGS });
+    await asAdmin("PUT", "/tagged?policy", publicPolicy("tagged", { Null: { "s3:RequestObjectTag/k": "true" } }));
+    expect(await finish()).toContain("AccessDenied");
+  });
+
+  const everyone = inTags("URI", "http://acs.amazonaws.com/groups/global/AllUsers");
+  const XSI = "http://www.w3.org/2001/XMLSchema-instance";
+  const grantee = `<Grantee xmlns:xsi="${XSI}" xsi:type="Group">${everyone}</Grantee>`;
+  const publicAcl = inTags("AccessControlPolicy/AccessControlList/Grant", grantee + inTags("Permission", "READ"));
+
+  test.each<[string, RawCall]>([
+    ["PutObject", { method: "PUT", path: "/a", headers: { "x-amz-acl": "public-read" }, body: "new" }],
+    ["PutObjectAcl", { method: "PUT", path: "/a?acl", body: publicAcl }],
+    ["a form", { method: "POST", path: "", headers: FORM_HEADERS, body: formBody({ key: "a", acl: "public-read" }) }],
+  ])("the public ACL of %s is rejected if BlockPublicAcls is set before the body ends", async (name, call) => {
+    const bucket = `slow-${count++}`;
+    await asAdmin("PUT", `/${bucket}`);
+    await asAdmin("PUT", `/${bucket}?policy`, publicPolicy(bucket));
+    await asAdmin("PUT", `/${bucket}/a`, "old");
+    const inBucket = { ...call, path: `/${bucket}${call.path}` };
+    expect(await (await begin(inBucket))()).toMatch(/^20[04] /);
+
+    const { store } = rig;
+    const write = store.contents.write.bind(store.contents);
+    const writing = Promise.withResolvers<void>();
+    const spy = vi.spyOn(store.contents, "write").mockImplementation((...all) => (writing.resolve(), write(...all)));
+    onTestFinished(() => spy.mockRestore());
+    const finish = await begin(inBucket, name === "a form" ? String(call.body).lastIndexOf("\r\n--") : 0);
+    if (name === "a form") await writing.promise; // its fields have been judged
+    const block = inTags("PublicAccessBlockConfiguration/BlockPublicAcls", "true");
+    await asAdmin("PUT", `/${bucket}?publicAccessBlock`, block);
+    expect(await finish()).toContain("BlockPublicAcls");
   });
 
   test("a form is denied if its POST policy expires before its fields arrive", async () => {

@@ -21,6 +21,15 @@ import { type DeclaredValues, type S3Context, type S3Request, type S3Response, v
 /** Operations that take the ACL, tags and lock of a new object from their headers. */
 export const creations: readonly string[] = ["PutObject", "PostObject", "CopyObject", "CreateMultipartUpload"];
 
+/** Whether the body is XML or JSON that describes a change of an existing bucket or of its objects. */
+export const hasDocument = ({ name, method, query }: S3Operation): boolean =>
+  method === "PUT"
+    ? query.length > 0 && !query.includes("partNumber")
+    : name === "CompleteMultipartUpload" || name === "DeleteObjects";
+
+/** Operations whose document has values that a policy may test. */
+export const valueDocuments: readonly string[] = ["PutObjectRetention", "PutObjectLegalHold", "PutObjectTagging"];
+
 const conditionalChanges: readonly string[] = ["PutObject", "CopyObject", "CompleteMultipartUpload", "DeleteObject"];
 
 /** The permissions that a request needs for its own bucket and key. */

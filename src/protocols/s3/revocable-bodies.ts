@@ -15,6 +15,16 @@ export function revocableRequest(request: S3Request, accesses: readonly Access[]
   return { ...request, body: { next } };
 }
 
+/** `check` runs when the body has ended. If it fails, so does the reading of the body. */
+export function checkedAtEnd(request: S3Request, check: () => Promise<void>): S3Request {
+  const next = async (): Promise<Uint8Array | undefined> => {
+    const part = await request.body.next();
+    if (part === undefined) await check();
+    return part;
+  };
+  return { ...request, body: { next } };
+}
+
 export function revocableResponse(request: S3Request, response: S3Response): S3Response {
   const { body } = response;
   if (typeof body !== "object" || body instanceof Uint8Array || request.caller.type === "anonymous") return response;

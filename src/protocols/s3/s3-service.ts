@@ -18,8 +18,9 @@
  *
  * s3/authorize-before-body. No part of a request's body is read before the request is authorized, except for
  *     what the decision depends on: the fields of a form, the keys to delete, and the tags or lock that a policy tests.
- * s3/authorize-when-read. A form and a list of keys to delete are judged by the time and the bucket's settings after
- *     they have been read. Otherwise a client that sends slowly could choose its keys long after a policy has ended.
+ * s3/authorize-when-read. A form, a document and the public ACL of an upload are judged by the time and the bucket's
+ *     settings after they have been read. Otherwise a client that sends slowly could choose its keys, or a new policy,
+ *     long after a policy has ended. The expiry of a presigned URL is checked only at the start, as in Amazon S3.
  * s3/no-key-disclosure. A caller that may not list a bucket learns nothing about its keys: it gets AccessDenied for a
  *     missing object.
  * s3/unknown-after-catch-up. The access key of a signed request or form is reported as unknown only after this node has
@@ -38,6 +39,7 @@ import type { SignedRequest } from "../aws/signature.ts";
 import { checkOrigin, isLocalHost, isSameOriginScript, SAME_ORIGIN_ONLY } from "../http/origin-guard.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
 import { aclOfUpload } from "./access-operations.ts";
+import { checkNewAcl } from "./access-settings.ts";
 import { isPublicAcl, ownerId } from "./acl.ts";
 import { Authentication } from "./authentication.ts";
 import { listBuckets } from "./bucket-operations.ts";
@@ -61,9 +63,9 @@ import {
   testsDeclaredValues,
 } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
-import { accessesOf, audited, creations, declaredValues } from "./request-access.ts";
+import { accessesOf, audited, creations, declaredValues, hasDocument, valueDocuments } from "./request-access.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
-import { revocableRequest, revocableResponse } from "./revocable-bodies.ts";
+import { checkedAtEnd, revocableRequest, revocableResponse } from "./revocable-bodies.ts";
 import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
 import { type ByteSource, type S3Caller, type S3Context, type S3Request, type S3Response } from "./s3-request.ts";
 import { isStsRequest, serveSts } from "./sts.ts";
@@ -226,7 +228,12 @@ export class S3Service {
     let context = pinned(this.#options, request.caller, accesses, bucket, checks);
     if (operation.header === "x-amz-copy-source") context = await this.#authorizeSource(context, request);
     if (creations.includes(operation.name)) request = this.#withAcl(request, bucket);
-    const run = (): Promise<S3Response> => runnerOf(operation)(context, revocableRequest(request, accesses), settings);
+    const revocable = this.#recheckingAcl(revocableRequest(request, accesses), bucket);
+    const runWith = (one: S3Request): Promise<S3Response> => runnerOf(operation)(context, one, settings);
+    const run = (): Promise<S3Response> =>
+      bucket !== undefined && hasDocument(operation)
+        ? this.#reauthorizing(revocable, operation, { bucket, accesses, checks }).then(runWith)
+        : runWith(revocable);
     try {
       return revocableResponse(request, await audited(operation, request, settings, run));
     } catch (error) {
@@ -307,6 +314,33 @@ export class S3Service {
     return { request: { ...request, nowMs: nowMs() }, bucket };
   }
 
+  /** s3/authorize-when-read. Returns a request whose document is obtained only if its accesses are still allowed. */
+  async #reauthorizing(
+    request: S3Request,
+    operation: S3Operation,
+    admitted: { readonly bucket: Bucket; readonly accesses: readonly Access[]; readonly checks: ObjectChecks },
+  ): Promise<S3Request> {
+    const authorize = async (read: S3Request): Promise<void> => {
+      const { request: now, bucket } = await this.#refreshed(read, admitted.bucket);
+      const { settings } = bucket;
+      const inherits = inheritsEncryption(operation.name, settings);
+      const judged = inherits ? await withUploadEncryption(this.#options, now) : now;
+      for (const access of admitted.accesses) await this.#authorize(judged, access, settings, admitted.checks);
+    };
+    if (!valueDocuments.includes(operation.name)) return checkedAtEnd(request, () => authorize(request));
+    // A new policy may test the values even if the previous one did not.
+    const read = request.declared === undefined ? await this.#withDeclaredValues(request, operation) : request;
+    await authorize(read);
+    return read;
+  }
+
+  /** s3/authorize-when-read, s3-public/blocked-when-set. Only an upload with a public ACL reads the bucket again. */
+  #recheckingAcl(request: S3Request, found: Bucket | undefined): S3Request {
+    const { acl } = request;
+    if (acl === undefined || !isPublicAcl(acl)) return request;
+    return checkedAtEnd(request, async () => checkNewAcl((await this.#refreshed(request, found)).bucket.settings, acl));
+  }
+
   /** The body must be read before the caller is known. Only the fields are read, and their size is limited. */
   async #postObject(received: S3Request, operation: S3Operation, found: Bucket | undefined): Promise<S3Response> {
     if (!isForm(received))
@@ -333,7 +367,7 @@ export class S3Service {
     for (const access of accesses) await this.#authorize(declared, access, settings, checks);
     const context = pinned(this.#options, form.caller, accesses, bucket, checks);
     const upload = this.#withAcl(form, bucket);
-    const { body } = revocableRequest({ ...form, body: file }, accesses);
+    const { body } = this.#recheckingAcl(revocableRequest({ ...upload, body: file }, accesses), bucket);
     return audited(operation, form, settings, () => postObject(context, upload, { file: body, fields }, settings));
   }
 
