@@ -102,12 +102,14 @@ test("job-rows/invalid-row: a forged end time does not delete a running job", as
   expect(await cluster.until(jobStore.view("a"))).toMatchObject({ state: { status: "running" } });
 });
 
-test.each([
+test.each<Readonly<Record<string, number | Readonly<Record<string, number | null>>>>>([
   { taskTimeoutMs: 0.5 },
   { taskTimeoutMs: 999 },
   { maxAttempts: 1e15 },
   { memoryMb: 0.5 },
   { priority: 1e15 },
+  { params: { constructor: 1 } },
+  { params: { prototype: null } },
 ])("job-rows/invalid-row: a stored job with %o, which run() would reject, fails", async (setting) => {
   const world = new JobNodes(1);
   const header = await world.submit("a", 1);

@@ -37,7 +37,17 @@ const bytes = v.instance(Uint8Array);
 const strings = v.array(text);
 /** JSON turns NaN and a sum that has overflowed into null. */
 const measure = v.nullable(v.number());
-const counters = v.record(text, measure);
+/** `v.record` does not check the values of these keys, which are valid names of counters, outputs and files. */
+const SKIPPED_KEYS = ["__proto__", "prototype", "constructor"];
+const record = (value: v.GenericSchema) =>
+  v.pipe(
+    v.unknown(),
+    v.check((given) =>
+      Object.entries(given ?? {}).every(([key, one]) => !SKIPPED_KEYS.includes(key) || v.is(value, one)),
+    ),
+    v.record(text, value),
+  );
+const counters = record(measure);
 const id = v.pipe(text, v.regex(/^[\w-]{1,64}$/));
 const storageType = v.picklist(["local", "cluster", "keyspace", "s3"]);
 const location = v.object({ type: storageType, path: text });
@@ -51,10 +61,10 @@ const description = v.object({
   isSorted: flag,
   partitions: v.optional(partitions),
   suffix: text,
-  outputs: v.record(text, text),
+  outputs: record(text),
   badRecordsMax: v.nullable(amount),
   ifCounted: v.optional(text),
-  sideFiles: v.record(text, v.object({ type: storageType, file })),
+  sideFiles: record(v.object({ type: storageType, file })),
 });
 
 const lost = v.variant("type", [
@@ -119,7 +129,7 @@ const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
     ),
     staging: text,
     programHash: text,
-    params: v.record(text, text),
+    params: record(text),
     partitions: v.nullable(partitions),
     splitBytes: v.optional(v.pipe(number, v.minValue(1))),
     memoryMb: within(settingRanges.memoryMb),
