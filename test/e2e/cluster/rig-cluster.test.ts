@@ -9,7 +9,7 @@ import { freePorts } from "../lib/free-ports.ts";
 import { KvClient } from "../lib/kv-client.ts";
 import { Load, lostWrites } from "../lib/load.ts";
 import { NetNamespaces } from "../lib/net-namespaces.ts";
-import { sleep, until } from "../lib/until.ts";
+import { until } from "../lib/until.ts";
 
 /** Waits until the cluster is ready. The error says what happened instead. */
 async function leaderOf(cluster: Cluster): ReturnType<Cluster["ready"]> {
@@ -69,7 +69,7 @@ describe("a cluster of real processes", () => {
 
   it("kills the leader under load, elects another, restarts it, and loses nothing", async () => {
     const load = Load.start({ endpoints: cluster.endpoints, clients: 4, registers: 3, seed: 1, timeoutMs: 1_000 });
-    await sleep(200);
+    await until("writes before the fault", 30_000, () => (load.epoch.acknowledged.length > 10 ? true : undefined));
     const before = load.epoch.acknowledged.length;
     const leader = await leaderOf(cluster);
     await leader.process.kill();
@@ -81,14 +81,12 @@ describe("a cluster of real processes", () => {
     leader.process.start();
     await cluster.ready();
     await until("writes after the election", 30_000, () =>
-      load.epoch.acknowledged.length > before + 20 ? true : undefined,
+      load.epoch.acknowledged.length > before + 20 && load.epoch.counts.done > 100 ? true : undefined,
     );
     await load.stop();
 
     expect(next).not.toBe(leader);
     expect(load.epoch.judge().type).toBe("ok");
-    expect(before).toBeGreaterThan(10);
-    expect(load.epoch.counts.done).toBeGreaterThan(100);
     for (const node of cluster.nodes) {
       const kv = new KvClient(node.endpoint);
       expect(await lostWrites(kv, "journal/", load.epoch.acknowledged, { serializable: false })).toEqual([]);
@@ -130,7 +128,8 @@ function testNamespaces(): void {
       const cutOff = new KvClient(leader.endpoint, { timeoutMs: 500 });
       expect(await cutOff.get("a")).toMatchObject({ type: "unknown" });
       const kv = new KvClient(next.endpoint);
-      expect(await kv.put("a", "1")).toMatchObject({ type: "done" });
+      const put = await kv.put("a", "1");
+      expect(put, JSON.stringify(put, ["reason"])).toMatchObject({ type: "done" });
       hosts.heal();
       const healed = await until("the healed node's answer", 30_000, async () => {
         const read = await cutOff.get("a");

@@ -117,15 +117,17 @@ it("a damaged segment never gives a wrong result, and is repaired from a peer", 
     if (state === "stopped") await victim.process.kill();
     for (const file of segmentFiles(victim)) damages[damage](file);
     if (state === "stopped") victim.process.start();
-    await until("the damage to be found", LIMIT_MS, async () => {
+    let hasRestarted = state === "stopped";
+    await until(`the ${damage} files of a ${state} ${role} to be found`, LIMIT_MS, async () => {
       if (rebuildsOf(victim) > rebuilds || !victim.process.running) return true;
-      if (state === "stopped") return undefined; // only the scrub reads its files
+      if (hasRestarted) return undefined; // only the scrub reads its files
       const result = await run(victim, query);
       if (result.startsWith("error")) return undefined;
       expect(result).toBe(expected);
       if (rebuildsOf(victim) > rebuilds) return true;
       await victim.process.kill(); // the leadership has moved, so the scrub has to find it
       victim.process.start();
+      hasRestarted = true;
       return undefined;
     });
     expect(victim.process.running, victim.process.logTail()).toBe(true);
