@@ -22,7 +22,7 @@ export function accessEnvironment(host: string): Readonly<Record<string, string>
   return { ALTHING_ADMIN_TOKEN_FILE: file };
 }
 
-/** The headers of a request to `endpoint`. */
+/** The headers of a request to `endpoint`. There is no token unless a node was given it, because etcd rejects it. */
 export function authorizationFor(endpoint: string): Readonly<Record<string, string>> {
-  return isLoopback(endpoint) ? {} : { authorization: `Bearer ${adminToken}` };
+  return isLoopback(endpoint) || file === undefined ? {} : { authorization: `Bearer ${adminToken}` };
 }
