@@ -131,7 +131,7 @@ export class SagaEngine implements api.SagaEngine {
     });
     if (this.#settings.sagas.length > 0) this.#worker = await this.#joinWithRetries(signal);
     this.#queues.changed();
-    await this.#scheduler.open(schedules);
+    await this.#scheduler.open(schedules, signal);
   }
 
   /** Starts the run of a stored schedule. This process may not have its saga, so its worker checks the input. */

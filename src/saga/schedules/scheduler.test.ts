@@ -109,6 +109,19 @@ describe("a declared schedule", () => {
     expect(await rig.until(engine.schedules.get("s"))).toMatchObject({ cron: "25,35,45 * * * * *", missed: 1 });
   });
 
+  it("stops serving its former times when the opening of the engine is cancelled", async () => {
+    const rig = new SagaRig();
+    await passMinute(rig, 1);
+    await rig.until((await rig.engine([report], declared("10-59 * * * * *", 0))).close());
+    await rig.clock.advance(30_000);
+    const cancel = new AbortController();
+    // The oldest occurrences are late, and are reported before the next one starts.
+    const settings = { ...declared("0 * * * * *", 10_000), onEvent: () => cancel.abort(new Error("cancelled")) };
+    const engine = rig.newEngine([report], rig.clock, (journal) => journal, settings);
+    expect(await rig.failureOf(engine.open(cancel.signal))).toMatchObject({ message: "cancelled" });
+    expect(await rig.until(engine.list())).toHaveLength(1);
+  });
+
   it.each([
     ["starts a decided run late", 60_000, 1, 0],
     ["does not start a decided run that may have been deleted", 10_000, 0, 1],

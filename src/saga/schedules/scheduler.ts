@@ -88,8 +88,8 @@ export class Scheduler {
   }
 
   /** Stores the declarations. The process that opens last decides their times and policies. */
-  async open(schedules: readonly Schedule[]): Promise<void> {
-    for (const schedule of schedules) this.#wait(schedule, await this.#declare(schedule));
+  async open(schedules: readonly Schedule[], signal?: AbortSignal): Promise<void> {
+    for (const schedule of schedules) this.#wait(schedule, await this.#declare(schedule, signal));
   }
 
   close(): void {
@@ -109,11 +109,12 @@ export class Scheduler {
   }
 
   /** New times apply from now on, so the due occurrences of the former times are served first. */
-  async #declare(schedule: Schedule): Promise<StoredSchedule> {
+  async #declare(schedule: Schedule, signal?: AbortSignal): Promise<StoredSchedule> {
     const changeMs = this.#ports.clock.wallMs();
     for (;;) {
       const [stored, isComplete] = await this.#store(schedule, changeMs);
       if (isComplete || this.#isClosed) return stored;
+      signal?.throwIfAborted(); // after an outage, there may be many
       await this.#advance(stored, schedule);
     }
   }
