@@ -129,6 +129,15 @@ test("bucket-sql/one-version each execution of a statement reads the current ver
   await sql.query("commit");
 });
 
+test("bucket-sql/one-version each call of a stable function in a routine reads the current version", async () => {
+  await sql.query(`create function file_version() returns int stable language plpgsql as $$
+    begin return (${version("'a.csv'")}); end $$`);
+  const block = `do $$ declare n int; begin
+    create table after_ddl (x int);
+    for i in 1..2 loop n := file_version(); assert n = i; perform pg_advisory_xact_lock(7); end loop; end $$`;
+  expect(await withReplacement(() => sql.query(block))).toMatchObject({ command: "DO" });
+});
+
 test("CREATE TABLE AS EXECUTE infers the columns of a file", async () => {
   await put("prepared.csv", "id,name\n1,Þóra\n");
   await sql.query({ name: "from_file", text: "select * from read_csv('s3://lake/prepared.csv')" });

@@ -3,6 +3,7 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { beforeNestedStatement } from "../execution/nested-effects.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import { awaited, type Coroutine, type MaybePromise } from "../maybe-promise.ts";
+import { hasReadFiles } from "../query/bind/file-scans.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { bytesOf, Runtime } from "../query/run/runtime.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -76,7 +77,8 @@ export class CallStack {
   spare(block: TransactionBlock, catalog: CatalogVersion): SessionExecution {
     const { roles, runner } = this.session;
     const known = this.#spare?.path === roles.path ? this.#spare : undefined;
-    if (known?.block === block && known.catalog === catalog && !known.statement.hasSnapshot) return known;
+    const isUnused = known !== undefined && !known.statement.hasSnapshot && !hasReadFiles(known.statement);
+    if (isUnused && known.block === block && known.catalog === catalog) return known;
     return (this.#spare = { ...runner.setup.execution(block, catalog, []), isExpression: true });
   }
 

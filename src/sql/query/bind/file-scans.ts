@@ -95,6 +95,9 @@ function constantText(node: Node | undefined): string | undefined {
 /** bucket-sql/one-version. They are kept by the running statement, because a plan may run again. */
 const statementVersions = new WeakMap<object, Map<string, string>>();
 
+/** Such a statement cannot be reused for another one, which may read newer versions. */
+export const hasReadFiles = (statement: object): boolean => statementVersions.has(statement);
+
 function versionsOf(statement: object): Map<string, string> {
   const versions = statementVersions.get(statement) ?? new Map<string, string>();
   statementVersions.set(statement, versions);
