@@ -177,13 +177,15 @@ async function inTransaction(client: ApiClient, isolation: string, work: (run: R
   const pinned = client.here();
   const reads = isolation !== "serializable"; // at a lower isolation level, this command only reads
   const path = `transactions/${handle}`;
+  // The transaction also times out.
+  const rollBack = () => pinned.post(`${path}/rollback`, {}, anyResponse).catch(() => undefined);
   try {
     await work(
       async (statements) => (await pinned.post(`${path}/run`, { statements }, resultsResponse, { reads })).results,
     );
   } catch (error) {
-    await pinned.post(`${path}/rollback`, {}, anyResponse).catch(() => undefined); // the transaction also times out
+    await rollBack();
     throw error;
   }
-  await pinned.post(`${path}/commit`, {}, anyResponse, { idempotent: true });
+  await (reads ? rollBack() : pinned.post(`${path}/commit`, {}, anyResponse, { idempotent: true }));
 }

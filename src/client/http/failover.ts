@@ -153,6 +153,7 @@ function classify({ code, details }: AlthingError): FailureKind {
     case "CLOSED":
       return "busy";
     case "OUTCOME_UNKNOWN":
+      if (details["reason"] === "unknown-handle") return "permanent"; // a repeated commit gets the same response
       return Number(details["status"]) < 500 ? "foreign" : "unknown"; // a proxy's 502 may pass, its 403 will not
     case "SESSION_EXPIRED":
       return details["reason"] === SESSION_ENDED ? "permanent" : "unknown";

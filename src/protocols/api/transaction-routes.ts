@@ -120,7 +120,9 @@ export class TransactionRoutes {
     if (open === undefined && outcome === undefined) {
       const reason = "this node has restarted, has forgotten it, or is not the node where it began";
       const next = "This request changed nothing; if you sent a commit before, read the keys before you retry";
-      throw new AlthingError("OUTCOME_UNKNOWN", `Cannot tell whether the transaction committed: ${reason}. ${next}`);
+      throw new AlthingError("OUTCOME_UNKNOWN", `Cannot tell whether the transaction committed: ${reason}. ${next}`, {
+        details: { reason: "unknown-handle" },
+      });
     }
     if (open?.committing !== undefined) return await open.committing;
     return await this.#transactions.use(handle, (transaction) => {

@@ -239,7 +239,7 @@ describe("transactions over several requests", () => {
     server = await openTestServer({ coordination: memoryEtcd(), keyspace });
     expect(await post(`${handle}/commit`, { statements: [put("a", "2")] })).toMatchObject({
       status: 520,
-      ...error("OUTCOME_UNKNOWN", { retry: "unsafe" }),
+      ...error("OUTCOME_UNKNOWN", { retry: "unsafe", reason: "unknown-handle" }),
     });
     expect((await run(get("a"))).json).toMatchObject({ results: [{ value: text("1") }] });
   });
