@@ -1,8 +1,11 @@
-/** Exports that fail. Those that succeed: `examples/jobs.test.ts`. */
+/** Exports that fail, and the streams of an exported job. The examples: `examples/jobs.test.ts`. */
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { registerHooks } from "node:module";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { exportJob } from "./export-job.ts";
 
@@ -34,6 +37,32 @@ test("an export of a broken job, or onto one of its modules, names the cause and
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
+});
+
+test("an exported job prints only its records to stdout, and all of them if stderr has no reader", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "althing-export-test-"));
+  onTestFinished(() => rm(directory, { recursive: true, force: true }));
+  const [file, output] = [join(directory, "job.mjs"), join(directory, "out.mjs")];
+  const source = `import { job, lines } from "althing/mapreduce";
+    console.log("loaded");
+    export default job({
+      input: lines(),
+      badRecords: { max: 9 },
+      map(line, emit) {
+        console.log("seen\\t7");
+        if (line === "bad") throw new Error("rejected");
+        emit(line, 1);
+      },
+    });`;
+  await writeFile(file, source);
+  await exportJob(file, output);
+  const printed = spawnSync(process.execPath, [output, "map"], { input: "é\n", encoding: "utf8" });
+  expect(printed).toMatchObject({ stdout: "é\t1\n", stderr: expect.stringMatching(/^loaded\nseen\t7\n/), status: 0 });
+
+  const child = spawn(process.execPath, [output, "map"]);
+  await once(child.stderr.destroy(), "close");
+  child.stdin.end("bad\né\n");
+  expect(await Promise.all([text(child.stdout), once(child, "exit")])).toEqual(["é\t1\n", [0, null]]);
 });
 
 test("an export does not contain the runtime behind run(), even if the job's file uses that function", async () => {

@@ -11,6 +11,8 @@ import { mapreduceModule } from "./mapreduce-module.ts";
 
 /** The first version with rolldown. `package.json` accepts any, or npm would reject projects with an older one. */
 const VITE_MIN = 8;
+/** Runs before the job's modules. The records go to descriptor 1, so what the job prints must go elsewhere. */
+const REDIRECT_STDOUT = 'Object.defineProperty(process, "stdout", { get: () => process.stderr });';
 
 /** Bundles with `vite`, an optional peer. Fails with CONFIG_INVALID without a usable one, or with REQUEST_INVALID. */
 export async function exportJob(file: string, output: string): Promise<void> {
@@ -56,7 +58,7 @@ export async function exportJob(file: string, output: string): Promise<void> {
         rolldownOptions: {
           // `run()` for whole jobs is not needed there, and would pull in the cluster client.
           external: (id, importer) => dirname(importer ?? "") === dirname(own) && basename(id).startsWith("run-job"),
-          output: { entryFileNames: basename(output), codeSplitting: false },
+          output: { entryFileNames: basename(output), codeSplitting: false, intro: REDIRECT_STDOUT },
         },
       },
     });

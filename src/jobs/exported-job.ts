@@ -29,6 +29,8 @@ import type { AnyJob } from "../mapreduce/job.ts";
 import { patternOf } from "../mapreduce/job-storage.ts";
 
 const PAGE_BYTES = 256 * 1024;
+/** The reader of the records has closed its pipe, which ends the program without an error. */
+let isOutputClosed = false;
 const commands = ["map", "combine", "reduce", "describe"] as const;
 
 /** `argv`: the command, the stage if the file exports several, and for `map` the input. Sets the exit code. */
@@ -45,7 +47,7 @@ export async function runExported(exported: AnyJob | readonly AnyJob[], argv: re
     else if (command === "reduce") report(await reduce(job));
     else writeAll(1, utf8(`${JSON.stringify(jobs.map(descriptionOf))}\n`));
   } catch (error) {
-    if (errnoOf(error) === "EPIPE") return; // the reader has closed the pipe
+    if (isOutputClosed) return;
     writeAll(2, utf8(`${error instanceof AlthingError ? error.message : reasonOf(error)}\n`));
     process.exitCode = 1;
   }
@@ -293,8 +295,16 @@ function readSome(page: Uint8Array): number {
   return retryAgain(() => readSync(0, page));
 }
 
-function writeAll(fd: number, bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length; ) at += retryAgain(() => writeSync(fd, bytes, at));
+/** Diagnostics are dropped if stderr has no reader. */
+function writeAll(fd: 1 | 2, bytes: Uint8Array): void {
+  try {
+    for (let at = 0; at < bytes.length; ) at += retryAgain(() => writeSync(fd, bytes, at));
+  } catch (error) {
+    const isClosed = errnoOf(error) === "EPIPE";
+    if (isClosed && fd === 2) return;
+    isOutputClosed ||= isClosed;
+    throw error;
+  }
 }
 
 /** Retries EAGAIN, which a pipe returns if another program has made it non-blocking. */
