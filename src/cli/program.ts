@@ -101,7 +101,7 @@ export function helpAsFlag(program: Command, argv: readonly string[]): string[] 
 function createNodeProgram(): Command {
   const program = emptyProgram();
   defineNode(program);
-  return program;
+  return program.enablePositionalOptions();
 }
 
 function emptyProgram(): Command {
@@ -165,5 +165,6 @@ export function createProgram(): Command {
     .addHelpText("after", "\nFor example, add this line to ~/.bashrc: source <(althing completion bash)")
     .action(oneShot(async () => (await import("./commands/completion.ts")).completion.bind(undefined, program)));
   addVerbAliases(program);
-  return program;
+  // Otherwise `--version` after a command would skip it, and exit with 0. Set last, so that commands do not inherit it.
+  return program.enablePositionalOptions();
 }

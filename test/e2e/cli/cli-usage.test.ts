@@ -81,6 +81,7 @@ describe("wrong usage", () => {
       ["dev", "--nods", "3"],
       `unknown option '--nods' (Did you mean --nodes?). Next: ${INVOCATION} dev --help`,
     ],
+    ["--version after a command", ["saga", "start", "x", "--version", "2"], "unknown option '--version'"],
     ["an unknown command", ["stauts"], `unknown command 'stauts' (Did you mean status?). Next: ${INVOCATION} --help`],
     [
       "an unknown command of a group",
