@@ -41,6 +41,30 @@ async function setUp(...statements: readonly string[]) {
   return { server, a, b, starts, copy };
 }
 
+test("COPY fails with 40001 if a partition that it has not reached yet is changed", async () => {
+  const { server, a, b } = await setUp(
+    "create table t (id int, n int) partition by list (id)",
+    "create table t1 partition of t for values in (1)",
+    "create table t2 partition of t for values in (2)",
+  );
+  const changed = Promise.withResolvers<void>();
+  const load = async (): Promise<void> => {
+    for await (const result of a.session.query("copy t from stdin")) {
+      if (result.type !== "copy-in") continue;
+      await result.write(utf8("1\t1\n"));
+      await changed.promise;
+      await result.write(utf8("2\t2\n"));
+      await result.finish();
+    }
+  };
+  const failure = load().catch((error: unknown) => error);
+  await server.cluster.pass(100);
+  expect(await b.run("create index concurrently on t2 (n)")).toEqual(["CREATE INDEX"]);
+  changed.resolve();
+  expect(await server.until(failure)).toMatchObject({ sqlState: "40001" });
+  expect(await a.run("select count(*) from t")).toEqual(["0"]);
+});
+
 describe("COPY into a table of the same transaction", () => {
   test("may come twice", async () => {
     const { a, copy } = await setUp();

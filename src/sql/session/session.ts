@@ -29,6 +29,7 @@ import { internalError } from "../execution/notices.ts";
 import { SessionActivity } from "../execution/session-activity.ts";
 import type { RunOptions, SessionContext, SharedServices } from "../execution/session-context.ts";
 import { SessionRoles } from "../execution/session-roles.ts";
+import { afterWrites } from "../execution/statement-setup.ts";
 import { dropTemporarySlots } from "../feed/session-slots.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
@@ -617,7 +618,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   #errorOf(thrown: unknown): SqlError {
-    const error = withoutHiddenRows(thrown, this);
+    const error = withoutHiddenRows(afterWrites(thrown), this); // COPY receives its rows outside the retry loop
     // Before the rollback undoes SET LOCAL
     const hasTimeout = this.budget.hasTimeout || this.settings.timeouts.statementMs > 0;
     this.fail();
