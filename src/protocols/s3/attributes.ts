@@ -1,4 +1,5 @@
 /** Converts between object attributes and the headers of requests and responses. */
+import { isUtf8 } from "node:buffer";
 import type { ObjectAttributes, ObjectInfo } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { checksumHeaders } from "./checksums.ts";
@@ -101,8 +102,11 @@ export function objectHeaders(info: ObjectInfo, request: S3Request): Record<stri
     : out;
 }
 
-/** Other protocols can write attributes that are invalid in HTTP headers. S3 encodes them as in RFC 2047. */
+/** Forms and other protocols can write attributes that are invalid in HTTP headers. S3 encodes them as in RFC 2047. */
 export function headerText(value: string): string {
   if (/^[\t\x20-\x7e\x80-\xff]*$/.test(value)) return value;
-  return `=?UTF-8?B?${Buffer.from(value).toString("base64")}?=`;
+  // A value from a form or a query is UTF-8 already, with one character for each byte.
+  const bytes = Buffer.from(value, "latin1");
+  const isEncoded = bytes.toString("latin1") === value && isUtf8(bytes);
+  return `=?UTF-8?B?${(isEncoded ? bytes : Buffer.from(value)).toString("base64")}?=`;
 }

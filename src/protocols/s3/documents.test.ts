@@ -92,6 +92,13 @@ describe("a form", () => {
     expect(info).toMatchObject({ tags: { größe: "a&b" }, metadata: { name: headerBytes("scan-猫.txt") } });
   });
 
+  test("returns metadata with line breaks as the text that was sent", async () => {
+    const fields = { key: "note", "x-amz-meta-note": "Grüße\r\n猫" };
+    expect((await post(anyValues(fields), fields)).status).toBe(204);
+    const { Metadata } = await client.send(new s3.HeadObjectCommand({ Bucket, Key: "note" }));
+    expect(Metadata).toEqual({ note: `=?UTF-8?B?${Buffer.from("Grüße\r\n猫").toString("base64")}?=` });
+  });
+
   test.each([
     [{ "x-amz-checksum-sha256": hash("sha256", "new", "base64") }, undefined],
     [{ "x-amz-checksum-sha256": hash("sha256", "old", "base64") }, "BadDigest"],
