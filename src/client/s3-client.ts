@@ -130,13 +130,15 @@ export class S3Client {
       }
       if (textOf(page, "IsTruncated") !== "true") return;
       const token = textOf(page, "NextContinuationToken") ?? "";
+      const following = `${first}&continuation-token=${encode(token)}`;
       // A server that has only ListObjects ignores `list-type=2`. Its first page must not pass for the whole list.
-      if (token === "") {
-        const reason = "the list of objects is truncated, and has no continuation token";
+      // One that ignores the token would return the same page forever.
+      if (token === "" || following === target) {
+        const reason = "the list of objects is truncated, and has no new continuation token";
         const next = "use a server that supports ListObjectsV2";
         throw new AlthingError("REQUEST_INVALID", `Cannot ${call.action}: ${reason}; ${next}`);
       }
-      target = `${first}&continuation-token=${encode(token)}`;
+      target = following;
     }
   }
 

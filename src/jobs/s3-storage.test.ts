@@ -219,6 +219,17 @@ test("a page that breaks off or times out is requested again, and a list that ca
   server.close();
 });
 
+test("a list fails if the server ignores its continuation token", async () => {
+  const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>a</NextContinuationToken>";
+  const server = createServer((_, response) => response.end(`<ListBucketResult>${more}</ListBucketResult>`));
+  server.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const storage = new S3Storage({ endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
+  await expect(storage.list("s3://bucket")).rejects.toThrow("has no new continuation token");
+  storage.close();
+  server.close();
+});
+
 test("addressOf() puts the bucket where the server looks for it", () => {
   expect(addressOf({ region: "eu-west-1" }, "b")).toEqual({ url: "https://b.s3.eu-west-1.amazonaws.com", front: "" });
   expect(addressOf({}, "a.b")).toEqual({ url: "https://s3.us-east-1.amazonaws.com", front: "/a.b" });
