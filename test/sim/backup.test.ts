@@ -10,7 +10,7 @@ import { MARKER_FILE } from "../../src/backup/format/manifest.ts";
 import { jobCode } from "../../src/backup/job-code.ts";
 import { DAY_MS } from "../../src/backup/jobs/backup-jobs.ts";
 import { HEARTBEAT_MS, HistoryHolds } from "../../src/backup/jobs/history-holds.ts";
-import { jobKey } from "../../src/backup/jobs/job-rows.ts";
+import { BackupRows, jobKey } from "../../src/backup/jobs/job-rows.ts";
 import type { JobView } from "../../src/backup/jobs/job-views.ts";
 import { NodeBackups } from "../../src/backup/node-backups.ts";
 import { MemoryTarget, syncCodec, type TargetFault } from "../../src/backup/testing/memory-target.ts";
@@ -604,6 +604,26 @@ test.each([
     isFull.mockReturnValue(false);
   });
   await world.run(2, { ...calm, loads: [story], durationMs: state === "failed" ? 85_000 : 50_000 });
+});
+
+test("a restore removes its data in a recovered cluster, which cannot read the job's credentials", async () => {
+  const world = new World();
+  using unseal = vi.spyOn(BackupRows.prototype, "unseal");
+  using abandon = vi.spyOn(SqlRestore.prototype, "abandon");
+  using _ = vi.spyOn(StagedRows.prototype, "load").mockImplementation(() => {
+    unseal.mockImplementation(() => {
+      throw new AlthingError("DATA_FOREIGN", "Cannot use the credentials");
+    });
+    return Promise.reject(outage());
+  });
+  const story = storyOf(async (client) => {
+    await world.sql(client, "create table t as select 1 as n");
+    const restore = await world.restorerOf(client, TABLE);
+    const job = await world.ended(client, await restore());
+    expect(job).toMatchObject({ state: "failed", error: { code: "DATA_FOREIGN" } });
+    expect(abandon).toHaveLastResolvedWith(true);
+  });
+  await world.run(2, { ...calm, loads: [story] });
 });
 
 /** Runs a restore whose attempts are `attempt`, on one node. `advance` reports one more byte every ten seconds. */

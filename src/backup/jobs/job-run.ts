@@ -215,7 +215,7 @@ export class JobRun {
 
   #job(signal: AbortSignal): RunningJob {
     const { rows } = this.#options;
-    const { id, target, schedule, createdAtMs, request } = this.#row;
+    const { id, target, schedule, createdAtMs, request, sealed } = this.#row;
     const write = async (change: (row: JobRow, tx: Transaction) => JobRow | Promise<JobRow>): Promise<void> => {
       await this.#update((row, tx) => {
         if (signal === this.#stopped.signal && row.state !== "running") this.#stopped.abort();
@@ -230,7 +230,10 @@ export class JobRun {
       });
     return {
       ...{ id, target, schedule, createdAtMs, request, signal, transaction },
-      secrets: rows.unseal(this.#row),
+      // A recovered cluster cannot read them, but must still remove the data of a restore.
+      get secrets() {
+        return rows.unseal({ sealed, target });
+      },
       checkpoints: async () => {
         const found = new Map<string, unknown>();
         for await (const [key, value] of rows.db.scan({ prefix: stepsKey(id) })) {
