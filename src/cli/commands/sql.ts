@@ -1,9 +1,10 @@
 /** `althing sql`: runs statements from arguments, files or a pipe, or in an interactive shell. */
+import { isUtf8 } from "node:buffer";
 import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { hasCode, messageOf } from "../../base/errors.ts";
-import { CANCEL_MS, PgSession } from "../../client/sql/pg-session.ts";
+import { CANCEL_MS, type PgResponse, PgSession } from "../../client/sql/pg-session.ts";
 import type { SqlResponse } from "../../client/sql/sql-service.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -177,12 +178,13 @@ class SqlShell {
     if (this.isTimed) this.#output.note(`Time: ${(performance.now() - from).toFixed(1)} ms`);
   }
 
-  #show({ columns, rows, tag }: SqlResponse): void {
+  #show({ columns, rows, tag, copied }: PgResponse): void {
+    if (copied.length > 0) return this.#showCopied(tag, copied);
     const output = this.#output;
     const names = columns.map(({ name }) => name);
     if (output.json) output.record({ tag, ...(columns.length === 0 ? {} : { rows: jsonRows({ columns, rows }) }) });
     if (columns.length === 0) {
-      for (const row of rows) output.line(row[0] ?? ""); // of COPY TO STDOUT
+      for (const row of rows) output.line(row[0] ?? ""); // of a SELECT without columns
       if (rows.length === 0) output.note(tag);
       return;
     }
@@ -192,6 +194,23 @@ class SqlShell {
     }
     if (!output.json) this.#table({ columns, rows });
     output.note(`${plural(rows.length, "row")}`);
+  }
+
+  #showCopied(tag: string, chunks: readonly Uint8Array[]): void {
+    const output = this.#output;
+    const isTerminal = output.style.width !== undefined;
+    if (output.json) {
+      const bytes = Buffer.concat(chunks);
+      output.record({
+        tag,
+        ...(isUtf8(bytes) ? { data: bytes.toString() } : { dataBase64: bytes.toString("base64") }),
+      });
+    } else if (isTerminal) {
+      // cli-output/inert-text
+      for (const chunk of chunks) output.line(Buffer.from(chunk).toString().replace(/\n$/, ""));
+    } else {
+      for (const chunk of chunks) output.bytes(chunk, { lineBreak: false });
+    }
   }
 
   /** Never truncates numbers or omits columns. Rows that still do not fit are shown expanded. */

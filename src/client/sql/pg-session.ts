@@ -32,6 +32,11 @@ export interface PgSessionOptions {
   readonly onNotice?: (severity: string, notice: SqlError) => void;
 }
 
+export interface PgResponse extends SqlResponse {
+  /** The data of COPY TO STDOUT, which may be binary. */
+  readonly copied: readonly Uint8Array[];
+}
+
 /** An ErrorResponse or NoticeResponse, as `pg` parses it. */
 type ServerMessage = Omit<SqlErrorFields, "position" | "internalPosition"> & {
   readonly severity?: string | undefined;
@@ -145,10 +150,10 @@ export class PgSession {
   }
 
   /**
-   * Runs one statement with `parameters`, or any number of statements without. The lines of COPY TO STDOUT are the rows
-   * of a result without columns. Fails with `SqlError`: 08006 if the connection is lost.
+   * Runs one statement with `parameters`, or any number of statements without. Fails with `SqlError`: 08006 if the
+   * connection is lost.
    */
-  async query(text: string, parameters?: readonly (string | null)[]): Promise<readonly SqlResponse[]> {
+  async query(text: string, parameters?: readonly (string | null)[]): Promise<readonly PgResponse[]> {
     const client = this.#client;
     client.ref();
     this.#hasState = false; // the response reports it again
@@ -184,12 +189,13 @@ export class PgSession {
   #submittable(
     text: string,
     parameters: readonly (string | null)[] | undefined,
-    resolve: (results: readonly SqlResponse[]) => void,
+    resolve: (results: readonly PgResponse[]) => void,
     reject: (error: SqlError) => void,
   ) {
-    const results: SqlResponse[] = [];
+    const results: PgResponse[] = [];
     let columns: SqlResponse["columns"] = [];
     let rows: (readonly (string | null)[])[] = [];
+    let copied: Uint8Array[] = [];
     return {
       submit: (connection: Connection): void => {
         if (parameters === undefined) return connection.query(text);
@@ -205,14 +211,15 @@ export class PgSession {
         columns = fields.map(({ name, dataTypeID }) => ({ name, oid: dataTypeID }));
       },
       handleDataRow: ({ fields }: { readonly fields: readonly (string | null)[] }) => rows.push(fields),
-      handleCopyData: ({ chunk }: { readonly chunk: Buffer }) => rows.push([chunk.toString().replace(/\n$/, "")]),
+      // `pg` reuses the memory of the chunk.
+      handleCopyData: ({ chunk }: { readonly chunk: Buffer }) => copied.push(Buffer.from(chunk)),
       handleCopyInResponse: (connection: CopyConnection): void => {
         connection.sendCopyFail("COPY FROM STDIN needs a PostgreSQL driver");
         if (parameters !== undefined) connection.sync(); // the server ignores a Sync that arrives during COPY
       },
       handleCommandComplete: ({ text: tag }: { readonly text: string }): void => {
-        results.push({ columns, rows, tag });
-        [columns, rows] = [[], []];
+        results.push({ columns, rows, tag, copied });
+        [columns, rows, copied] = [[], [], []];
       },
       handleEmptyQuery: () => undefined,
       handleReadyForQuery: () => resolve(results),
