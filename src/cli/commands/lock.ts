@@ -3,7 +3,7 @@
  * and returns the command's exit code. Without one, it holds the lock until Ctrl-C.
  *
  * cli-lock/stop-if-lost. The command must not keep running if the lock may be lost. It gets SIGTERM when the lease
- *     cannot be renewed.
+ *     cannot be renewed, and when this process gets SIGHUP or exits early, for example after a failed write.
  */
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
@@ -70,8 +70,14 @@ async function runHolding(
     loss = failure;
     child.kill("SIGTERM"); // cli-lock/stop-if-lost
   });
-  const onAbort = (): void => void child.kill("SIGTERM");
-  context.signal.addEventListener("abort", onAbort, { once: true });
+  const stop = (): void => void child.kill("SIGTERM");
+  context.signal.addEventListener("abort", stop, { once: true });
+  let wasHungUp = false;
+  const onHangUp = (): void => {
+    wasHungUp = true;
+    stop();
+  };
+  process.on("exit", stop).on("SIGHUP", onHangUp); // cli-lock/stop-if-lost
   const { code, signal } = await new Promise<{ code: number | null; signal: NodeJS.Signals | null }>(
     (resolve, reject) => {
       child.once("error", (error) =>
@@ -79,7 +85,8 @@ async function runHolding(
       );
       child.once("close", (exitCode, exitSignal) => resolve({ code: exitCode, signal: exitSignal }));
     },
-  );
+  ).finally(() => process.off("exit", stop).off("SIGHUP", onHangUp));
   if (loss !== undefined) throw loss;
+  if (wasHungUp) return { exitCode: 128 + constants.signals.SIGHUP };
   return { exitCode: code ?? 128 + (signal === null ? 0 : constants.signals[signal]) };
 }
