@@ -1,5 +1,10 @@
-import { spawnSync } from "node:child_process";
-import { expect, test } from "vitest";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { expect, onTestFinished, test } from "vitest";
 import { exitCodes } from "./exit-codes.ts";
 
 const urlOf = (name: string): string => JSON.stringify(new URL(name, import.meta.url).href);
@@ -27,4 +32,30 @@ test.each([
     await runCommand("one-shot", {}, async () => (${when === "before"} && close(), "conflict"));
     close();`;
   expect(spawnSync(process.execPath, ["--input-type=module", "--eval", script]).status).toBe(expected);
+});
+
+test("a command that has finished delivers its result although stderr is closed", async () => {
+  const script = `
+    import { endOnClosedPipe } from ${urlOf("./closed-pipe.ts")};
+    import { runCommand } from ${urlOf("./context.ts")};
+    endOnClosedPipe();
+    await runCommand("one-shot", {}, async ({ output }) => output.bytes(Buffer.alloc(2 ** 22), { lineBreak: false }));
+    process.stderr.emit("error", Object.assign(new Error("closed"), { code: "EPIPE" }));`;
+  const child = spawn(process.execPath, ["--input-type=module", "--eval", script]);
+  const exit = once(child, "exit");
+  expect((await buffer(child.stdout)).length).toBe(2 ** 22);
+  expect(await exit).toEqual([0, null]);
+});
+
+test("a command fails if a file takes only a part of its last write", () => {
+  const directory = mkdtempSync(join(tmpdir(), "althing-output-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const script = `
+    import { endOnClosedPipe } from ${urlOf("./closed-pipe.ts")};
+    import { runCommand } from ${urlOf("./context.ts")};
+    endOnClosedPipe();
+    await runCommand("one-shot", {}, async ({ output }) => output.line("x".repeat(5_000)));`;
+  const node = [process.execPath, "--input-type=module", "--eval", script];
+  const result = spawnSync("sh", ["-c", 'ulimit -f 1 && exec "$@" > out', "sh", ...node], { cwd: directory });
+  expect([result.status, result.stderr.toString()]).toEqual([exitCodes.failure, expect.stringContaining("EFBIG")]);
 });
