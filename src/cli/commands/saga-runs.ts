@@ -1,4 +1,5 @@
 /** `althing saga start | run | fork | export | replay`: starts runs, and checks saga code against exported journals. */
+import { Console } from "node:console";
 import { readFile } from "node:fs/promises";
 import { hasCode, messageOf } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
@@ -60,7 +61,7 @@ export async function run(
   input: string | undefined,
   options: SagaRunOptions,
 ): Promise<void> {
-  const sagas = await sagasIn(file);
+  const sagas = await loadSagas(context, file);
   const chosen = selectSaga(sagas, file, name, options.sagaVersion);
   const { output } = context;
   const execute = { sagas, allowPrivate: options.allowPrivate === true };
@@ -124,7 +125,7 @@ export async function exportRuns(
 /** Fails if the saga code requests different steps than a journal records. */
 export async function replay(context: CommandContext, file: string, journals: string): Promise<ExitName> {
   const { output } = context;
-  const sagas = await sagasIn(file);
+  const sagas = await loadSagas(context, file);
   const text = await readFile(journals, "utf8").catch((cause: unknown) => {
     throw new CliFailure("usage", `Cannot read ${journals}: ${messageOf(cause)}`, { cause });
   });
@@ -142,6 +143,12 @@ export async function replay(context: CommandContext, file: string, journals: st
   }
   output.line(`${count - incompatible} of ${count} runs are compatible with ${file}`);
   return incompatible === 0 ? "success" : "failure";
+}
+
+/** With `--json`, stdout contains only records, so what the sagas log goes to stderr until the process ends. */
+function loadSagas({ output }: CommandContext, file: string): Promise<readonly AnySaga[]> {
+  if (output.json) globalThis.console = new Console(process.stderr);
+  return sagasIn(file);
 }
 
 function parsed(line: string, where: string): ExportedRun {

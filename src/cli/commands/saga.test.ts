@@ -190,6 +190,24 @@ test("the trip of the README stops at Ctrl-C, and the same command resumes it", 
   expect(await startCli(command).done).toMatchObject({ code: 1, stdout: "the flight is given back\n" });
 }, 180_000);
 
+test("with --json, what a saga logs goes to stderr", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "althing-saga-"));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const [noisy, journals] = [join(directory, "noisy.mjs"), join(directory, "runs.jsonl")];
+  await writeFile(
+    noisy,
+    `import { saga } from ${JSON.stringify(new URL("../../saga.ts", import.meta.url).href)};
+    console.log("loaded");
+    export const noisy = saga("noisy", async () => (console.log("running"), 1));`,
+  );
+  const logged = { code: 0, stderr: expect.stringMatching(/loaded.*running/s) };
+  const ran = await startCli(["saga", "run", noisy, "--id", "n1", "--json", "--endpoints", server.address]).done;
+  expect(ran).toMatchObject({ ...logged, stdout: '{"run":"n1","status":"completed","result":1}\n' });
+  await writeFile(journals, (await run("export", "n1")).stdout);
+  const replayed = await startCli(["saga", "replay", noisy, journals, "--json"]).done;
+  expect(replayed).toMatchObject({ ...logged, stdout: '{"run":"n1","saga":"noisy","difference":null}\n' });
+}, 180_000);
+
 test("--timeout ends the wait for a run, and does not cancel it", async () => {
   await engine.start(payout, undefined, { id: "w1" });
   const timedOut = { code: 8, stderr: expect.stringContaining("timed out after 200 ms") };
