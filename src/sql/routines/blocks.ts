@@ -67,7 +67,8 @@ function guarded(
   }));
   function* run(frame: Frame): Coroutine<Jump | undefined> {
     const { subtransactions, session } = frame.stack;
-    // An error of the calling statement's own rows must not reach the handlers.
+    // An error of the calling statement's own rows must not reach the handlers. A stable routine sends those rows only
+    // if it calls a volatile one, so `isInFailedStatement` is checked too.
     if (!frame.options.isReadOnly) yield* frame.prepareCallers();
     const subtransaction = subtransactions.begin(frame.block);
     let jump: Jump | undefined;
@@ -81,7 +82,7 @@ function guarded(
       } catch {
         throw error; // the whole transaction has ended, or the statement was cancelled
       }
-      if (!(error instanceof SqlError)) throw error;
+      if (!(error instanceof SqlError) || frame.isInFailedStatement) throw error;
       const handler = handlers.find(({ conditions }) => conditions.some((it) => matches(it, error.sqlState)));
       if (handler === undefined) throw error;
       session.check();

@@ -138,6 +138,7 @@ export class Frame {
   /** It runs a DO block. */
   isInline = false;
   #hasPreparedCaller = false;
+  #hasCallerFailed = false;
 
   constructor(stack: CallStack, options: FrameOptions, slots: SqlValue[]) {
     this.stack = stack;
@@ -201,8 +202,22 @@ export class Frame {
       if (frame.#hasPreparedCaller) return;
       frame.#hasPreparedCaller = true;
       const { caller } = frame.options;
-      if (caller !== undefined && caller.isExpression !== true) yield* awaited(beforeNestedStatement(caller));
+      if (caller === undefined || caller.isExpression === true) continue;
+      try {
+        yield* awaited(beforeNestedStatement(caller));
+      } catch (error) {
+        // A stable routine between them runs as a part of the same statement.
+        for (const one of framesFrom(frame))
+          one.#hasCallerFailed ||= one.options.caller?.statement === caller.statement;
+        throw error;
+      }
     }
+  }
+
+  /** Whether the writes of a statement around this frame have failed. No handler inside it may catch that error. */
+  get isInFailedStatement(): boolean {
+    for (const frame of framesFrom(this)) if (frame.#hasCallerFailed) return true;
+    return false;
   }
 
   /** Counts work. Returns a promise if the routine has to yield to the event loop. Fails with 57014. */
