@@ -98,7 +98,7 @@ function valueOf({ headers, body }: OutboundResponse): unknown {
   if (body === "") return undefined;
   if (!/^application\/(?:[\w.-]+\+)?json\b/i.test(headers["content-type"] ?? "")) return body;
   try {
-    return JSON.parse(body) as unknown;
+    return JSON.parse(body.replace(/^\uFEFF/, "")) as unknown; // some servers send a byte order mark
   } catch {
     return NO_JSON;
   }

@@ -14,7 +14,7 @@ import { MemoryBarrier } from "../participant/testing/memory-barrier.ts";
 import type { ServiceReply } from "../rehearsal/rehearse.ts";
 import { saga } from "../saga.ts";
 import { SagaRig } from "../testing/saga-rig.ts";
-import { branchSignature } from "./branch-protocol.ts";
+import { branchSignature, readResponse } from "./branch-protocol.ts";
 import { Participants } from "./participants.ts";
 
 const shop = "https://shop.example";
@@ -322,4 +322,10 @@ it("a participant responds if its schema throws, or if the details of an abort a
     responseOf({ method: "POST", target: "/", headers, body: utf8(text) }, { body }, { action }, 0);
   expect(await respond('"x"')).toMatchObject({ status: 500 });
   expect(await respond('"7"')).toMatchObject({ status: 409, body: expect.stringContaining("insufficient funds") });
+});
+
+it("a JSON response may start with a byte order mark", () => {
+  const headers = { "content-type": "application/json" };
+  const response = readResponse({ status: 200, headers, body: '\uFEFF{"id":7}', retryAfterMs: undefined });
+  expect(response).toEqual({ type: "done", value: { id: 7 } });
 });
