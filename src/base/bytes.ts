@@ -18,6 +18,7 @@ export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 const encoder = new TextEncoder();
 /** By default a decoder drops U+FEFF at the start, but in a key or a value it is data. */
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const strictDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Up to this length a loop is five times faster than the encoder, which allocates an off-heap buffer. */
 const SHORT_STRING = 64;
@@ -35,6 +36,15 @@ export function utf8(text: string): Uint8Array {
 
 export function fromUtf8(bytes: Uint8Array): string {
   return decoder.decode(bytes);
+}
+
+/** Undefined: the bytes are not valid UTF-8. `fromUtf8` would replace some of them with U+FFFD. */
+export function fromValidUtf8(bytes: Uint8Array): string | undefined {
+  try {
+    return strictDecoder.decode(bytes);
+  } catch {
+    return undefined;
+  }
 }
 
 /** Compares two byte strings as memcmp does: by unsigned bytes, with a prefix sorting first. */

@@ -110,7 +110,7 @@ function addFields(fields: unknown[], part: unknown): void {
 function textOf(field: unknown): string {
   if (typeof field === "string") return field;
   if (typeof field === "number" || typeof field === "bigint" || typeof field === "boolean") return String(field);
-  if (field instanceof Slice) return field.toString();
+  if (field instanceof Slice) return field.toJSON();
   if (field instanceof Uint8Array) return bytesText(field);
   if (field === undefined) return "";
   const json = jsonText(field);

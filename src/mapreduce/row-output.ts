@@ -15,7 +15,7 @@
  * they stay and the job is done.
  */
 
-import { concatBytes, fromUtf8 } from "../base/bytes.ts";
+import { concatBytes, fromUtf8, fromValidUtf8 } from "../base/bytes.ts";
 import { AlthingError, messageOf } from "../base/errors.ts";
 import { defaultLimits } from "../config/limits.ts";
 import { encodeKey, type Key } from "../database/database-key.ts";
@@ -197,7 +197,9 @@ function rowOf(
   prefix: Exclude<Key, string | Uint8Array>,
   line: Uint8Array,
 ): { readonly key: Key; readonly value: JsonCompatible; readonly size: number } {
-  const text = fromUtf8(line);
+  const text = fromValidUtf8(line);
+  if (text === undefined)
+    throw invalid(`Cannot create a row from ${fromUtf8(line).slice(0, 100)}: it is not valid UTF-8`);
   let record: unknown;
   let rounded: string | undefined;
   try {

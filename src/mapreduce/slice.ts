@@ -1,5 +1,5 @@
 /** A view of part of a byte page, used as a record, key or value without a copy or a string. */
-import { fromUtf8 } from "../base/bytes.ts";
+import { fromUtf8, fromValidUtf8 } from "../base/bytes.ts";
 import { isPlainObject, type KeyCodec, wrongType } from "./codecs.ts";
 import { EDGES } from "./kernel/key-table.ts";
 import { textWords } from "./kernel/text-words.ts";
@@ -120,9 +120,12 @@ export class Slice {
     return fromUtf8(this.bytes.subarray(this.from, this.to));
   }
 
-  /** Serializes the contents as a string, not the underlying buffer. */
+  /** The contents as text for an output. Throws TypeError unless they are UTF-8, because distinct keys would merge. */
   toJSON(): string {
-    return this.toString();
+    const text = fromValidUtf8(this.bytes.subarray(this.from, this.to));
+    if (text !== undefined) return text;
+    const next = "Decode the bytes with a TextDecoder for their encoding, or use binaryOutput()";
+    throw new TypeError(`Cannot write "${this.part(0, 40).toString()}" as text: it is not valid UTF-8. ${next}`);
   }
 }
 

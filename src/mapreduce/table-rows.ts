@@ -77,6 +77,6 @@ function toField(this: Readonly<Record<string, unknown>>, name: string, value: u
 function plain(field: unknown): unknown {
   if (typeof field === "number" && !Number.isFinite(field)) return String(field);
   if (Object.is(field, -0)) return rawJSON("-0");
-  if (field instanceof Slice) return field.toString();
+  if (field instanceof Slice) return field.toJSON();
   return field instanceof Uint8Array ? bytesText(field) : field;
 }

@@ -6,7 +6,7 @@ import { lines } from "./formats/lines.ts";
 import { identityReduce } from "./identity-reduce.ts";
 import { runInline } from "./inline.ts";
 import { type Emit, type JobOptions, job, type TaskContext } from "./job.ts";
-import { text } from "./outputs.ts";
+import { csv, jsonl, text } from "./outputs.ts";
 import { Slice, slice } from "./slice.ts";
 
 const emitting = (key: unknown, value: unknown) => (_: string, emit: Emit<unknown, unknown>) => emit(key, value);
@@ -113,6 +113,18 @@ test("strings are not concatenated by a sum or a counter", () => {
   expect(() => run(options)).toThrow("Expected a number, but got a string");
   const map = (line: never, _: unknown, context: TaskContext) => context.count("bytes", line);
   expect(() => run({ map })).toThrow('Cannot count "bytes" by a value of type string');
+});
+
+test.each([text(), csv(), jsonl()])("the output $type does not replace the bytes of a slice", (output) => {
+  const map = emitting(new Slice(Buffer.from("Müller", "latin1")), "x");
+  expect(() => runInline(job({ input: lines(), map, output }), { input: ["a"] }).text).toThrow("not valid UTF-8");
+});
+
+test("the error of a reducer is reported also if its key is not UTF-8", () => {
+  const reduce = (): never => {
+    throw new Error("no total");
+  };
+  expect(() => run({ key: slice, map: emitting(new Slice(Uint8Array.of(0xfc)), 1), reduce })).toThrow("no total");
 });
 
 test.each(["Bad records", "Groups"])("a task cannot increment the engine's counter %s", (name) => {

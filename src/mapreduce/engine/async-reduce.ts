@@ -8,7 +8,7 @@ import { GroupReader, type Values } from "./groups.ts";
 import { CallOutput, OrderedCalls } from "./ordered-calls.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
 import type { SortedRecords } from "./sorted-records.ts";
-import { functionError } from "./task.ts";
+import { functionError, jsonForMessage } from "./task.ts";
 
 /** job-async/bounded: a group with more is not held in memory. */
 export const GROUP_BYTES_MAX: number = 64 * 1024;
@@ -36,7 +36,7 @@ export async function reduceConcurrently(
     groupCount++;
     const { key } = group;
     const failure = (error: unknown): unknown =>
-      isCoreError(error) ? error : functionError(`reduce the group ${JSON.stringify(key) ?? ""}`, error);
+      isCoreError(error) ? error : functionError(`reduce the group ${jsonForMessage(key)}`, error);
     const values = new PrefetchedValues(group, records, heartbeat);
     const call = async (target: EmitOutput, write: TaskContext["write"]): Promise<void> => {
       try {

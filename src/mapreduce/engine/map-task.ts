@@ -23,6 +23,7 @@ import {
   type Counters,
   counterNames,
   functionError,
+  jsonForMessage,
   OutputWriter,
   reasonOf,
   rejectPromise,
@@ -271,5 +272,5 @@ function describeRecord(record: unknown): string {
   if (typeof record === "string") return record;
   if (record instanceof Slice) return record.toString();
   if (record instanceof Uint8Array) return `${record.length} bytes`;
-  return JSON.stringify(record, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value)) ?? "";
+  return jsonForMessage(record);
 }

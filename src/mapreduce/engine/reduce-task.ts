@@ -20,6 +20,7 @@ import {
   type Counters,
   counterNames,
   functionError,
+  jsonForMessage,
   OutputWriter,
   rejectPromise,
   TaskCounters,
@@ -137,7 +138,7 @@ function* reduceGroups(
       }
     } catch (error) {
       if (isCoreError(error)) throw error;
-      throw functionError(`reduce the group ${JSON.stringify(key) ?? ""}`, error);
+      throw functionError(`reduce the group ${jsonForMessage(key)}`, error);
     }
     heartbeat?.();
     if (groups.recordCount - reported >= RECORDS_PER_STEP) {

@@ -154,6 +154,15 @@ export class OutputWriter {
   }
 }
 
+/** A key or record for an error message. JSON rejects a slice that is not UTF-8. */
+export function jsonForMessage(value: unknown): string {
+  try {
+    return JSON.stringify(value, (_, one: unknown) => (typeof one === "bigint" ? String(one) : one)) ?? "";
+  } catch {
+    return String(value);
+  }
+}
+
 /** `doing` follows "Cannot" in the message: `map the record at 17 of a.txt`. */
 export function functionError(doing: string, error: unknown): AlthingError {
   return new AlthingError("JOB_FAILED", `Cannot ${doing}: ${reasonOf(error)}`, { cause: error });

@@ -12,7 +12,7 @@ export function parquetEncoder(options: ParquetWriterOptions): FileEncoder {
   const cellOf = (value: unknown, i: number): unknown => {
     const type = columns[i]?.type.type;
     if (type === "json" && (typeof value === "string" || value instanceof Slice)) checkJson(value.toString());
-    if (value instanceof Slice) return type === "bytes" ? value.bytes.subarray(value.from, value.to) : value.toString();
+    if (value instanceof Slice) return type === "bytes" ? value.bytes.subarray(value.from, value.to) : value.toJSON();
     return type === "json" && typeof value !== "string" && !isAbsent(value) ? jsonText(value) : value;
   };
   // JavaScript lists such properties of `columns` first, so the order in which they were declared is lost.
