@@ -136,6 +136,13 @@ test("DeleteObjects deletes nothing if an entry repeats an element", async () =>
   expect((await send({ method: "GET", path: "/photos/kept" })).text).toBe("kept");
 });
 
+test("DeleteObjects does not take a key that is not UTF-8 for another one", async () => {
+  await send({ method: "PUT", path: "/photos/a%EF%BF%BD", body: "kept" });
+  const body = Buffer.from("<Delete><Object><Key>a\xff</Key></Object></Delete>", "latin1");
+  expect((await send({ method: "POST", path: "/photos?delete", body })).code).toBe("InvalidRequest");
+  expect((await send({ method: "GET", path: "/photos/a%EF%BF%BD" })).text).toBe("kept");
+});
+
 describe("lifecycle rules", () => {
   const expire = "<Expiration><Days>1</Days></Expiration>";
   const tag = (value: string): string => `<Tag><Key>k</Key><Value>${value}</Value></Tag>`;

@@ -4,7 +4,7 @@
  *
  * s3-form/bounded-memory. The total size of the fields is limited, and the file is never in memory as a whole.
  */
-import { ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { ByteWriter, fromValidUtf8, utf8 } from "../../base/bytes.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { ByteSource } from "./s3-request.ts";
 
@@ -44,7 +44,9 @@ export class FormBody implements ByteSource {
     const readUntil = async (end: Uint8Array): Promise<string> => {
       const bytes = await this.#until(end, left);
       left -= bytes.length;
-      return fromUtf8(bytes);
+      const text = fromValidUtf8(bytes); // a replaced byte would name another key
+      if (text === undefined) throw malformed('a field is not valid UTF-8; give the form accept-charset="utf-8"');
+      return text;
     };
     await readUntil(this.#delimiter);
     for (;;) {
