@@ -33,6 +33,10 @@ export function typeOf(
     throw binding.error("42601", "type modifiers must be simple constants or identifiers", location);
   });
   const typmod = modifiers.length === 0 ? -1 : binding.at(location, () => base.typmodOf(modifiers));
+  // After that call, which rejects the modifiers of a type that has none.
+  const invalid = modifiers.find((text) => !/^\s*[+-]?\d+\s*$/.test(text));
+  if (invalid !== undefined)
+    throw binding.error("22P02", `invalid input syntax for type integer: "${invalid}"`, location);
   if (arrayBounds === undefined || arrayBounds.length === 0) return { type: base, typmod };
   const array = binding.catalog.types.byOid(base.arrayOid);
   if (array === undefined) throw binding.error("42704", `type "${name}[]" does not exist`, location);
