@@ -44,7 +44,8 @@ test("an exported job prints only its records to stdout, and all of them if stde
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const [file, output] = [join(directory, "job.mjs"), join(directory, "out.mjs")];
   const source = `import { job, lines } from "althing/mapreduce";
-    console.log("loaded");
+    import { stdout } from "node:process";
+    stdout.write("loaded\\n");
     export default job({
       input: lines(),
       badRecords: { max: 9 },

@@ -12,7 +12,8 @@ import { mapreduceModule } from "./mapreduce-module.ts";
 /** The first version with rolldown. `package.json` accepts any, or npm would reject projects with an older one. */
 const VITE_MIN = 8;
 /** Runs before the job's modules. The records go to descriptor 1, so what the job prints must go elsewhere. */
-const REDIRECT_STDOUT = 'Object.defineProperty(process, "stdout", { get: () => process.stderr });';
+const REDIRECT_STDOUT = `Object.defineProperty(process, "stdout", { get: () => process.stderr });
+process.getBuiltinModule("node:module").syncBuiltinESMExports();`;
 
 /** Bundles with `vite`, an optional peer. Fails with CONFIG_INVALID without a usable one, or with REQUEST_INVALID. */
 export async function exportJob(file: string, output: string): Promise<void> {
