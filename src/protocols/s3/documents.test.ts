@@ -65,17 +65,21 @@ test("an ACL document is stored only if its grantees exist, and it keeps the own
 });
 
 describe("a form", () => {
-  function post(conditions: readonly unknown[], fields: Readonly<Record<string, string>>): Promise<RawResponse> {
+  function post(
+    conditions: readonly unknown[],
+    fields: Readonly<Record<string, string>>,
+    encoding: BufferEncoding = "utf8",
+  ): Promise<RawResponse> {
     const policy = Buffer.from(JSON.stringify({ expiration: "2200-01-01T00:00:00Z", conditions })).toString("base64");
     const body = formBody(
       { ...fields, AWSAccessKeyId: rig.admin.id, policy, signature: signOld(policy) },
-      "scan-猫.txt",
+      encoding === "utf8" ? "scan-猫.txt" : "résumé.pdf",
     );
     return rawCall(rig.endpoint, {
       method: "POST",
       path: `/${Bucket}`,
       headers: FORM_HEADERS,
-      body: Buffer.from(body),
+      body: Buffer.from(body, encoding),
     });
   }
   const anyValues = (fields: object): readonly unknown[] => [
@@ -90,6 +94,15 @@ describe("a form", () => {
     expect((await post([...anyValues(fields), ["Starts-With", "$KEY", "scan"]], fields)).status).toBe(204);
     const { info } = await rig.store.get({ bucket: Bucket, key: "scan-猫.txt" });
     expect(info).toMatchObject({ tags: { größe: "a&b" }, metadata: { name: headerBytes("scan-猫.txt") } });
+  });
+
+  test.each([
+    ["fixed", undefined],
+    ["é", "MalformedPOSTRequest"],
+    ["${filename}", "MalformedPOSTRequest"],
+  ])("in Latin-1 is rejected only if it uses such text: the key %s", async (key, code) => {
+    const response = await post(anyValues({ key }), { key }, "latin1");
+    expect([response.status, response.code]).toEqual([code === undefined ? 204 : 400, code]);
   });
 
   test("returns metadata with line breaks as the text that was sent", async () => {

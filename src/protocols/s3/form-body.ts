@@ -4,7 +4,7 @@
  *
  * s3-form/bounded-memory. The total size of the fields is limited, and the file is never in memory as a whole.
  */
-import { ByteWriter, fromValidUtf8, utf8 } from "../../base/bytes.ts";
+import { ByteWriter, fromUtf8, fromValidUtf8, utf8 } from "../../base/bytes.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { ByteSource } from "./s3-request.ts";
 
@@ -41,23 +41,23 @@ export class FormBody implements ByteSource {
   async fields(): Promise<ReadonlyMap<string, string>> {
     const fields = new Map<string, string>();
     let left = FIELDS_BYTES_MAX;
-    const readUntil = async (end: Uint8Array): Promise<string> => {
+    const readUntil = async (end: Uint8Array): Promise<Uint8Array> => {
       const bytes = await this.#until(end, left);
       left -= bytes.length;
-      const text = fromValidUtf8(bytes); // a replaced byte would name another key
-      if (text === undefined) throw malformed('a field is not valid UTF-8; give the form accept-charset="utf-8"');
-      return text;
+      return bytes;
     };
     await readUntil(this.#delimiter);
     for (;;) {
-      if ((await readUntil(utf8("\r\n"))).startsWith("--")) throw malformed("it has no field named file");
-      const headers = await readUntil(utf8("\r\n\r\n"));
-      const name = parameterOf(headers, "name");
+      if (fromUtf8(await readUntil(utf8("\r\n"))).startsWith("--")) throw malformed("it has no field named file");
+      const head = await readUntil(utf8("\r\n\r\n"));
+      const name = parameterOf(fromUtf8(head), "name");
       if (name.toLowerCase() === "file") {
+        const usesFileName = [...fields.values()].some((value) => value.includes("${filename}"));
+        const headers = usesFileName ? exactText(head) : fromUtf8(head);
         fields.set("filename", parameterOf(headers, "filename").replace(/^.*[\\/]/s, ""));
         return fields;
       }
-      fields.set(name.toLowerCase(), await readUntil(this.#delimiter));
+      fields.set(name.toLowerCase(), exactText(await readUntil(this.#delimiter)));
     }
   }
 
@@ -106,4 +106,11 @@ export class FormBody implements ByteSource {
     if (bytes === undefined) throw malformed("it ends too early");
     return bytes;
   }
+}
+
+/** A replaced byte would name another key. */
+function exactText(bytes: Uint8Array): string {
+  const text = fromValidUtf8(bytes);
+  if (text === undefined) throw malformed('a field is not valid UTF-8; give the form accept-charset="utf-8"');
+  return text;
 }
