@@ -203,12 +203,17 @@ export class Frame {
       frame.#hasPreparedCaller = true;
       const { caller } = frame.options;
       if (caller === undefined || caller.isExpression === true) continue;
+      // Stable routines run as a part of their caller's statement. Only the outermost execution knows its tables.
+      const inside: Frame[] = [];
+      for (const one of framesFrom(frame)) {
+        if (one.options.caller?.statement !== caller.statement) break;
+        inside.push(one);
+      }
+      const outermost = inside.findLast(({ options }) => options.caller?.isExpression !== true)?.options.caller;
       try {
-        yield* awaited(beforeNestedStatement(caller));
+        yield* awaited(beforeNestedStatement(outermost ?? caller));
       } catch (error) {
-        // A stable routine between them runs as a part of the same statement.
-        for (const one of framesFrom(frame))
-          one.#hasCallerFailed ||= one.options.caller?.statement === caller.statement;
+        for (const one of inside) one.#hasCallerFailed = true;
         throw error;
       }
     }

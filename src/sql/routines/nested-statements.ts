@@ -135,7 +135,7 @@ export class StatementSite {
       const { node } = this.source.statement;
       if (!isPlannable(node)) return yield* this.#utility(frame, parameters);
       checkStatement(frame.stack.session, node);
-      if (frame.options.isReadOnly) return yield* this.#atCallersSnapshot(frame, parameters);
+      if (frame.options.isReadOnly) return yield* this.#atCallersSnapshot(frame, parameters, isLazy);
       return yield* this.#withRetries(frame, parameters, isLazy);
     } catch (error) {
       throw inSource(error, this.source);
@@ -174,12 +174,13 @@ export class StatementSite {
   }
 
   /** routines/snapshots */
-  *#atCallersSnapshot(frame: Frame, parameters: SqlRow): Coroutine<NestedResult> {
+  *#atCallersSnapshot(frame: Frame, parameters: SqlRow, isLazy: boolean): Coroutine<NestedResult> {
     const { execution: caller, scope, block } = frame;
     yield* awaited(caller.checked.check());
     const planned = this.#planned(frame, scope);
     if (planned.type === "change") throw notVolatile(planned.plan.verb.replace(" 0", ""));
     if (planned.plan.isWriting) throw notVolatile("SELECT FOR UPDATE");
+    if (isLazy) yield* awaited(caller.statement.timestamp()); // after DDL, the check has not taken the snapshot
     const execution = frame.stack.session.runner.setup.execution(block, scope.catalog, parameters, caller.statement);
     return started(planned.plan, execution);
   }
