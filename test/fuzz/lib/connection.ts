@@ -5,6 +5,8 @@ import { checkMessage } from "./target.ts";
 
 /** A request that may wait, for example for a lock, is abandoned after this time. */
 export const WAIT_MS = 10;
+/** A larger download is abandoned. An input can extend a file to any size, and reading its holes is legitimate work. */
+const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
 
 export class Connection {
   /** Received and not yet consumed. */
@@ -161,6 +163,7 @@ function takeResponse(connection: Connection, isHead: boolean): (HttpResponse & 
       end = connection.bytes.length;
     } else end += Number(/\r\ncontent-length: (\d+)/.exec(head)?.[1] ?? 0);
   }
+  if (end > RESPONSE_BYTES_MAX && status < 300) return { status, text: "", keepsAlive: false };
   if (connection.bytes.length < end) return undefined;
   const text = connection.take(end).toString("utf8", start);
   if (status === 100) return takeResponse(connection, isHead);
