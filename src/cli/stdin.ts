@@ -1,8 +1,7 @@
 /** Reads stdin to its end, up to the size that a request may have. */
 import { createReadStream, fstatSync } from "node:fs";
 import type { Readable } from "node:stream";
-import { utf8 } from "../base/bytes.ts";
-import { asText } from "./etcd/text.ts";
+import { fromValidUtf8, utf8 } from "../base/bytes.ts";
 import { CliFailure } from "./failure.ts";
 
 const STDIN_BYTES_MAX: number = 64 * 1024 * 1024;
@@ -38,7 +37,7 @@ export async function readStdin(signal: AbortSignal): Promise<Uint8Array> {
 
 /** Rejects bytes that are not UTF-8, because replacing them would silently change a key, a value or a password. */
 export async function readStdinText(signal: AbortSignal): Promise<string> {
-  const text = asText(await readStdin(signal));
+  const text = fromValidUtf8(await readStdin(signal));
   if (text === undefined) throw new CliFailure("usage", "Cannot read stdin: it is not UTF-8 text; nothing was changed");
   return text;
 }

@@ -1,13 +1,14 @@
 /** The parts of the commands that need no cluster. The rest: `test/e2e/cli-*.test.ts`. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { fromValidUtf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import { formatId, formatMemberId } from "../../client/etcd/format-id.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
 import { CompareResult, CompareTarget } from "../../coordination/messages.ts";
 import { failureReason } from "../call-failure.ts";
 import { keyRange, prefixEnd } from "../etcd/range.ts";
-import { asText, jsonBytes, showBytesOf } from "../etcd/text.ts";
+import { jsonBytes, showBytesOf } from "../etcd/text.ts";
 import { exitCodes, exitCodesHelp } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { duration, hexId, integerIn, memberId } from "../parse.ts";
@@ -266,7 +267,7 @@ describe("bytes of keys and values", () => {
   test("text stays text, control characters become visible, the rest is hexadecimal or base64", () => {
     expect(showBytesOf(bytes("héllo\n\u001b"))).toBe("héllo\\n\\x1b");
     expect(showBytesOf(Uint8Array.of(0xff, 1))).toBe("0xff01");
-    expect(asText(Uint8Array.of(0xff))).toBeUndefined();
+    expect(fromValidUtf8(Uint8Array.of(0xff))).toBeUndefined();
     expect(jsonBytes("key", bytes("a"))).toEqual({ key: "a" });
     expect(jsonBytes("key", Uint8Array.of(0xff))).toEqual({ keyBase64: "/w==" });
   });

@@ -1,10 +1,11 @@
 /** `althing kv lease grant | revoke | keep-alive | ttl | list`. Lease ids are hexadecimal, as in etcd's tools. */
 
+import { fromValidUtf8 } from "../../base/bytes.ts";
 import { lease } from "../../client/etcd/api.ts";
 import { formatId } from "../../client/etcd/format-id.ts";
 import { keepLease } from "../../client/etcd/keep-lease.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { asText, showBytesOf } from "../etcd/text.ts";
+import { showBytesOf } from "../etcd/text.ts";
 import { CliFailure } from "../failure.ts";
 
 interface GrantOptions extends ClientOptions {
@@ -55,7 +56,7 @@ export async function ttl(context: CommandContext, id: bigint, options: TtlOptio
     { signal: context.signal },
   );
   if (response.ttl <= 0 && response.grantedTtl === 0) throw leaseNotFound(id);
-  const keys = response.keys.map((key) => asText(key) ?? { base64: Buffer.from(key).toString("base64") });
+  const keys = response.keys.map((key) => fromValidUtf8(key) ?? { base64: Buffer.from(key).toString("base64") });
   output.record({
     id: formatId(id),
     ttl: response.ttl,

@@ -3,13 +3,13 @@ import { isUtf8 } from "node:buffer";
 import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
+import { fromValidUtf8 } from "../../base/bytes.ts";
 import { hasCode, messageOf } from "../../base/errors.ts";
 import { CANCEL_MS, type PgResponse, PgSession } from "../../client/sql/pg-session.ts";
 import type { SqlResponse } from "../../client/sql/sql-service.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
-import { asText } from "../etcd/text.ts";
 import { CliFailure } from "../failure.ts";
 import type { SqlArgument } from "../grammar/sql.ts";
 import type { Output } from "../output.ts";
@@ -64,7 +64,7 @@ async function textOfFile(path: string): Promise<string> {
   const bytes = await readFile(path).catch((error: unknown) => {
     throw new CliFailure("usage", `Cannot read ${path}: ${messageOf(error)}`);
   });
-  const text = asText(bytes);
+  const text = fromValidUtf8(bytes);
   if (text !== undefined) return text;
   throw new CliFailure("usage", `Cannot read ${path}: it is not UTF-8 text; none of its statements was run`, {
     next: "convert it, for example with iconv -f latin1 -t utf-8",

@@ -2,11 +2,10 @@
  * Parses and prints values of the transactional keyspace. Applications store JSON there by default, so an argument is
  * stored as a JSON string and printed without its quotes.
  */
-import { utf8 } from "../../base/bytes.ts";
+import { fromValidUtf8, utf8 } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { BytesJson } from "../../protocols/api/keys-json.ts";
 import type { ValueForm } from "../choices.ts";
-import { asText } from "../etcd/text.ts";
 import { CliFailure } from "../failure.ts";
 import { parseExactJson, parseJsonString } from "../json.ts";
 
@@ -15,7 +14,7 @@ export type ValueInput = { readonly json: string } | BytesJson;
 
 export function valueInput(arg: Uint8Array, form: ValueForm): ValueInput {
   if (form === "bytes") return { base64: Buffer.from(arg).toString("base64") };
-  const text = asText(arg);
+  const text = fromValidUtf8(arg);
   if (text === undefined) {
     throw new CliFailure("usage", "Cannot use the value: it is not UTF-8 text", {
       next: "--as bytes accepts any value",

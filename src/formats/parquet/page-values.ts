@@ -1,7 +1,6 @@
 /** Decodes the values of a page on demand. Numbers come in typed arrays where possible. */
 import { Encodings } from "hyparquet/src/constants.js";
-import { concatBytes } from "../../base/bytes.ts";
-import { strictText } from "../text/line-reader.ts";
+import { concatBytes, fromValidUtf8 } from "../../base/bytes.ts";
 import { DeltaDecoder, RleDecoder } from "./integer-encodings.ts";
 import type { Leaf } from "./schema.ts";
 import { Cursor } from "./thrift.ts";
@@ -105,7 +104,7 @@ function lengthsAt(input: Cursor): () => number {
 }
 
 function textOf(bytes: Uint8Array): string {
-  const text = strictText(bytes);
+  const text = fromValidUtf8(bytes);
   if (text === undefined) throw new RangeError("a string is not UTF-8");
   return text;
 }

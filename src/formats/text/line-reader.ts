@@ -1,4 +1,5 @@
 /** Lines of text as strings, without a leading byte order mark. */
+import { fromValidUtf8 } from "../../base/bytes.ts";
 import { LineBlocks, type LineTarget } from "./line-blocks.ts";
 import { RowBlocks, type RowRules } from "./quoted-rows.ts";
 import { excerptOf, type Range, type RecordReader, type RecordSink } from "./record-reader.ts";
@@ -8,7 +9,6 @@ const NEWLINE = 10;
 const RETURN = 13;
 /** Small blocks stay in the CPU cache, and one accented letter does not make a whole page slow to decode. */
 const BLOCK_BYTES = 16 * 1024;
-const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** The ASCII line that a map is processing, and its bytes: copying them is faster than encoding the string. */
 export const currentLine: { text: string | undefined; view: DataView; from: number } = {
@@ -126,7 +126,7 @@ export class LineReader implements RecordReader, LineTarget {
   }
 
   #decode(bytes: Uint8Array): string | undefined {
-    return strictText(this.#transcoder?.push(bytes) ?? bytes);
+    return fromValidUtf8(this.#transcoder?.push(bytes) ?? bytes);
   }
 
   line(line: Uint8Array, offset: number): void {
@@ -151,14 +151,5 @@ export class LineReader implements RecordReader, LineTarget {
   #deliver(line: string): void {
     const from = this.offset === 0 && line.startsWith("\ufeff") ? 1 : 0;
     this.#sink.record(line.slice(from, this.#options.dropsReturn === true && line.endsWith("\r") ? -1 : undefined));
-  }
-}
-
-/** Undefined: these bytes are not UTF-8. */
-export function strictText(bytes: Uint8Array): string | undefined {
-  try {
-    return strict.decode(bytes);
-  } catch {
-    return undefined; // the decoder has no other error
   }
 }

@@ -12,7 +12,7 @@
  * A response writes bytes as `text` if they are UTF-8, otherwise as `base64`.
  * Source  RFC 4648, section 4 (base64; only the canonical encoding is accepted); RFC 8259, section 8.1 (JSON is UTF-8).
  */
-import { BytesError, utf8 } from "../../base/bytes.ts";
+import { BytesError, fromValidUtf8, utf8 } from "../../base/bytes.ts";
 import { decodeKey, encodeKey, type Key } from "../../database/database-key.ts";
 import { float64, type Tuple, type TupleElement } from "../../keyspace/tuple.ts";
 
@@ -28,15 +28,9 @@ export type PartJson =
   | readonly PartJson[];
 export type KeyJson = BytesJson | { readonly tuple: readonly PartJson[] } | { readonly stored: string };
 
-const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
 export function valueToJson(bytes: Uint8Array): BytesJson {
-  try {
-    return { text: strict.decode(bytes) };
-  } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
-    return { base64: toBase64(bytes) };
-  }
+  const text = fromValidUtf8(bytes);
+  return text === undefined ? { base64: toBase64(bytes) } : { text };
 }
 
 /** The JSON of a stored key. */

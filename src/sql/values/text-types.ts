@@ -1,5 +1,5 @@
 /** The string types, bytea and uuid. */
-import { hexOf, utf8 } from "../../base/bytes.ts";
+import { fromValidUtf8, hexOf, utf8 } from "../../base/bytes.ts";
 import { replaceEach, TextBuilder } from "../budget/long-strings.ts";
 import { NAME_BYTES_MAX } from "../name-limit.ts";
 import { SqlError } from "../sql-error.ts";
@@ -8,7 +8,6 @@ import type { SqlType } from "./sql-type.ts";
 import { characterCount, isPlain, sliceCharacters } from "./text-order.ts";
 
 const SHORT_BYTES = 12;
-const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Decodes text from a client. Zero bytes and invalid UTF-8 are rejected, so that no stored string contains them. */
 export function textOfBytes(bytes: Uint8Array): string {
@@ -29,11 +28,9 @@ function shortText(bytes: Uint8Array): string | undefined {
 function longText(bytes: Uint8Array): string {
   const zero = bytes.indexOf(0);
   if (zero >= 0) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
-  try {
-    return strict.decode(bytes);
-  } catch {
-    throw new SqlError("22021", `invalid byte sequence for encoding "UTF8": ${firstInvalid(bytes)}`);
-  }
+  const text = fromValidUtf8(bytes);
+  if (text !== undefined) return text;
+  throw new SqlError("22021", `invalid byte sequence for encoding "UTF8": ${firstInvalid(bytes)}`);
 }
 
 /** The start of the first character at or after `from`, or the end. Invalid UTF-8 is split anywhere. */
@@ -48,11 +45,7 @@ function validPrefix(bytes: Uint8Array): number {
   for (let at = 0, end = 4_096; ; at = end, end += 4_096) {
     if (end >= bytes.length) return at;
     for (let back = 0; back < 3 && (bytes[end] ?? 0) >> 6 === 2; back++) end--; // to the start of a character
-    try {
-      strict.decode(bytes.subarray(at, end));
-    } catch {
-      return at;
-    }
+    if (fromValidUtf8(bytes.subarray(at, end)) === undefined) return at;
   }
 }
 
@@ -62,11 +55,8 @@ function firstInvalid(bytes: Uint8Array): string {
     const first = bytes[at] as number; // at is below the length
     const length = first < 0x80 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf8 ? 4 : 1;
     const part = bytes.subarray(at, at + length);
-    try {
-      strict.decode(part);
-    } catch {
+    if (fromValidUtf8(part) === undefined)
       return [...part].map((byte) => `0x${byte.toString(16).padStart(2, "0")}`).join(" ");
-    }
     at += length;
   }
   return "";
