@@ -177,7 +177,7 @@ async function inTransaction(client: ApiClient, isolation: string, work: (run: R
   const pinned = client.here();
   const reads = isolation !== "serializable"; // at a lower isolation level, this command only reads
   const path = `transactions/${handle}`;
-  // The transaction also times out.
+  // A failed rollback is ignored, because the transaction times out anyway.
   const rollBack = () => pinned.post(`${path}/rollback`, {}, anyResponse).catch(() => undefined);
   try {
     await work(

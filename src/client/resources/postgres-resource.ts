@@ -80,9 +80,8 @@ interface PgPool {
 }
 
 /**
- * `pg` cannot cancel `connect`, and by default waits forever for a login. Recovery therefore
- * has at most one such call pending in the application's pool. Otherwise its retries would take every slot
- * (resource/spare-connection).
+ * `pg` cannot cancel `connect`, and by default waits forever for a login. Recovery therefore has at most one such
+ * call pending in the application's pool. Otherwise its retries would take every slot (resource/spare-connection).
  */
 function urgentConnector(given: PostgresPool<unknown>): (signal: AbortSignal) => Promise<unknown> {
   if ((given as Partial<PgPool>).options === undefined) return () => given.connect();

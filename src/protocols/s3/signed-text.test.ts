@@ -47,7 +47,7 @@ describe("sigv2/unambiguous", () => {
     }
   }
 
-  /** The request that a text stands for. */
+  /** Parses a string to sign into its request. */
   function requestOf(text: Buffer): unknown {
     const [, md5, type, Expires, ...amz] = text.toString().split("\n");
     const [path = "", search] = (amz.pop() ?? "").split(/\?(.*)/s);

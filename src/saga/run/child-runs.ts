@@ -28,7 +28,7 @@ export interface ChildRuns {
 
 /** Part of the note of a run that is parked by saga-child/expired. */
 export const EXPIRED_CHILD = "it may have ended and been deleted";
-/** One parking covers all children and jobs of the run (`childTimesOf`). */
+/** A run is parked once for all its missing children and jobs (`childTimesOf`). */
 export const EXPIRED_NEXT: string =
   "resume this run to execute every missing child and job again, including their transactions, " +
   "or cancel it, and their compensations receive no output; after the pivot, cancelling also resumes it";
