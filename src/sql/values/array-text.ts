@@ -17,11 +17,13 @@ import { ELEMENT_BYTES } from "./value-size.ts";
 export const DIMENSIONS_MAX = 6;
 
 const SPECIAL = /[{}",\\ \t-\r]/;
+/** Testing is much cheaper than a replacement that finds nothing. */
+const ESCAPABLE = /["\\]/;
 
 const needsQuotes = (text: string): boolean =>
   text === "" || SPECIAL.test(text) || (text.length === 4 && text.toLowerCase() === "null");
 
-const escaped = (piece: string): string => piece.replace(/["\\]/g, "\\$&");
+const escaped = (piece: string): string => (ESCAPABLE.test(piece) ? piece.replace(/["\\]/g, "\\$&") : piece);
 const quoted = (text: string): string => (needsQuotes(text) ? `"${mapChunks(text, escaped)}"` : text);
 
 export function arrayText(array: SqlArray, itemText: (item: SqlValue) => string): string {
