@@ -6,7 +6,8 @@
  *     repeated with blobs, as in `objects/appends.ts`.
  * file-write/version-id. A version id never gets other bytes. In a versioned bucket a write adds a version, or replaces
  *     a *draft* and its id: an unlocked version that the same user began with POSIX requests less than `DRAFT_MS` ago.
- *     Replacing another user's version would need the permission to delete versions.
+ *     Replacing another user's version would need the permission to delete versions. The exception is `append` of the
+ *     object store, which extends the newest version.
  *
  * Example for file-write/version-id:
  *     put a                     version 1
