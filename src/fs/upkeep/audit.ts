@@ -47,6 +47,8 @@ export interface AuditOptions {
   /** Default `LIST_MAX`. */
   readonly listMax?: number | undefined;
   readonly signal: AbortSignal;
+  /** Called if `references` fails, with the missing blobs among those that it has listed. */
+  readonly onScanFailed?: (missing: readonly BlobId[]) => void;
   /** Undefined: there are neither erasure coding policies nor shards. */
   readonly shards?: ShardAudit | undefined;
 }
@@ -134,7 +136,12 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
     }
     await pace(count % STEP);
   };
-  for await (const page of references()) for (const extent of page) await note(extent);
+  try {
+    for await (const page of references()) for (const extent of page) await note(extent);
+  } catch (error) {
+    options.onScanFailed?.(missing);
+    throw error;
+  }
   const orphans: BlobId[] = [];
   const undecidedPieces: BlobId[] = [];
   const unsettled: BlobId[] = [];

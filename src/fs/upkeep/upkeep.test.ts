@@ -594,6 +594,16 @@ describe("Upkeep", () => {
     expect(placesOf(blob(2))).toEqual([]);
   });
 
+  it("blob-upkeep/partial-repair: fetches damaged and known missing copies while every scan fails", async () => {
+    for (const id of [blob(1), blob(2)]) name(id);
+    await putDamaged(1, blob(2));
+    for (const node of [2, 3]) for (const id of [blob(1), blob(2)]) await put(node, id);
+    duringScan = () => Promise.reject(new AlthingError("GROUP_NO_LEADER", "Cannot scan: no leader"));
+    await untilAudited();
+    for (const id of [blob(1), blob(2)]) expect(placesOf(id)).toEqual([1, 2, 3]);
+    expect((await site(1).upkeep.state()).auditedVersion).toBe(0);
+  });
+
   it("blob-audit/new-session: does not touch a session that has begun during the audit", async () => {
     duringScan = async () => {
       if (live.has(9)) return;

@@ -33,6 +33,8 @@
  *     unreferenced ones, the audit is repeated as soon as that node reports.
  * blob-upkeep/failed-fetches. A write that this node has missed since its audit counts as missing once a fetch has
  *     failed. It counts until the blob is here or on no node, or, if the fetch is abandoned, until the next audit.
+ * blob-upkeep/partial-repair. An audit that fails, for example at a tablet without a quorum, deletes nothing. The
+ *     damaged copies, and the missing ones that it has found before the failure, are still fetched.
  * blob-upkeep/lost. A blob is lost if all nodes respond, none can deliver it intact, and the next audit still finds a
  *     reference to it. Audits are repeated meanwhile, so the count falls when the file is deleted or replaced.
  *
@@ -286,7 +288,7 @@ export class Upkeep {
 
   /** Returns false if the cluster has no files with blobs. */
   async #check(): Promise<boolean> {
-    const { placement, sessionCount, losses, ports, store } = this.#options;
+    const { placement, sessionCount, losses, ports } = this.#options;
     const { version } = placement;
     if (version === 0) return false;
     const policies = (await this.#options.shards?.situation()) ?? "";
@@ -301,7 +303,10 @@ export class Upkeep {
     if (this.#isDue(situation, nowMs)) {
       const changes = this.#diskChanges.count;
       const { abandonedCount } = this.#options.fetcher;
-      const isTruncated = await this.#audit(situation);
+      const isTruncated = await this.#audit(situation).catch(async (error: unknown) => {
+        await this.#fetchMissing(version); // blob-upkeep/partial-repair
+        throw error;
+      });
       const tookMs = ports.clock.monotonicMs() - nowMs;
       if (!isTruncated && changes === this.#diskChanges.count) {
         this.#needsSecondAudit = version !== (this.#audited?.version ?? FIRST_VERSION);
@@ -311,7 +316,6 @@ export class Upkeep {
         this.#audited = { situation, version, atMs: nowMs, tookMs };
       }
     }
-    for (const id of (await store())?.damagedBlobs ?? []) this.#missing.set(blobIdText(id), id);
     await this.#fetchMissing(version);
     await this.#deleteSurplus();
     await this.#publish();
@@ -374,6 +378,10 @@ export class Upkeep {
       listMax: this.#options.tuning?.listMax,
       signal,
       shards,
+      onScanFailed: (missing) => {
+        const room = (this.#options.tuning?.listMax ?? LIST_MAX) - this.#missing.size;
+        for (const id of missing.slice(0, Math.max(room, 0))) this.#missing.set(blobIdText(id), id);
+      },
     });
     this.#isDrained = !slots.includes(true);
     // blob-upkeep/unsettled-handover
@@ -420,7 +428,8 @@ export class Upkeep {
   }
 
   async #fetchMissing(version: number): Promise<void> {
-    const { fetcher, placement } = this.#options;
+    const { fetcher, placement, store } = this.#options;
+    for (const id of (await store())?.damagedBlobs ?? []) this.#missing.set(blobIdText(id), id);
     const ids = [...this.#missing.values()];
     const next = ids.values();
     const work = async (): Promise<void> => {
