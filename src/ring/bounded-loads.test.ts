@@ -56,7 +56,7 @@ describe("BoundedLoads", () => {
     const ring = new Ring({ nodes: someNodes(2) });
     expect(() => new BoundedLoads(ring).release(0)).toThrow("it has none");
     expect(() => new BoundedLoads(ring).release(2)).toThrow("it must be an integer from 0 to 1");
-    for (const epsilon of [0, -1, Number.NaN, 101]) {
+    for (const epsilon of [0, -1, Number.NaN, 101, "0.25" as never]) {
       expect(() => new BoundedLoads(ring, { epsilon })).toThrow(/^Cannot bound loads/);
     }
   });

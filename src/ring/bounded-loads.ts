@@ -179,8 +179,7 @@ function checkHash(hash: number): number {
 }
 
 function checkEpsilon(epsilon: number): number {
-  if (epsilon >= 0.01 && epsilon <= 100) return epsilon;
-  throw new PlacementError("bad-setting", `Cannot bound loads with epsilon ${epsilon}: it must be from 0.01 to 100`, {
-    epsilon,
-  });
+  if (typeof epsilon === "number" && epsilon >= 0.01 && epsilon <= 100) return epsilon;
+  const message = `Cannot bound loads with epsilon ${epsilon}: it must be a number from 0.01 to 100`;
+  throw new PlacementError("bad-setting", message, { epsilon });
 }

@@ -56,8 +56,10 @@ export interface Placement {
   snapshot(): Uint8Array;
 }
 
+type Preferences = Pick<Placement, "nodes" | "hash" | "walk">;
+
 /** Implements `getN` for every placement. */
-export function chooseN(placement: Placement, key: Key, n: number, options: SpreadOptions = {}): readonly string[] {
+export function chooseN(placement: Preferences, key: Key, n: number, options: SpreadOptions = {}): readonly string[] {
   checkKnownOptions("choose nodes", options, spreadOptions);
   const { nodes } = placement;
   // ring/immutable
@@ -65,7 +67,7 @@ export function chooseN(placement: Placement, key: Key, n: number, options: Spre
 }
 
 /** Like `chooseN`, for a hash. Returns node indexes. */
-export function chooseIndexes(placement: Placement, hash: number, n: number, options: SpreadOptions = {}): number[] {
+export function chooseIndexes(placement: Preferences, hash: number, n: number, options: SpreadOptions = {}): number[] {
   const { nodes } = placement;
   const { spread = "zone", minZones = 1 } = options;
   checkChoice("choose nodes", "spread", spread, spreads);
@@ -89,7 +91,7 @@ export function chooseIndexes(placement: Placement, hash: number, n: number, opt
   return chosen;
 }
 
-function firstN(placement: Placement, hash: number, n: number): number[] {
+function firstN(placement: Preferences, hash: number, n: number): number[] {
   const chosen: number[] = [];
   placement.walk(hash, (node) => {
     if (!chosen.includes(node)) chosen.push(node);
@@ -99,7 +101,7 @@ function firstN(placement: Placement, hash: number, n: number): number[] {
 }
 
 /** Works in rounds: in round L a zone may have up to L copies, so the first round visits each zone once. */
-function spreadN(placement: Placement, hash: number, n: number, zoneSizes: ReadonlyMap<string, number>): number[] {
+function spreadN(placement: Preferences, hash: number, n: number, zoneSizes: ReadonlyMap<string, number>): number[] {
   const { nodes } = placement;
   const chosen: number[] = [];
   const counts = new Map<string, number>();

@@ -63,12 +63,13 @@ function shareAt(nodes: readonly RingNode[], index: number, level: number, slots
 function levelFor(nodes: readonly RingNode[], inside: readonly number[], slots: number, total: number): number {
   const weights = inside.map((index) => nodes[index]?.weight ?? 0).sort((a, b) => b - a);
   let left = total;
-  let weightLeft = weights.reduce((sum, weight) => sum + weight, 0);
-  for (const weight of weights) {
-    const level = left / weightLeft;
+  // Summed from the lightest: subtracting a heavy node from the total would lose the light ones to rounding.
+  const sums = [...weights];
+  for (let i = sums.length - 2; i >= 0; i--) sums[i] = (weights[i] ?? 0) + (sums[i + 1] ?? 0);
+  for (const [i, weight] of weights.entries()) {
+    const level = left / (sums[i] ?? weight);
     if (level * weight <= slots) return level;
     left -= slots;
-    weightLeft -= weight;
   }
   return slots / (weights.at(-1) ?? 1); // every node holds every slot
 }

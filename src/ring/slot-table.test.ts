@@ -270,3 +270,23 @@ describe("mostKept()", () => {
     }
   });
 });
+
+it.each([{ replicas: 4 }, { replicas: 3, minZones: 1 }])("getN() returns the nodes of the slot with %j", (options) => {
+  const nodes = [..."abcdef"].map((id, index) => ({ id, zone: index < 3 ? "x" : "y" }));
+  const table = new SlotTable({ nodes, slots: 256, ...options });
+  for (let i = 0; i < 500; i++) {
+    const key = `key-${i}`;
+    const owners = table.ownerIds(table.slotOf(table.hash(key)));
+    expect(table.getN(key, options.replicas).toSorted()).toEqual(owners.toSorted());
+    expect(owners).toEqual(expect.arrayContaining([...table.getN(key, 2)]));
+  }
+});
+
+it("places slots on nodes with the largest and very small weights", () => {
+  for (const heavy of [1, 2, 3]) {
+    for (const replicas of [1, 2, 3, 4]) {
+      const nodes = [..."abcdef"].map((id, index) => ({ id, weight: index < heavy ? 2 ** 32 : 1e-9 }));
+      expect(new Set(new SlotTable({ nodes, slots: 64, replicas }).owners(0)).size).toBe(replicas);
+    }
+  }
+});
