@@ -22,10 +22,12 @@ export interface BranchStore<C> {
   /**
    * Calls `change` in one transaction, and stores the branch that it returns. Calls for one xid are serialized, also
    * if the branch does not exist. If `change` returns undefined, it has written nothing. It may be retried.
+   * `change` takes at most `timeoutMs`. A store should release the branch if its process is silent for longer.
    */
   update(
     xid: Xid,
     change: (branch: StoredBranch | undefined, db: C) => Promise<StoredBranch | undefined>,
+    timeoutMs?: number,
   ): Promise<void>;
   /** Lists branches in a state, by xid in bytewise order. */
   list(state: "active" | "prepared", after: Xid, limit: number): Promise<readonly { xid: Xid; atMs: number }[]>;

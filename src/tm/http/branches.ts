@@ -194,7 +194,7 @@ export class Branches<C> {
     change: (branch: StoredBranch | undefined, db: C) => Promise<readonly [response: T, branch?: StoredBranch]>,
   ): Promise<T> {
     let response: T | undefined;
-    await this.#store.update(xid, async (before, db) => {
+    const run = async (before: StoredBranch | undefined, db: C): Promise<StoredBranch | undefined> => {
       const options = { timeoutMs: this.#timeoutMs }; // tm-participant/handlers-end
       const [value, after] = await withDeadline(this.#clock, `run a handler of ${xid}`, options, () =>
         change(before, db),
@@ -203,7 +203,8 @@ export class Branches<C> {
       assert(isOpen || after === undefined, "tm-participant/once: a branch that has ended does not change", { xid });
       response = value;
       return after;
-    });
+    };
+    await this.#store.update(xid, run, this.#timeoutMs);
     return response as T; // the store has called `change`
   }
 }

@@ -8,6 +8,7 @@ import { createInterface } from "node:readline";
 import { Pool, type PoolClient } from "pg";
 import Cursor from "pg-cursor";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { Deferred } from "../../base/deferred.ts";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { memoryDatabase } from "../../saga-testing.ts";
@@ -19,6 +20,7 @@ import {
   postgresStore,
   postgresStoreTable,
 } from "../../two-phase-commit-participant.ts";
+import type { StoredBranch } from "./branch-store.ts";
 import type { ParticipantClient } from "./http-resource.ts";
 import { BranchRejected } from "./protocol.ts";
 import {
@@ -238,6 +240,24 @@ whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, 
         expect(listed).toContainEqual({ xid, atMs: branch.atMs });
       },
     );
+
+    it("tm-store/silent-process: another process gets the branch of a handler that is suspended", async () => {
+      const [store, xid] = [postgresStore(pool, { table }), newXid()];
+      const [entered, resumed] = [new Deferred<void>(), new Deferred<void>()];
+      const suspend = async (): Promise<StoredBranch> => {
+        entered.resolve();
+        await resumed.promise;
+        return { state: "active", atMs: 0, calls: "[]" };
+      };
+      const suspended = store.update(xid, suspend, 500);
+      await entered.promise;
+      await store.update(xid, () => Promise.resolve({ state: "prepared", atMs: 0, calls: "[]" }));
+      resumed.resolve();
+      await expect(suspended).rejects.toThrow(/connection/i);
+      expect((await pool.query(`delete from ${table} where xid = $1 returning state`, [xid])).rows).toEqual([
+        { state: "prepared" },
+      ]);
+    });
 
     it("commits durably if synchronous_commit is off", async () => {
       const own = new Pool({ connectionString: (await sharedPostgres()).url, options: "-c synchronous_commit=off" });

@@ -4,6 +4,8 @@
  *
  * tm-store/stays-inside. A statement of a handler runs in the transaction that changes its branch, or not at all. A
  *     COMMIT of an ORM would keep writes that a retry repeats, and a ROLLBACK would lose those of earlier handlers.
+ * tm-store/silent-process. The server ends the transaction of a process that is suspended or partitioned during a
+ *     handler. Otherwise its lock on the branch would block the other processes, and occupy all their connections.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
@@ -70,8 +72,8 @@ export function postgresStore<P extends Pool>(
     returning state, ${AT_MS}, calls`;
   const save = `update ${table} set state = $2, at_ms = $3, calls = $4 where xid = $1 returning 1`;
   return {
-    update: (xid, change) =>
-      inTransaction(pool, async (connection, cursors) => {
+    update: (xid, change, timeoutMs) =>
+      inTransaction(pool, timeoutMs, async (connection, cursors) => {
         const [row] = withTimes<StoredBranch>(await connection.query(upsert, [xid, "absent", ""]));
         const before = row?.calls === "" ? undefined : row;
         const handle = (db: Connection): ReturnType<typeof change> => change(before, db as ConnectionOf<P>);
@@ -93,7 +95,7 @@ export function postgresStore<P extends Pool>(
     },
     identity: async (proposed) => {
       let identity = proposed;
-      await inTransaction(pool, async (connection) => {
+      await inTransaction(pool, undefined, async (connection) => {
         const [row] = withTimes<StoredBranch>(await connection.query(upsert, ["identity", "identity", proposed]));
         identity = row?.calls ?? proposed;
         return "commit";
@@ -109,8 +111,15 @@ const AT_MS = 'at_ms::text as "atMs"';
 const withTimes = <Row extends { readonly atMs: number }>({ rows }: { readonly rows: readonly unknown[] }): Row[] =>
   (rows as readonly Row[]).map((row) => ({ ...row, atMs: Number(row.atMs) })); // rows of our own table
 
+/** tm-store/silent-process. A further column of a SELECT. A limit that the server's administrator has set remains. */
+function idleLimit(timeoutMs: number): string {
+  const [name, ms] = ["'idle_in_transaction_session_timeout'", Math.min(Math.ceil(2 * timeoutMs), 2 ** 31 - 1)];
+  return `, set_config(${name}, coalesce(nullif(current_setting(${name}), '0'), '${ms}'), true)`;
+}
+
 async function inTransaction(
   pool: Pool,
+  timeoutMs: number | undefined,
   work: (connection: Connection, cursors: Cursors) => Promise<"commit" | "rollback">,
 ): Promise<void> {
   const connection = await pool.connect();
@@ -120,7 +129,7 @@ async function inTransaction(
   const cursors = new Cursors();
   try {
     await connection.query("begin");
-    await connection.query(durableCommits("transaction"));
+    await connection.query(durableCommits("transaction") + (timeoutMs === undefined ? "" : idleLimit(timeoutMs)));
     await connection.query(await work(connection, cursors));
   } catch (error) {
     // ROLLBACK could wait behind a statement that has timed out, or an open cursor. Closing rolls back too.
