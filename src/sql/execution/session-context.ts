@@ -108,7 +108,7 @@ export interface SessionContext {
   readonly portals: Map<string, Portal>;
   readonly prepared: Map<string, Prepared>;
   readonly sequenceValues: CurrentValues;
-  /** feed/consumed-once: the number of calls that have consumed changes of a replication slot. */
+  /** feed/consumed-once: the number of calls that have advanced, created or dropped a replication slot. */
   slotConsumptions: number;
 
   readonly block: TransactionBlock | undefined;

@@ -4,7 +4,8 @@
  * Leaves  which errors are retried to the caller, and the statement's rows to `nested-effects.ts`.
  *
  * feed/consumed-once. A statement that has consumed changes of a replication slot is not retried. The next attempt
- *     would find the slot empty, and succeed without them.
+ *     would find the slot empty, and succeed without them. Advancing, creating or dropping a slot counts too, because
+ *     no rollback undoes it.
  * routines/fetched-once. Neither is a statement whose functions have moved or closed a cursor that was open before it.
  *     The next attempt would skip the fetched rows. Cursors that the failed attempt has opened are closed.
  */
@@ -81,7 +82,7 @@ const usedCursor = (cause: unknown): SqlError =>
 
 /** Not 40001, because clients retry that on their own. */
 const consumedChanges = (): SqlError =>
-  new SqlError("55000", "cannot retry a statement that has consumed changes from a replication slot", {
-    detail: "The statement was rolled back after a conflict, but the slot does not return these changes again.",
-    hint: "Use pg_logical_slot_peek_binary_changes, and call pg_replication_slot_advance after the commit.",
+  new SqlError("55000", "cannot retry a statement that has consumed changes from a slot, or created or dropped one", {
+    detail: "The statement was rolled back after a conflict, but its effect on the replication slot remains.",
+    hint: "Peek at the changes, and advance the slot after the commit. Create or drop a slot in a separate statement.",
   });

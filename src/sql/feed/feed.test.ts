@@ -343,6 +343,24 @@ describe("the change feed", () => {
     expect(await afterConflict("get"), "the slot is empty").toBe("∅");
   });
 
+  it.each([
+    ["advanced", "perform pg_replication_slot_advance('s', pg_current_wal_lsn())"],
+    ["dropped", "perform pg_drop_replication_slot(slot_name) from pg_replication_slots"],
+    ["created", "perform pg_create_logical_replication_slot('other', 'pgoutput')"],
+  ])("feed/consumed-once: a statement that has %s a slot is not retried", async (_, effect) => {
+    const { server, reader, ok } = await setUp(`create table t (id int); create publication p for table t;
+      create table sink (id int primary key, n int); insert into sink values (1, 0);
+      create function f() returns int language plpgsql as $$ begin ${effect}; return 1; end $$`);
+    await ok(createSlot("s"));
+    await ok("insert into t values (1)");
+    await ok("begin; update sink set n = 2");
+    const waiting = reader.start("update sink set n = (select f()) where id = 1");
+    await server.cluster.pass(500);
+    await ok("commit");
+    expect((await server.until(waiting)).at(-1)).toMatch(/^55000 cannot retry a statement/);
+    expect(await ok("select n from sink")).toBe("2");
+  });
+
   it("invalidates an abandoned slot, and its writers continue", async () => {
     const { ok, last, replica, storedRows } = await setUp(SCHEMA);
     await ok(`set max_slot_wal_keep_size = '2kB'; ${createSlot("s")}`);

@@ -64,6 +64,7 @@ async function advance(session: SessionContext, name: string, lsn: bigint, acqui
   if (acquires) await slots.acquire(slot);
   try {
     await changeLogs.advance(slot.log, endOfCommit(at));
+    if (at > status.acknowledged.at) session.slotConsumptions++; // feed/consumed-once
     return endLsn(at);
   } finally {
     if (acquires) slots.release(slot);
@@ -122,12 +123,15 @@ const slotFunctions: readonly SystemFunction[] = [
       "slot_name name, lsn pg_lsn",
       async ({ execution }, name: string, plugin: string, isTemporary?: SqlValue, isTwoPhase?: SqlValue) => {
         if (isTwoPhase === true) throw notSupported("a slot for two-phase commit");
-        return [[name, endLsn(await slotsOfSession(execution.owner).create(name, plugin, isTemporary === true))]];
+        const at = await slotsOfSession(execution.owner).create(name, plugin, isTemporary === true);
+        execution.owner.slotConsumptions++; // feed/consumed-once
+        return [[name, endLsn(at)]];
       },
     ),
   ),
   systemFunction("pg_drop_replication_slot(name) void", async ({ execution }, name: string) => {
     await slotsOfSession(execution.owner).drop(name, false);
+    execution.owner.slotConsumptions++; // feed/consumed-once
     return "";
   }),
   tableFunction(
