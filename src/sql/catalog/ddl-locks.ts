@@ -34,12 +34,14 @@ class LockBusy extends Error {
 
 /**
  * catalog/no-hold-and-wait: `attempt` locks with `lock`, and leaves its writes in an unfinished statement.
- * `revokeLeases` precedes the wait for a busy lock (catalog-lease/gate).
+ * `revokeLeases` precedes the wait for a busy lock (catalog-lease/gate). `prepareRetry` undoes what a failed attempt
+ * has changed other than rows and their locks.
  */
 export async function withDdlLocks<T>(
   transaction: SqlTransaction,
   attempt: (lock: DdlLock) => Promise<T>,
   revokeLeases: (statement: SqlStatement) => Promise<void>,
+  prepareRetry?: (error: unknown) => void,
 ): Promise<T> {
   const savepoint = await transaction.savepoint();
   let busy: Uint8Array | undefined;
@@ -66,6 +68,7 @@ export async function withDdlLocks<T>(
     } catch (error) {
       if (!(error instanceof LockBusy)) throw error;
       await transaction.rollBackTo(savepoint);
+      prepareRetry?.(error);
       busy = error.key;
     }
   }

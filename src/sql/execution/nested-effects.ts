@@ -12,10 +12,10 @@
 import { sendWrites } from "../dml/large-writes.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise } from "../maybe-promise.ts";
 import { RowChanged } from "../query/query-plan.ts";
-import type { BlockState } from "../state/transaction-block.ts";
+import type { BlockState, TransactionBlock } from "../state/transaction-block.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { CatalogOutdated } from "./checked-statement.ts";
-import type { SessionExecution } from "./session-context.ts";
+import type { SessionContext, SessionExecution } from "./session-context.ts";
 
 const statesBefore = new WeakMap<SqlStatement, BlockState>();
 
@@ -35,9 +35,12 @@ export function* discardExecution({ statement, block, owner }: SessionExecution,
   if (!(error instanceof RowChanged || error instanceof CatalogOutdated)) return;
   yield* awaited(statement.writes.undo());
   const state = statesBefore.get(statement);
-  if (state !== undefined) {
-    block.state = state;
-    owner.advisoryLocks.unpin(state.advisoryPins ?? 0);
-  }
+  if (state !== undefined) restoreState(owner, block, state);
   if (error instanceof RowChanged) statement.abandon();
+}
+
+/** routines/effects-once. Call after the writes since `state` have been undone. */
+export function restoreState(session: SessionContext, block: TransactionBlock, state: BlockState): void {
+  if (block.state.advisoryPins !== state.advisoryPins) session.advisoryLocks.unpin(state.advisoryPins ?? 0);
+  block.state = state;
 }

@@ -225,7 +225,10 @@ export interface StatementServices {
   /** DISCARD TEMP. */
   discardTemporary(): Promise<void>;
   /** Changes rows in a separate READ COMMITTED transaction. `work` is retried after a conflict. */
-  runDmlSeparately<T>(work: (execution: SessionExecution, context: PlanContext) => Promise<T>): Promise<T>;
+  runDmlSeparately<T>(
+    statement: ParsedStatement,
+    work: (execution: SessionExecution, context: PlanContext) => Promise<T>,
+  ): Promise<T>;
   /** Like `runDmlSeparately`, for DDL. Error positions refer to `statement`. */
   runDdlSeparately<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T>;
   /** Runs INSERT, UPDATE or DELETE to completion. Discards the rows of RETURNING, and returns their number. */

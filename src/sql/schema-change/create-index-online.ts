@@ -72,7 +72,7 @@ async function fillOnline(session: SessionContext, statement: ParsedStatement, i
     let position: BackfillPosition | undefined = { storage: 0, after: undefined };
     while (position !== undefined) {
       const from: BackfillPosition = position;
-      position = await runner.runDmlSeparately((execution, context) =>
+      position = await runner.runDmlSeparately(statement, (execution, context) =>
         fill(index, from, backfillBatchRows, execution, withoutPrivileges(context)),
       );
       session.check();

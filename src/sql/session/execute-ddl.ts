@@ -9,7 +9,7 @@ import { withdrawChecks } from "../catalog/announced-checks.ts";
 import { CatalogChange, CatalogLockNeeded } from "../catalog/catalog-change.ts";
 import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
 import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
-import { DdlContext, type DdlOptions } from "../ddl/ddl-context.ts";
+import { DdlContext } from "../ddl/ddl-context.ts";
 import { withPrivileges } from "../ddl/privileges/ddl-checks.ts";
 import { RoleChanges } from "../ddl/privileges/role-changes.ts";
 import { lockingRoles } from "../ddl/privileges/role-uses.ts";
@@ -18,8 +18,10 @@ import { nameOfDdl, preservingReferences } from "../ddl/run-ddl.ts";
 import { listDeferred } from "../dml/trigger-events.ts";
 import { type ActiveRelations, checkTablesUnchanged } from "../execution/active-tables.ts";
 import type { ConstraintChecks } from "../execution/constraint-checks.ts";
+import { restoreState } from "../execution/nested-effects.ts";
 import { sendNotice } from "../execution/notices.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
+import { StatementAttempts } from "../execution/statement-attempts.ts";
 import type { StatementSetup } from "../execution/statement-setup.ts";
 import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
 import { StoredRows } from "../schema-change/stored-rows.ts";
@@ -29,7 +31,6 @@ import type { TransactionBlock } from "../state/transaction-block.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { assignmentOf } from "../utility/utility.ts";
-import type { SqlNotice } from "../values/sql-row.ts";
 
 export interface DdlRunner {
   readonly session: SessionContext;
@@ -39,11 +40,11 @@ export interface DdlRunner {
   readonly routines?: { activeRelations(): ActiveRelations };
 }
 
-type AttemptOptions = Pick<DdlOptions, "notice"> & {
+interface AttemptOptions {
   readonly announced: number | undefined;
   /** undefined: the attempt may change only temporary objects. */
   readonly lock: DdlLock | undefined;
-};
+}
 
 /** A DDL statement before its writes. */
 interface DdlAttempt<T> {
@@ -63,26 +64,10 @@ export async function executeDdl<T>(
   announced?: number,
 ): Promise<T> {
   if (block.isReadOnly) throw readOnly(nameOfDdl(statement.node));
-  const { services, database } = runner.session;
   if (namesRoles(statement.node)) await runner.session.roles.refresh();
-  let sent = 0;
-  const attempt = (lock: DdlLock | undefined): Promise<DdlAttempt<T>> => {
-    let count = 0;
-    const notice = (one: SqlNotice): void => {
-      if (++count <= sent) return; // an earlier attempt has sent it
-      sent = count;
-      sendNotice(runner.session, one);
-    };
-    return attemptDdl(runner, statement, block, work, { announced, lock, notice });
-  };
-  const unlocked = mayBeTemporary(runner.setup, block, statement.node)
-    ? await attempt(undefined).catch(ignoreLockNeeded)
-    : undefined;
-  const { result, change, sequences, execution, roles } =
-    unlocked ??
-    (await (block.level === "read-committed"
-      ? withDdlLocks(block.transaction, attempt, (plain) => services.leases.revoke(database.oid, plain))
-      : attempt(waitingLock)));
+  const attempt = (lock: DdlLock | undefined): Promise<DdlAttempt<T>> =>
+    attemptDdl(runner, statement, block, work, { announced, lock });
+  const { result, change, sequences, execution, roles } = await withRetries(runner, statement.node, block, attempt);
   if (isSingleStatement) sequences.writeWith(change.statement);
   else await sequences.commit();
   await change.finish();
@@ -98,15 +83,46 @@ export async function executeDdl<T>(
   return result;
 }
 
+/** routines/effects-once: a default or a check may call a function before the attempt finds that it needs a lock. */
+async function withRetries<T>(
+  { session, setup }: DdlRunner,
+  node: Node,
+  block: TransactionBlock,
+  attempt: (lock: DdlLock | undefined) => Promise<DdlAttempt<T>>,
+): Promise<DdlAttempt<T>> {
+  const { services, database } = session;
+  const { transaction, state } = block;
+  const own = session.block ?? block; // it has the notifications, also if `block` is a separate transaction
+  const attempts = new StatementAttempts(session, node, own);
+  attempts.willRun({ isWriting: true });
+  const prepareRetry = (error: unknown): void => {
+    attempts.prepareRetry(error, own, undefined);
+    restoreState(session, block, state);
+  };
+  try {
+    if (mayBeTemporary(setup, block, node)) {
+      const savepoint = await transaction.savepoint();
+      const unlocked = await attempt(undefined).catch(async (error: unknown) => {
+        if (!(error instanceof CatalogLockNeeded)) throw error;
+        await transaction.rollBackTo(savepoint);
+        prepareRetry(error);
+        return undefined;
+      });
+      await transaction.release(savepoint);
+      if (unlocked !== undefined) return unlocked;
+    }
+    if (block.level !== "read-committed") return await attempt(waitingLock);
+    return await withDdlLocks(transaction, attempt, (it) => services.leases.revoke(database.oid, it), prepareRetry);
+  } finally {
+    attempts.end();
+  }
+}
+
 /** Another node may have created a role a moment ago. */
 const namesRoles = (node: Node): boolean =>
   /Role|Owne|Grant|DefaultPrivileges|Policy/.test(tagOf(node)) ||
   as(node, "CreateSchemaStmt")?.authrole !== undefined ||
   (as(node, "RenameStmt")?.renameType ?? as(node, "CommentStmt")?.objtype) === "OBJECT_ROLE";
-
-function ignoreLockNeeded(error: unknown): undefined {
-  if (!(error instanceof CatalogLockNeeded)) throw error;
-}
 
 /** The name of a statement that a transaction block does not allow. */
 export function standaloneName(node: Node): string | undefined {
@@ -141,7 +157,7 @@ async function attemptDdl<T>(
   statement: ParsedStatement,
   block: TransactionBlock,
   work: (ddl: DdlContext) => Promise<T>,
-  { announced, lock, notice }: AttemptOptions,
+  { announced, lock }: AttemptOptions,
 ): Promise<DdlAttempt<T>> {
   const { services, database, user } = session;
   const { store } = services;
@@ -190,7 +206,7 @@ async function attemptDdl<T>(
     rows,
     sequences,
     execution,
-    notice,
+    notice: (notice) => sendNotice(session, notice),
   });
   const before = change.catalog;
   const run = (): Promise<T> => preservingReferences(ddl, () => withPrivileges(ddl, statement.node, () => work(ddl)));

@@ -319,6 +319,58 @@ describe("lock-order/on-conflict, sql-txn/unique-lock-limit: DO NOTHING on a row
   });
 });
 
+describe("routines/effects-once: DDL that restarts", () => {
+  async function setUpEffects() {
+    const sessions = await setUp();
+    await sessions.a.run(`create table log (n int); create table audit (n int); create sequence calls;
+      create function audit() returns trigger language plpgsql as
+        $$ begin insert into audit values (new.n); return null; end $$;
+      create constraint trigger audit after insert on log initially deferred for each row execute function audit();
+      create function f() returns int language plpgsql as $$ declare n int := nextval('calls'); begin
+        insert into log values (n); raise notice '%', n; perform pg_notify('c', n::text), pg_advisory_lock(1);
+        return n;
+      end $$;
+      create table parts (id int) partition by list (id);
+      create table one partition of parts for values in (1); create table two partition of parts default;
+      insert into parts values (1), (2); listen c`);
+    const expectEffects = async (calls: readonly string[]): Promise<void> => {
+      const { a } = sessions;
+      for (const table of ["log", "audit"])
+        expect(await a.run(`select n from ${table} order by n`), table).toEqual([calls.join("\n")]);
+      const unlocked = await a.run("select count(*) filter (where pg_advisory_unlock(1)) from generate_series(1, 9)");
+      expect(unlocked).toEqual([`${calls.length}`]);
+      expect(a.received.notifications.length).toBe(calls.length);
+    };
+    return { ...sessions, expectEffects };
+  }
+
+  test.each(["add x int default f()", "add check (f() > 0)"])("after a busy lock: %s", async (command) => {
+    const { server, a, b, expectEffects } = await setUpEffects();
+    await b.run("begin; update two set id = 2");
+    const altering = a.start(`alter table parts ${command}`);
+    await server.cluster.pass(2_000);
+    await b.run("commit");
+    expect(await server.until(altering)).toEqual(["ALTER TABLE"]);
+    expect(a.received.notices.length).toBe(2);
+    await expectEffects(["2", "3"]);
+  });
+
+  test.each(["read committed", "serializable"])("with the catalog lock at %s", async (level) => {
+    const { a, expectEffects } = await setUpEffects();
+    await a.run("create domain d as int; create temp table own (v d); insert into own values (1)");
+    await a.run(`begin isolation level ${level}; alter domain d add check (f() > 0); commit`);
+    await expectEffects(["2"]);
+  });
+
+  test("after a conflict in a separate transaction", async () => {
+    const { a, expectEffects } = await setUpEffects();
+    await a.run(`create function conflicts(n int) returns bool language plpgsql as
+      $$ begin if n = 1 then raise serialization_failure; end if; return true; end $$`);
+    expect(await a.run("alter table one add check (conflicts(f()))")).toEqual(["ALTER TABLE"]);
+    await expectEffects(["2"]);
+  });
+});
+
 describe("DDL with concurrent writers", () => {
   test("catalog/no-hold-and-wait: ADD FOREIGN KEY holds neither table while it waits for the other, and sends its notices once", async () => {
     const { server, a, b } = await setUp();

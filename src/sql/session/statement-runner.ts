@@ -46,7 +46,7 @@ import { StatementAttempts } from "../execution/statement-attempts.ts";
 import type { OuterStatement } from "../execution/statement-changes.ts";
 import { checkStatement, checkWritable } from "../execution/statement-permissions.ts";
 import { hasSameTypes, StatementPlans } from "../execution/statement-plans.ts";
-import { Attempts, afterWrites, isRetryable, StatementSetup } from "../execution/statement-setup.ts";
+import { afterWrites, isRetryable, StatementSetup } from "../execution/statement-setup.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { binders } from "../query/bind/binders.ts";
@@ -230,8 +230,11 @@ export class StatementRunner implements StatementServices {
     }
   }
 
-  async runDmlSeparately<T>(work: (execution: SessionExecution, context: PlanContext) => Promise<T>): Promise<T> {
-    return await this.#inSeparateTransaction(async (block) => {
+  async runDmlSeparately<T>(
+    statement: ParsedStatement,
+    work: (execution: SessionExecution, context: PlanContext) => Promise<T>,
+  ): Promise<T> {
+    return await this.#inSeparateTransaction(statement, async (block) => {
       const catalog = await this.setup.current(block);
       const execution = this.setup.execution(block, catalog, []);
       const result = await work(execution, this.setup.context(block, catalog, []));
@@ -241,25 +244,35 @@ export class StatementRunner implements StatementServices {
   }
 
   async runDdlSeparately<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
-    return await this.#inSeparateTransaction((block) => executeDdl(this, statement, block, work, true));
+    return await this.#inSeparateTransaction(statement, (block) => executeDdl(this, statement, block, work, true));
   }
 
-  async #inSeparateTransaction<T>(work: (block: TransactionBlock) => Promise<T>): Promise<T> {
+  async #inSeparateTransaction<T>(
+    { node }: ParsedStatement,
+    work: (block: TransactionBlock) => Promise<T>,
+  ): Promise<T> {
     const session = this.session;
-    for (const attempts = new Attempts(); ; ) {
-      const block = this.setup.newBlock(session.settings, false, "read-committed");
-      session.alsoCancel(block.transaction);
-      try {
-        const result = await work(block);
-        await runCoroutine(this.commit(block));
-        return result;
-      } catch (error) {
-        block.transaction.rollBack();
-        const isConflict =
-          error instanceof RowChanged || error instanceof CatalogOutdated || hasState(error, "40001", "40P01");
-        if (!isConflict || !attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
-        session.check();
+    const own = session.begin(); // it has the notifications
+    const attempts = new StatementAttempts(session, node, own);
+    try {
+      for (;;) {
+        const block = this.setup.newBlock(session.settings, false, "read-committed");
+        session.alsoCancel(block.transaction);
+        try {
+          const result = await work(block);
+          await runCoroutine(this.commit(block));
+          return result;
+        } catch (error) {
+          block.transaction.rollBack();
+          const isConflict =
+            error instanceof RowChanged || error instanceof CatalogOutdated || hasState(error, "40001", "40P01");
+          if (!isConflict) throw error;
+          attempts.prepareRetry(error, own, this.setup.knownCatalog(block));
+          session.check();
+        }
       }
+    } finally {
+      attempts.end();
     }
   }
 
