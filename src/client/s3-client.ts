@@ -52,6 +52,7 @@ export interface S3Object {
 export const S3_ATTEMPTS = 5;
 const RETRY_POLICY = { maxAttempts: S3_ATTEMPTS, initialDelayMs: 50, maxDelayMs: 3_000, factor: 5 } as const;
 const IDLE_TIMEOUT_MS = 30_000;
+const NOT_IMPLEMENTED = 501;
 const INSUFFICIENT_STORAGE = 507;
 const ports = { clock: new NodeClock({ keepsAlive: true }) };
 /** A page of a list has 1,000 names of up to 1 KiB, each of them encoded. */
@@ -99,7 +100,7 @@ export class S3Client {
         reason = `${url} responded with ${[status, ...details].join(", ")}`;
         // S3 reports an upload that stalled as an error of the client, with the status 400.
         const isTransient = status >= 500 || status === 429 || details[0] === "RequestTimeout";
-        if (!isTransient || status === INSUFFICIENT_STORAGE) rejectedWith = status;
+        if (!isTransient || status === NOT_IMPLEMENTED || status === INSUFFICIENT_STORAGE) rejectedWith = status;
       } catch (error) {
         if (hasCode(error, "ABORTED")) throw error;
         reason = messageOf(error).replace(/^Cannot .*? (?=https?:)/, "");

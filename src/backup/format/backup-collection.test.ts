@@ -200,6 +200,31 @@ test("a target belongs to one cluster and one format (backup-collection/one-clus
   await expect(BackupCollection.open(collection.access)).rejects.toMatchObject({ code: "NOT_FOUND" });
 });
 
+test("backup-collection/first-marker-stays: a late initialization does not take the target over", async () => {
+  const [arrived, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const files = new Map<string, Uint8Array>();
+  const fault: TargetFault = (operation) => {
+    if (operation !== "put") return undefined;
+    arrived.resolve();
+    return resumed.promise;
+  };
+  const slow = { target: new MemoryTarget({ files, fault }), codec: nodeCodec };
+  const late = BackupCollection.create(slow, { ...OWNER, clusterId: "c2" });
+  await arrived.promise;
+  const first = await BackupCollection.create({ target: new MemoryTarget({ files }), codec: nodeCodec }, OWNER);
+  await add(first, 1, [["a", 1, ""]], {});
+  resumed.resolve();
+  await expect(late).rejects.toMatchObject({ code: "DATA_FOREIGN" });
+});
+
+test("backup-collection/first-marker-stays: after a replaced marker, nothing is published or removed", async () => {
+  const { target, collection } = await threeBackups();
+  await target.put(MARKER_FILE, utf8(JSON.stringify({ ...collection.marker, clusterId: "c2" })));
+  await expect(add(collection, 4, [["a", 1, ""]], {})).rejects.toMatchObject({ code: "DATA_FOREIGN" });
+  await expect(collection.remove(idOf(3))).rejects.toMatchObject({ code: "DATA_FOREIGN" });
+  expect((await collection.list()).manifests).toHaveLength(3);
+});
+
 test("a missing increment and an uncovered time are named (backup-collection/unbroken-chain)", async () => {
   const { target, collection } = await threeBackups();
   await expect(collection.chainFor({ at: timestamp(41) })).rejects.toThrow("its backups cover 1970-01-01T");

@@ -4,6 +4,8 @@
  *
  * backup-collection/one-cluster-one-key. All backups in a target are of one cluster and have one key, or none. So a
  *     point in time has one meaning, and a wrong key is reported before anything is read or written.
+ * backup-collection/first-marker-stays. Of two clusters that initialize a target at the same time, the second fails.
+ *     Some targets have no conditional writes, so the marker is also read again before a backup is added or removed.
  * backup-collection/no-downgrade. A reader with a key accepts only encrypted backups. Otherwise a writer of
  *     the target could replace them with forged, unencrypted ones.
  * backup-collection/unbroken-chain. A chain begins with a full backup, and each increment begins where its parent ends.
@@ -92,7 +94,7 @@ export class BackupCollection {
       for await (const { name } of target.list(""))
         if (!name.startsWith(MARKER_FILE)) throw foreignError(access, "it is not empty, and has no backups");
       const marker: Marker = { format: BACKUP_FORMAT, ...owner, keyId: key === undefined ? null : keyIdOf(codec, key) };
-      await target.put(MARKER_FILE, utf8(`${JSON.stringify(marker)}\n`));
+      await target.putIfAbsent(MARKER_FILE, utf8(`${JSON.stringify(marker)}\n`));
     }
     return await BackupCollection.openOwn(access, owner.clusterId);
   }
@@ -238,6 +240,7 @@ export class BackupCollection {
     const hasContents = stored.delete(contentsName(manifest.id)); // of an earlier attempt (backup-job/same-files)
     if (hasContents) await target.sync(contentsName(manifest.id));
     else await this.#write(contentsName(manifest.id), contents);
+    await this.#checkOwner();
     await fence?.();
     await this.#write(manifestName(manifest.id), manifest);
     // The files of attempts that were repeated. A target that forbids deletions keeps them.
@@ -247,6 +250,7 @@ export class BackupCollection {
   /** Removes a backup, or the files of an incomplete one. The caller removes the increments that depend on it first. */
   async remove(id: string): Promise<void> {
     const { target } = this.access;
+    await this.#checkOwner();
     await target.delete(manifestName(id)); // backup/manifest-last
     await target.delete(contentsName(id)); // backup/late-manifest
     const names: string[] = [];
@@ -261,6 +265,11 @@ export class BackupCollection {
   async removeIncomplete(id: string): Promise<void> {
     const isComplete = (await this.#has(manifestName(id))) && (await this.#has(contentsName(id)));
     if (!isComplete) await this.remove(id);
+  }
+
+  /** backup-collection/first-marker-stays. Fails as `openOwn` does. */
+  async #checkOwner(): Promise<void> {
+    await BackupCollection.openOwn(this.access, this.marker.clusterId);
   }
 
   async #has(name: string): Promise<boolean> {

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { closeSync, mkdtempSync, openSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -43,4 +43,12 @@ test("DirectoryTarget.sync() creates nothing, and fails if the directory is gone
   await target.put("backups/a", Uint8Array.of(1));
   await target.sync("backups/a");
   await expect(target.sync("data/a")).rejects.toMatchObject({ code: "UNREACHABLE" });
+});
+
+test("DirectoryTarget.putIfAbsent() keeps the first file, and leaves no other", async () => {
+  const directory = mkdtempSync(path.join(tmpdir(), "althing-target-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const target = new DirectoryTarget(directory);
+  for (const byte of [1, 2]) await target.putIfAbsent("a", Uint8Array.of(byte));
+  expect([await target.get("a"), readdirSync(directory)]).toEqual([Uint8Array.of(1), ["a"]]);
 });

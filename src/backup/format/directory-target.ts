@@ -6,7 +6,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { mkdir, open, readdir, rename, rm, rmdir, stat, writeFile } from "node:fs/promises";
+import { link, mkdir, open, readdir, rename, rm, rmdir, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { isError } from "../../base/realm.ts";
 import { Semaphore } from "../../base/semaphore.ts";
@@ -37,7 +37,11 @@ export class DirectoryTarget implements BackupTarget {
   }
 
   put(name: string, ...parts: readonly Uint8Array[]): Promise<void> {
-    return this.#limited("write to", () => this.#put(name, parts));
+    return this.#limited("write to", () => this.#put(name, parts, rename));
+  }
+
+  putIfAbsent(name: string, bytes: Uint8Array): Promise<void> {
+    return this.#limited("write to", () => this.#put(name, [bytes], renameIfAbsent));
   }
 
   /** `put` has synced the bytes and the parent directories before the rename. */
@@ -66,7 +70,11 @@ export class DirectoryTarget implements BackupTarget {
   }
 
   /** Only a file at the top level creates the directory itself, so no data is written below a lost mount point. */
-  async #put(name: string, parts: readonly Uint8Array[]): Promise<void> {
+  async #put(
+    name: string,
+    parts: readonly Uint8Array[],
+    move: (from: string, to: string) => Promise<void>,
+  ): Promise<void> {
     const file = path.join(this.url, name);
     const partial = `${file}.${randomBytes(4).toString("hex")}.part`;
     try {
@@ -76,7 +84,7 @@ export class DirectoryTarget implements BackupTarget {
         await writeFile(handle, parts);
         await handle.sync();
       }
-      await rename(partial, file); // backup-target/atomic-put
+      await move(partial, file); // backup-target/atomic-put
       await syncDirectory(path.dirname(file));
     } catch (error) {
       await rm(partial, { force: true }).catch(() => undefined);
@@ -160,6 +168,16 @@ export class DirectoryTarget implements BackupTarget {
     const next = "check that the directory is mounted on every node, and that the node's user may write to it";
     return backupError(REJECTED.has(error.code) ? "REQUEST_INVALID" : "UNREACHABLE", message, next, error);
   }
+}
+
+async function renameIfAbsent(from: string, to: string): Promise<void> {
+  try {
+    await link(from, to);
+  } catch (error) {
+    // File systems without hard links differ in their error.
+    if (!hasErrno(error) || error.code !== "EEXIST") return await rename(from, to);
+  }
+  await rm(from);
 }
 
 const isMissing = (error: unknown): boolean => hasErrno(error) && error.code === "ENOENT";

@@ -25,11 +25,26 @@ export class S3Target implements BackupTarget {
     this.#signal = signal;
   }
 
+  put(name: string, ...parts: readonly Uint8Array[]): Promise<void> {
+    return this.#put(name, concatBytes(parts));
+  }
+
+  async putIfAbsent(name: string, bytes: Uint8Array): Promise<void> {
+    try {
+      await this.#put(name, bytes, { "if-none-match": "*" });
+    } catch (error) {
+      if (!hasCode(error, "REQUEST_INVALID")) throw error;
+      const { status } = error.details;
+      if (status === 400 || status === 501)
+        await this.#put(name, bytes); // it has no conditional writes
+      else if (status !== 409 && status !== 412) throw error; // 409: a concurrent write
+    }
+  }
+
   /** The server verifies the checksum, which buckets with Object Lock require. WebCrypto computes it in a thread. */
-  async put(name: string, ...parts: readonly Uint8Array[]): Promise<void> {
-    const bytes = concatBytes(parts);
+  async #put(name: string, bytes: Uint8Array, condition: S3Request["headers"] = {}): Promise<void> {
     const digest = toBase64(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)));
-    const headers = { "x-amz-checksum-sha256": digest };
+    const headers = { ...condition, "x-amz-checksum-sha256": digest };
     (await this.#send("write to", name, { method: "PUT", body: bytes, headers })).close();
   }
 
@@ -82,7 +97,8 @@ export class S3Target implements BackupTarget {
       if (status === 416 || (status === 404 && reason.includes("NoSuchKey")))
         return new AlthingError("NOT_FOUND", message, { details: { status } });
       // S3 reports an upload that was damaged in transit as an error of the client.
-      return backupError(reason.includes("BadDigest") ? "TIMEOUT" : "REQUEST_INVALID", message, ADVICE);
+      const code = reason.includes("BadDigest") ? "TIMEOUT" : "REQUEST_INVALID";
+      return new AlthingError(code, message, { details: { next: ADVICE, status } });
     };
     return { action, bucket: this.#bucket, rejected, signal: this.#signal };
   }

@@ -32,6 +32,8 @@ export interface BackupTarget {
   readonly url: string;
   /** backup-target/atomic-put. The parts are no longer in use when it resolves. */
   put(name: string, ...parts: readonly Uint8Array[]): Promise<void>;
+  /** As `put`, but leaves an existing file unchanged. A target without conditional writes replaces it. */
+  putIfAbsent(name: string, bytes: Uint8Array): Promise<void>;
   /** Makes a file durable that is visible although its `put` has not resolved. Does not write or create the file. */
   sync(name: string): Promise<void>;
   /**

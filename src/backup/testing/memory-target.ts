@@ -42,6 +42,11 @@ export class MemoryTarget implements BackupTarget {
     this.files.set(name, concatBytes(parts));
   }
 
+  async putIfAbsent(name: string, bytes: Uint8Array): Promise<void> {
+    await this.#before("put", name);
+    if (!this.files.has(name)) this.files.set(name, bytes.slice());
+  }
+
   sync(name: string): Promise<void> {
     return this.#before("sync", name);
   }

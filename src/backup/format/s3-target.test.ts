@@ -1,0 +1,25 @@
+/** Conditional writes against servers that differ in their support. `test/e2e/cli` uses real servers. */
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { expect, onTestFinished, test } from "vitest";
+import { S3Target } from "./s3-target.ts";
+
+test.each([
+  [200, ["*"]],
+  [409, ["*"]],
+  [412, ["*"]],
+  [400, ["*", undefined]],
+  [501, ["*", undefined]],
+])("S3Target.putIfAbsent() omits the condition only if it is not supported: status %i", async (status, expected) => {
+  const conditions: unknown[] = [];
+  const server = createServer(({ headers }, response) => {
+    conditions.push(headers["if-none-match"]);
+    response.writeHead("if-none-match" in headers ? status : 200).end();
+  }).listen(0, "127.0.0.1");
+  onTestFinished(() => server.close().closeAllConnections());
+  await once(server, "listening");
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`; // a TCP address
+  await new S3Target({ url: "s3://bucket/prefix", s3: { endpoint } }).putIfAbsent("a", Uint8Array.of(1));
+  expect(conditions).toEqual(expected);
+});
