@@ -3,6 +3,7 @@ import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { afterEach, expect, test } from "vitest";
+import { fromUtf8 } from "../../base/bytes.ts";
 import { HttpTransport } from "./transport.ts";
 
 const servers: Server[] = [];
@@ -83,6 +84,22 @@ test.each([0, 1])("a request fails if its body fails after %i chunks", async (co
     throw new Error("no such file");
   })();
   await expect(new HttpTransport().send(url, { ...post, body })).rejects.toThrow("Cannot");
+});
+
+test.each([200, 403])("a response with the status %i ends a streamed body that is not complete", async (status) => {
+  const url = await serve((_, response) => response.writeHead(status).end("early"));
+  const ended = Promise.withResolvers<void>();
+  const body = (async function* () {
+    try {
+      for (;;) yield await delay(0, new Uint8Array(1024 * 1024));
+    } finally {
+      ended.resolve();
+    }
+  })();
+  for (const server of servers) server.keepAliveTimeout = 0; // only the client closes the connection
+  const response = await new HttpTransport().open(url, { ...post, body });
+  expect(await response.bytes().then(fromUtf8, String)).toContain("early");
+  await ended.promise;
 });
 
 test("an idle timeout above the range of a timer does not expire at once", async () => {

@@ -38,7 +38,7 @@ export interface HttpRequest {
   readonly path: string;
   /** Header names must be in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Chunks are sent with backpressure. If their source fails, the request is aborted. */
+  /** Chunks are sent with backpressure. If their source fails, the request is aborted. The response ends them. */
   readonly body?: Uint8Array | AsyncIterable<Uint8Array> | undefined;
   /** Sent before a `body` of bytes, which then need not be copied to join them. */
   readonly bodyPrefix?: Uint8Array | undefined;
@@ -230,6 +230,10 @@ class Exchange implements HttpResponse {
     outgoing.on("response", (incoming) => {
       if (idleTimeoutMs !== undefined) outgoing.setTimeout(0); // http/idle-timeout: the body has its own timer
       active = this.#incoming = incoming;
+      // Node.js emits no `drain` after a complete response, so a streamed body would hold its source and its socket.
+      incoming.once("end", () => {
+        if (!outgoing.writableEnded) outgoing.destroy();
+      });
       resolve(this);
     });
   }
