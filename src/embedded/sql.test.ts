@@ -267,6 +267,33 @@ test.each(["during", "after"])("pg-adapter/undone-stays-undone: no statement %s 
   await expect(rest).rejects.toMatchObject({ cause: { code: "25P01" } });
 });
 
+test("pg-adapter/undone-stays-undone: no statement during the rollback of a nested transaction", async () => {
+  let rest: Promise<unknown> | undefined;
+  const outcome = await outcomeOf((sql) =>
+    drizzle(sql.pg<pg.Client>()).transaction(async (outer) => {
+      const failing = outer.transaction((tx) => {
+        rest = tx.execute("insert into ids values (1)").then(() => tx.execute("insert into ids values (2)"));
+        return Promise.all([rest, fail()]);
+      });
+      await failing.catch(ignore);
+      await rest?.catch(ignore);
+      await outer.execute("insert into ids values (3)");
+    }),
+  );
+  expect(outcome).toEqual([3]);
+  await expect(rest).rejects.toMatchObject({ cause: { code: "25P01" } });
+});
+
+test.each(["rollback to a", "rollback"])("sql.pg() runs %s during the rollback of a savepoint", async (text) => {
+  const outcome = await outcomeOf(async (sql) => {
+    const client = sql.pg();
+    for (const one of ["begin", "savepoint a", "insert into ids values (1)", "savepoint b"]) await client.query(one);
+    await Promise.all([client.query("rollback to b"), client.query(text)]);
+    if (text !== "rollback") await client.query("commit");
+  });
+  expect(outcome).toEqual([]);
+});
+
 test("an unawaited loop that never stops fails its transaction", async () => {
   const forever = async (call: () => Promise<unknown>): Promise<never> => {
     for (;;) await call().then(() => new Promise((resolve) => process.nextTick(resolve)));

@@ -7,7 +7,8 @@
  * pg-adapter/own-statements. A library's transaction has the statements of the client that ran its BEGIN. If its
  *     ROLLBACK also undoes another statement, the outer transaction fails (sql-block/no-silent-undo).
  * pg-adapter/undone-stays-undone. A client rejects statements during its ROLLBACK, and if it is then released. They
- *     come from the other branches of a failed `Promise.all`, and would commit with the outer transaction.
+ *     come from the other branches of a failed `Promise.all`, and would commit with the outer transaction. It also
+ *     rejects them during a ROLLBACK TO. After that, they cannot be told from those of the enclosing transaction.
  * pg-adapter/throws-early. A call with a callback or a cursor throws synchronously. Its caller ignores the returned
  *     promise, so it would wait forever, and a rejection would end the process.
  */
@@ -22,6 +23,7 @@ import { dateText, parameterText } from "./sql-values.ts";
 type Run = (text: string, parameters: readonly (string | null)[] | undefined) => Promise<SqlResponse>;
 
 const CONTROL = /^\s*(begin|start\s+transaction|commit|rollback(?!(?:\s+\w+)?\s+to\b))\b(.*?)[\s;]*$/is;
+const ROLLBACK_TO = /^\s*rollback(?:\s+\w+)?\s+to\b/i;
 const PREPARE = /^\s*prepare\s+transaction\b/i;
 const SAVEPOINT = "SAVEPOINT pg_adapter";
 const scripts: Readonly<Record<string, string>> = {
@@ -41,6 +43,8 @@ export class TransactionAsPgPool implements PgAdapter {
   #foreignAtBegin: number | undefined;
   /** The progress of a ROLLBACK that is this client's last statement. */
   #rollback: "running" | "done" | "released" | undefined;
+  /** The ROLLBACK TO statements that are running. */
+  #partialRollbacks = 0;
 
   constructor(block: SqlBlock, run: Run) {
     this.#block = block;
@@ -61,7 +65,7 @@ export class TransactionAsPgPool implements PgAdapter {
     const [, verb, modes] = CONTROL.exec(text) ?? [];
     if (verb !== undefined) return await this.#control(verb.toUpperCase(), modes);
     const parameters = (given ?? values ?? []).map((value) => parameterText(asPgWrites(value)));
-    const { columns, rows, tag } = await this.#runOwn(text, parameters);
+    const { columns, rows, tag } = await this.#statement(text, parameters);
     const known: Types = types ?? (await (defaultTypes ??= import("pg").then(({ default: pg }) => pg.types)));
     const parsers = columns.map(({ oid }) => known.getTypeParser(oid, "text"));
     const arrays = rows.map((row) => row.map((value, i) => (value === null ? null : parsers[i]?.(value))));
@@ -73,6 +77,16 @@ export class TransactionAsPgPool implements PgAdapter {
       rows: rowMode === "array" ? arrays : arrays.map(objectOf),
       fields: columns.map(({ name, oid }) => ({ name, dataTypeID: oid })),
     };
+  }
+
+  /** pg-adapter/undone-stays-undone. A rollback is always admitted, or the writes that it undoes would commit. */
+  #statement(text: string, parameters: Parameters<Run>[1]): Promise<SqlResponse> {
+    const isRollback = ROLLBACK_TO.test(text);
+    if (!isRollback && this.#partialRollbacks > 0) throw transactionEnded();
+    const response = this.#runOwn(text, parameters);
+    if (!isRollback) return response;
+    this.#partialRollbacks++;
+    return response.finally(() => this.#partialRollbacks--);
   }
 
   /** pg-adapter/stays-open */
