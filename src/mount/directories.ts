@@ -5,7 +5,8 @@
  * mount/no-negative-cache. A missing name is always asked for again, so a file is visible as soon as it is created. The
  *     one exception is a process that fills a directory which it has created within the cache timeout.
  * mount/open-survives-unlink. A file that is open in this mount stays readable and writable after this mount removes
- *     its last name.
+ *     its last name. Another client may have given it that name, so a removal lists the open files, and the cluster
+ *     reports which one it has kept.
  */
 import { constants } from "node:fs";
 import type { Found, InodeCalls, InodeRef, InodeTime } from "../fs/inodes/inode-service.ts";
@@ -200,28 +201,35 @@ export class Directories {
     }
   }
 
-  /** Runs a change that takes a name from `inode`. mount/open-survives-unlink */
+  /** Runs a change that takes a name from a file, which the cache takes for `inode`. mount/open-survives-unlink */
   async #removing(
     inode: Inode | undefined,
     remove: (keep: readonly string[]) => Promise<{ readonly kept?: InodeRef }>,
   ): Promise<void> {
-    if (inode === undefined) return void (await remove([]));
+    await inode?.open?.drain(); // first, because a write that fails waits for the removals
+    const open = this.#files.namedInodes(inode);
     const removal = (async () => {
-      await inode.open?.drain();
-      const { type, links } = inode.attributes;
-      const { kept } = await remove(inode.open === undefined ? [] : [inode.attributes.inode]);
-      inode.isDeleted = kept === undefined && inode.open === undefined && (type === "directory" || links <= 1);
+      const links = inode?.attributes.links ?? 1;
+      const { kept } = await remove(open.map(({ attributes }) => attributes.inode));
+      const removed = open.find(({ attributes }) => attributes.inode === kept?.inode) ?? inode;
+      inode?.expire();
+      if (removed === undefined) return;
+      const wasLast = removed.attributes.type === "directory" || links <= 1;
+      removed.isDeleted = kept === undefined && removed.open === undefined && wasLast;
       // The cached attributes are used despite their expiry while a write is in flight.
-      const left = inode.isDeleted || kept !== undefined ? 0 : Math.max(1, links - 1);
-      inode.attributes = { ...inode.attributes, links: left, changed: currentTime() };
-      inode.expire();
-      if (kept !== undefined) await this.#files.keep(inode, kept);
+      const left = removed.isDeleted || kept !== undefined ? 0 : Math.max(1, links - 1);
+      removed.attributes = { ...removed.attributes, links: left, changed: currentTime() };
+      removed.expire();
+      if (kept !== undefined) await this.#files.keep(removed, kept);
     })();
-    inode.removal = removal.catch(() => undefined);
+    const ended = removal.catch(() => undefined);
+    if (inode !== undefined) inode.removal = ended;
+    this.#cache.removals.add(ended);
     try {
       await removal;
     } finally {
-      inode.removal = undefined;
+      if (inode !== undefined) inode.removal = undefined;
+      this.#cache.removals.delete(ended);
     }
   }
 }

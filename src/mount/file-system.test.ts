@@ -42,6 +42,8 @@ class Rig {
   readonly numbers = new Map<string, string | undefined>();
   /** The `keep` of the last request that had one. */
   keep: readonly string[] | undefined;
+  /** The file of each `release`. */
+  readonly released: unknown[] = [];
   readonly invalidatedNames: string[] = [];
   readonly #held = new Map<string, Deferred<void>>();
   readonly fileSystem: FileSystem;
@@ -52,15 +54,17 @@ class Rig {
         name: string,
         request: {
           readonly name?: string;
+          readonly to?: { readonly name: string };
           readonly file?: InodeRef;
           readonly forWriting?: boolean;
           readonly keep?: readonly string[];
         },
       ) => {
         this.keep = request.keep ?? this.keep;
+        if (name === "release") this.released.push(request.file);
         return this.#respond(
           request.forWriting === true ? "getattr for writing" : name,
-          request.name ?? this.renamedTo ?? request.file?.path,
+          request.name ?? request.to?.name ?? this.renamedTo ?? request.file?.path,
         );
       },
       write: () => this.#respond("write"),
@@ -119,7 +123,11 @@ class Rig {
     await this.#held.get(call)?.promise;
     this.completed.push(call);
     if (call === "open-session") return { session: "s", ttlMs: 600_000, heartbeatMs: 300_000 };
-    if (call === "unlink") return { kept: { path: "/kept", inode: this.#found(name).attributes.inode } };
+    if (call === "unlink" || call === "rename") {
+      const { inode } = this.#found(name).attributes;
+      await this.#held.get(`response to ${call}`)?.promise;
+      return this.keep?.includes(inode) === true ? { kept: { path: "/kept", inode } } : {};
+    }
     const previousEtag = String(this.stored.version);
     if (call === "write" || call === "setattr") this.stored.version++;
     const found = this.#found(name);
@@ -383,6 +391,56 @@ describe("the mount's file system", () => {
     await listed;
     await rig.send("unlink", Buffer.from("a\0"), ROOT_ID);
     expect(rig.keep).toEqual(["5"]);
+  });
+
+  it.each([
+    ["unlink", Buffer.from("b\0")],
+    ["rename", Buffer.concat([message(8, { 0: ROOT_ID }), Buffer.from("c\0b\0")])],
+  ] as const)("mount/open-survives-unlink: %s of a name that another client has given to it", async (call, body) => {
+    const rig = await Rig.withOpenFile();
+    await rig.send("lookup", Buffer.from("b\0"), ROOT_ID);
+    rig.numbers.set("b", "97"); // another client renames "a" over "b"
+    await rig.send(call, body, ROOT_ID);
+    expect([rig.keep, rig.released]).toEqual([["97"], []]);
+    await rig.send("release", message(24, { 0: HANDLE }));
+    expect(rig.released).toMatchObject([{ path: "/kept", inode: "97" }]);
+  });
+
+  it("mount/open-survives-unlink: repeats a write that the removal of such a name has overtaken", async () => {
+    const rig = await Rig.withOpenFile();
+    rig.numbers.set("b", "97");
+    const [response, write] = [rig.hold("response to unlink"), rig.hold("write")];
+    const requests = [rig.send("unlink", Buffer.from("b\0"), ROOT_ID), rig.write(0, 1, constants.O_DSYNC)];
+    await turn();
+    rig.hold("write").resolve();
+    write.reject(errnoError("ESTALE", "Cannot find a: it does not exist"));
+    await turn();
+    response.resolve();
+    await Promise.all(requests);
+    expect(rig.completed.at(-1)).toBe("write");
+  });
+
+  it("does not open a file through two inodes after it has taken it for deleted", async () => {
+    const rig = new Rig();
+    await rig.send("lookup", Buffer.from("a\0"), ROOT_ID);
+    rig.numbers.set("b", "97").set("a", "5"); // another client links it to "b", and replaces "a"
+    await rig.send("unlink", Buffer.from("a\0"), ROOT_ID);
+    rig.numbers.delete("a");
+    await rig.send("lookup", Buffer.from("b\0"), ROOT_ID);
+    await rig.send("open", message(8, { 0: constants.O_RDWR }), FILE + 1);
+    await expect(rig.send("open", message(8, { 0: constants.O_RDWR }))).rejects.toThrow("ESTALE");
+  });
+
+  it("unlinks the name of a file with buffered writes that another client has replaced", async () => {
+    const rig = await Rig.withOpenFile();
+    const write = rig.hold("write");
+    await rig.write(0, 1);
+    rig.numbers.set("a", "5");
+    const unlinked = rig.send("unlink", Buffer.from("a\0"), ROOT_ID);
+    await turn();
+    write.reject(errnoError("ESTALE", "Cannot find a: it does not exist"));
+    await unlinked;
+    await expect(rig.withHandle("fsync")).rejects.toThrow("ESTALE");
   });
 
   it("mount/mappings-stored: syncs until no pages arrive, and counts a failure as lost writes", async () => {

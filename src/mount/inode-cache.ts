@@ -115,6 +115,8 @@ export function currentTime(): InodeTime {
 
 export class InodeCache {
   readonly root: Inode;
+  /** The unlinks and renames in flight. Each may remove any open file. They never reject. */
+  readonly removals: Set<Promise<unknown>> = new Set();
   readonly cacheMs: number;
   readonly #cluster: Cluster;
   readonly #kernel: KernelCache;
@@ -304,7 +306,7 @@ export class InodeCache {
       return await send(ref);
     } catch (error) {
       if (namedErrno(error) !== "ESTALE") throw error;
-      await inode.removal;
+      await Promise.all(this.removals);
       if (inode.path === ref.path) throw error;
       return await send(inode.ref);
     }

@@ -19,7 +19,7 @@
 import { constants } from "node:fs";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { FILE_BYTES_MAX } from "../fs/inodes/inode-requests.ts";
-import type { InodeAttributes, InodeRef } from "../fs/inodes/inode-service.ts";
+import { type InodeAttributes, type InodeRef, KEEP_MAX } from "../fs/inodes/inode-service.ts";
 import type { Cluster } from "./cluster.ts";
 import type { KernelCache, Reply, Request } from "./fuse/channel.ts";
 import { type ErrnoName, errnoOf, SyscallError } from "./fuse/errno.ts";
@@ -135,6 +135,16 @@ export class OpenFiles {
     return this.#files.get(inode);
   }
 
+  /** The open files that have a name, as many as a request may list. `first` is among them if it is open. */
+  namedInodes(first: Inode | undefined): readonly Inode[] {
+    const inodes = first?.open === undefined ? [] : [first];
+    for (const { inode, isKept } of this.#files.values()) {
+      if (inodes.length === KEEP_MAX) break;
+      if (inode !== first && !isKept && !inode.isDeleted) inodes.push(inode);
+    }
+    return inodes;
+  }
+
   /** The handle that a request names at offset `at` of its body. */
   handleOf({ body }: Request, at = 0): Handle {
     const handle = this.#handles.get(readU64(body, at));
@@ -146,6 +156,8 @@ export class OpenFiles {
   async open(request: Request): Promise<Reply> {
     const inode = this.#cache.get(request.nodeId);
     if (inode.removal !== undefined) await inode.removal;
+    // If it has another name after all, a lookup creates a second inode, which would not share the buffered writes.
+    if (inode.isDeleted) throw new SyscallError("ESTALE");
     const isFirst = !this.#files.has(inode);
     const handle = this.createHandle(inode, request.body.readUInt32LE(0));
     if (isFirst) handle.file.reportedEtag = inode.attributes.etag;

@@ -88,6 +88,8 @@ export interface InodeRef {
 }
 
 export const ANCESTORS_MAX = 256;
+/** The inodes in the `keep` of one request. */
+export const KEEP_MAX = 1_000;
 
 /** The `ancestors` of the entries of a directory. */
 export const ancestorsIn = ({ inode, ancestors = [] }: InodeRef): readonly string[] =>

@@ -7,6 +7,7 @@ import {
   type InodeCalls,
   type InodeRead,
   type InodeWrite,
+  KEEP_MAX,
   LOCK_WAIT_MS_MAX,
   SESSION_SLOTS,
   TIME_SECONDS_MAX,
@@ -52,7 +53,7 @@ const attributes = {
   accessed: optional(time),
   modified: optional(time),
 };
-const keep = optional(inodes(1_000));
+const keep = optional(inodes(KEEP_MAX));
 
 const range = { kind: oneOf(["flock", "posix"]), owner: upTo(64), from: offset, to: optional(offset) };
 const lockOf = <Lock extends Pick<FileLock, "from" | "to">>(schema: Schema<Lock>): Schema<Lock> =>
