@@ -87,6 +87,12 @@ describeWithNeeds("althing mount", needs, () => {
     expect(await a.sh(script, { B: b.path })).toBe("old\nold\nnew\n");
   });
 
+  it("keeps an open file that it unlinks by a name that another mount has given to it", async () => {
+    const script = `exec 3> held; echo b > taken; mv "$B/held" "$B/taken"; rm taken
+      echo c | dd conv=fsync status=none >&3 && echo stored`;
+    expect(await a.sh(script, { B: b.path })).toBe("stored\n");
+  });
+
   it("keeps open files usable when another mount moves their directory and removes its old path", async () => {
     const script = `mkdir -p from/moved/sub; echo a > from/moved/sub/seen
       exec 3>> "$B/from/moved/sub/seen" 4> "$B/from/moved/sub/created"
