@@ -31,6 +31,7 @@ import { defineSql } from "./grammar/sql.ts";
 import { defineUpgrade } from "./grammar/upgrade.ts";
 import { defineAuth, defineKey, defineRole, defineToken, defineUser } from "./grammar/users.ts";
 import { hint } from "./invocation.ts";
+import { rejectRepeatedFlags } from "./repeated-flags.ts";
 import { addVerbAliases, childOf } from "./verbs.ts";
 import { VERSION } from "./version.ts";
 
@@ -101,6 +102,7 @@ export function helpAsFlag(program: Command, argv: readonly string[]): string[] 
 function createNodeProgram(): Command {
   const program = emptyProgram();
   defineNode(program);
+  rejectRepeatedFlags(program);
   return program.enablePositionalOptions();
 }
 
@@ -165,6 +167,7 @@ export function createProgram(): Command {
     .addHelpText("after", "\nFor example, add this line to ~/.bashrc: source <(althing completion bash)")
     .action(oneShot(async () => (await import("./commands/completion.ts")).completion.bind(undefined, program)));
   addVerbAliases(program);
+  rejectRepeatedFlags(program);
   // Otherwise `--version` after a command would skip it, and exit with 0. Set last, so that commands do not inherit it.
   return program.enablePositionalOptions();
 }

@@ -58,7 +58,8 @@ function restoredSpec(folder: string, cluster: string): ClusterSpec {
     ...spec,
     command(self, all, peerAddress) {
       const plain = spec.command(self, all, peerAddress);
-      return { ...plain, args: [...plain.args, "--cluster", cluster, "--dir", path.join(folder, `node-${self.id}`)] };
+      const args = plain.args.with(plain.args.indexOf("--dir") + 1, path.join(folder, `node-${self.id}`));
+      return { ...plain, args: [...args, "--cluster", cluster] };
     },
   };
 }

@@ -285,7 +285,7 @@ test("a node joins with a token that pins the CA and works once, also during a r
   const [, token = "", command = ""] = /^Start it now: ALTHING_JOIN_TOKEN=(\S+) .*? (node .*)$/m.exec(stderr) ?? [];
   const args = command.split(" ");
   const rejection = async (given: string, dir = "thief"): Promise<string> =>
-    (await runCli([...args, "--dir", dir], { cwd, env: { ALTHING_JOIN_TOKEN: given } })).stderr;
+    (await runCli(args.with(args.indexOf("--dir") + 1, dir), { cwd, env: { ALTHING_JOIN_TOKEN: given } })).stderr;
   const [prefix, payload = ""] = token.split(".");
   const repinned = { ...(JSON.parse(Buffer.from(payload, "base64url").toString()) as object), ca: ["another"] };
   expect(await rejection(`${prefix}.${Buffer.from(JSON.stringify(repinned)).toString("base64url")}`)).toContain(
