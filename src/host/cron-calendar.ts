@@ -8,14 +8,17 @@ const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 /** A pattern whose next occurrences are skipped in this many consecutive gaps is taken to have none. */
 const GAPS_MAX = 12;
+/** croner reads `SUN` at the end of a range as 7, so `SUN-SUN` would be 0-7, which is every day. */
+const SUNDAY_TO_SUNDAY = /\b(?:sun|0+)-sun(?=l?\b)/gi;
 
 export const cronCalendar: Calendar = {
   next: (pattern, timezone, afterMs) => {
     if (timezone === "") throw unknownZoneError('""'); // croner would use the zone of this process
+    const fields = pattern.replace(SUNDAY_TO_SUNDAY, "0-0");
     try {
       // As in Vixie cron, `30 2,14 * * *` names fixed times, which a clock change neither skips nor repeats.
-      const cron = new Cron(pattern, { timezone, paused: true, fixedTimeRule: "no-wildcard" });
-      const fromMs = afterGaps(pattern, timezone, afterMs);
+      const cron = new Cron(fields, { timezone, paused: true, fixedTimeRule: "no-wildcard" });
+      const fromMs = afterGaps(fields, timezone, afterMs);
       return fromMs === undefined ? undefined : cron.nextRun(new Date(fromMs))?.getTime();
     } catch (cause) {
       if (!isTimeZone(timezone)) throw unknownZoneError(timezone, cause);
