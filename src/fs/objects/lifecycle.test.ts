@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { TreeListing } from "../namespace/tree-list.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { type AgingVersion, DAY_MS, verdictOn } from "./lifecycle-rules.ts";
@@ -317,5 +318,23 @@ test("lifecycle/current-rules: an upload stays if its rule is removed after its 
   await pass(world, 0);
   expect((await world.until(world.store.bucket("photos"))).settings.lifecycle).toEqual([]);
   expect((await world.until(world.store.listUploads({ bucket: "photos", limit: 9 }))).uploads).toHaveLength(1);
+  await world.until(store.close());
+});
+
+test.each(["bucket", "garbage"])("lifecycle/buckets-isolated: a pass continues after a timeout: %s", async (where) => {
+  const lifecycle = [rule({ expireAfterDays: 1 })];
+  const world = await worldWith(lifecycle, "never");
+  await world.bucket("archive");
+  await world.until(world.store.changeBucket("archive", (settings) => ({ ...settings, lifecycle })));
+  for (const bucket of ["archive", "photos"]) await world.until(world.put("a", "old", { bucket }));
+  const store = world.open({ tuning });
+  const { changes } = store.parts;
+  const timeout = () => Promise.reject(new AlthingError("TIMEOUT", "Cannot commit: the tablet does not respond"));
+  const submit = changes.submit.bind(changes);
+  if (where === "garbage") changes.alone = timeout;
+  else changes.submit = (change) => (change.objects[0]?.bucket === "archive" ? timeout() : submit(change));
+  store.beginLifecycle();
+  await pass(world, 72);
+  expect([await keysIn(world), world.observer.of("task-delayed").length > 0]).toEqual([[], true]);
   await world.until(store.close());
 });

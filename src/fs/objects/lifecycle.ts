@@ -21,12 +21,12 @@
  *     keeps. A client may have deleted one of them since the evaluation.
  * lifecycle/current-rules. A pass can take hours. Once the rules of a bucket have changed, it removes no more versions
  *     there, and the next pass applies the new rules. An upload is aborted only under the current rules.
- * lifecycle/buckets-isolated. A bucket whose rules fail, for example because it was deleted concurrently, does not
- *     block other buckets.
+ * lifecycle/buckets-isolated. A bucket whose rules fail, for example because it was deleted concurrently or its
+ *     tablet does not respond, does not block other buckets. Neither does a failure to remove garbage.
  * lifecycle/majority-time. Data expires when the clocks of a majority of the voters have passed its date. So a node
  *     whose clock is ahead deletes nothing early.
  */
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { Liveness, type LivenessSession } from "../../database/liveness.ts";
 import { SessionRows } from "../../database/session-rows.ts";
 import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
@@ -137,7 +137,11 @@ export class Lifecycle {
 
   async run(): Promise<void> {
     const { garbage, buckets, timeBounds } = this.#options;
-    await garbage.removeAll();
+    try {
+      await garbage.removeAll();
+    } catch (error) {
+      if (!(await this.#continuesAfter(error))) return;
+    }
     const nowMs = (await timeBounds())?.earliestMs; // lifecycle/majority-time
     if (nowMs === undefined)
       throw new AlthingError(
@@ -148,10 +152,15 @@ export class Lifecycle {
       try {
         if (!(await this.#bucket(name, nowMs))) return;
       } catch (error) {
-        if (!isRequestError(error)) throw error;
-        this.#task.reportError(error); // lifecycle/buckets-isolated
+        if (!(await this.#continuesAfter(error))) return;
       }
     }
+  }
+
+  /** lifecycle/buckets-isolated. If the whole cluster is unavailable, the pass ends when its session expires. */
+  async #continuesAfter(error: unknown): Promise<boolean> {
+    this.#task.reportError(error);
+    return isRequestError(error) || (!hasCode(error, "CLOSED") && (await this.#pause()));
   }
 
   async #bucket(name: string, nowMs: number): Promise<boolean> {
