@@ -97,7 +97,7 @@ export class ResourceScanner {
       const { error, branches } = await this.scan(false);
       const hasFailed = error !== undefined || branches.some((branch) => branch.error !== undefined);
       this.#failures = hasFailed ? this.#failures + 1 : 0;
-      if (!hasFailed) await this.#prune();
+      if (error === undefined) await this.#prune(branches.filter(({ finished }) => !finished));
     } catch (error) {
       if (error instanceof AssertionError) throw error;
       this.#failures++;
@@ -231,14 +231,16 @@ export class ResourceScanner {
     });
   }
 
-  async #prune(): Promise<void> {
+  /** tm/horizon-first. Also leaves the ranges with a branch that is still prepared: its witness is yet to appear. */
+  async #prune(prepared: readonly ScannedBranch[]): Promise<void> {
     const { rows, clock } = this.#context;
     if (this.#managed.resource.prune === undefined || clock.monotonicMs() < this.#prunedAtMs + REFRESH_MS) return;
     this.#prunedAtMs = clock.monotonicMs();
     // An operator resolves an orphan from the witnesses of its sibling branches, which are in other resources
     for await (const { record } of rows.records(rows.db, ["resource"], isResourceScan))
       if (record.branches.some(({ verdict }) => verdict === "unknown")) return;
-    const ranges = await prunableRanges(rows, this.#host.log());
+    const prunable = await prunableRanges(rows, this.#host.log());
+    const ranges = prunable.filter(({ from, to }) => !prepared.some(({ xid }) => xid >= from && xid < to));
     try {
       for (const range of ranges) if (!this.#pruned.has(range.from + range.to)) await this.#managed.prune(range);
       this.#pruned = new Set(ranges.map(({ from, to }) => from + to));

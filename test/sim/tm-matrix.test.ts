@@ -385,6 +385,53 @@ describe("tm/no-guess", () => {
     await world.within(80_000, "the witnesses are pruned", () => world.a.witnesses.size === 0);
   });
 
+  /** A manager whose commits in `b` fail until `isFailing` is false. */
+  async function startFailing(world: TmWorld) {
+    const state = { isFailing: true };
+    const b = world.b.connect(state, async (method, call) => {
+      if (method === "commit" && state.isFailing) throw new Error("permission denied");
+      return await Promise.resolve(call());
+    });
+    return { state, member: await world.start(undefined, { ...MINUTE, resources: { b } }) };
+  }
+
+  it("prunes a resource in which a commit keeps failing, except for the witnesses of that transaction", async () => {
+    const world = new TmWorld();
+    const [old, coordinator] = [await world.start(undefined, MINUTE), await world.start(undefined, MINUTE)];
+    await world.until(world.transfer(old).result);
+    await world.until(old.tm.close());
+    world.inject({ at: "before commit b", type: "loss" }, { at: "after commit a", type: "death" });
+    const call = world.transfer(coordinator);
+    await world.pass(100);
+    const { state, member } = await startFailing(world);
+    await world.pass(200_000);
+    expect([world.a.witnesses.size, world.b.witnesses.size, world.b.prepared.length]).toEqual([1, 0, 1]);
+    state.isFailing = false;
+    await world.within(20_000, "the branch commits", () => world.prepared.length === 0);
+    expect(await world.outcome(member, call)).toBe("committed");
+    world.check();
+  });
+
+  it("prunes the range of a failing branch only after that branch has ended", async () => {
+    const world = new TmWorld();
+    await world.until((await world.start(undefined, MINUTE)).tm.close());
+    const restore = await world.backup();
+    const coordinator = await world.start(undefined, MINUTE);
+    world.inject({ at: "before commit b", type: "loss" }, { at: "after commit a", type: "death" });
+    const call = world.transfer(coordinator);
+    await world.pass(100);
+    await restore();
+    await world.until((await world.start(undefined, MINUTE)).tm.close()); // reuses the counter of the lost epoch
+    const { state, member } = await startFailing(world);
+    await world.until(member.tm.resolve(idOf(call), "commit", operator));
+    await world.pass(200_000);
+    expect([world.a.witnesses.size, world.b.prepared.length]).toEqual([0, 1]);
+    state.isFailing = false;
+    await world.within(20_000, "the branch commits", () => world.prepared.length === 0);
+    await world.within(80_000, "its witness is pruned", () => world.b.witnesses.size === 0);
+    world.check();
+  });
+
   it("a zombie does not commit in one phase after the witness of its abort was pruned", async () => {
     const world = new TmWorld();
     const [zombie, other] = [await world.start(undefined, MINUTE), await world.start(undefined, MINUTE)];
