@@ -59,3 +59,11 @@ test("waiting for a program to read its input leaves no listeners, of which Node
   process.off("warning", onWarning);
   expect(onWarning.mock.calls).toEqual([]);
 });
+
+test("streaming/fails-at-exit a mapper fails although its background process keeps the pipes open", async () => {
+  async function* pages(): AsyncGenerator<Uint8Array> {
+    yield await Promise.resolve(utf8("a\n"));
+  }
+  const mapper = "sh -c 'while echo a; do sleep 1; done & echo broken >&2; exit 3'";
+  await expect(mapWith(mapper, { pages })).rejects.toThrow("it has ended with exit code 3: broken");
+});

@@ -10,6 +10,8 @@
  *
  * streaming/ends-with-attempt. If an attempt fails, its program is killed and its further output is dropped. The
  *     executor runs the next attempt, whose files may get the same descriptors.
+ * streaming/fails-at-exit. A program that has failed is reported even if its background processes keep its pipes open.
+ *     After a success they are awaited, because they may still print records.
  */
 
 import { type ChildProcess, spawn } from "node:child_process";
@@ -39,6 +41,8 @@ import { type StreamingCommands, splitCommand } from "./shipped-commands.ts";
 const TAB = 9;
 const NEWLINE = Uint8Array.of(10);
 const CHUNK_BYTES = 64 * 1024;
+/** After a failed program has exited, the time to read the rest of its stderr. */
+const DRAIN_MS = 1_000;
 const startErrors: ReadonlyMap<string, string> = new Map([
   ["EACCES", "it is not executable. Next: chmod +x FILE"],
   ["ENOENT", "there is no such program where the task runs, or the one that its first line names is missing"],
@@ -107,11 +111,17 @@ class Program {
       this.#ended.reject(new AlthingError("REQUEST_INVALID", `Cannot run ${command}: ${detail}`, { cause: error }));
       this.#isStopped = true;
     });
-    child.on("close", (code, signal) => {
+    const end = (code: number | null, signal: NodeJS.Signals | null): void => {
       guard(() => reader.end());
       const detail = signal === null ? `it has ended with exit code ${code}` : `it was ended by ${signal}`;
       if (code === 0) this.#ended.resolve();
       else fail(`${detail}${this.#lastLine === "" ? "" : `: ${this.#lastLine}`}`);
+    };
+    child.on("close", end);
+    child.on("exit", (code, signal) => {
+      if (code === 0) return;
+      const timer = setTimeout(end, DRAIN_MS, code, signal); // streaming/fails-at-exit
+      child.on("close", () => clearTimeout(timer));
     });
   }
 
