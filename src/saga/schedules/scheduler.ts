@@ -277,7 +277,10 @@ export class Scheduler {
       // The ids of whole seconds sort by time. A last run in the future comes from a clock that was ahead.
       const present = this.#runOf(stored, Math.floor(this.#ports.clock.wallMs() / 1_000) * 1_000);
       if (run < lastRun && lastRun <= present) return false;
-      await this.#cancel(lastRun, run);
+      // A run that exists is not started again, so it cancels nothing. If it has ended, an active last run stays last.
+      const [existing] = await this.#ports.journal.views([run], true);
+      if (existing === undefined) await this.#cancel(lastRun, run);
+      else if (hasEnded(existing.status) && (await this.#isActive(lastRun))) return false;
     }
     try {
       if (declared !== undefined) await this.#host.startDeclared(declared, place);

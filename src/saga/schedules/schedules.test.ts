@@ -104,6 +104,25 @@ it.each([
 });
 
 it.each([
+  ["had a run", 2, ["aborted", "running"], ["aborted", "aborted", "running"]],
+  ["had no run", 1, ["aborted", "running"], ["aborted", "aborted", "running"]],
+])("a worker whose clock is set back to an occurrence that %s leaves a run active", async (_, count, during, after) => {
+  const rig = new SagaRig();
+  const engine = await rig.engine([slow]);
+  const statuses = async () => (await runsOf(rig, engine, "status")).map(String).toSorted();
+  await passNext(rig, 10_000);
+  await rig.until(engine.schedules.create({ id: "s", cron: every(10), saga: slow, overlap: "cancel" }));
+  await passNext(rig, 10_000, count);
+  rig.clock.wallOffsetMs -= 15_000;
+  await rig.until(engine.schedules.pause("s"));
+  await rig.until(engine.schedules.resume("s"));
+  for (const expected of [during, during, after]) {
+    await rig.clock.advance(10_000);
+    expect(await statuses()).toEqual(expected);
+  }
+});
+
+it.each([
   ["retains a due occurrence", "10,50 * * * * *", ["10"]],
   ["catches up no occurrence that only they have", "20,50 * * * * *", []],
 ])("an update to new times %s", async (_, cron, seconds) => {
