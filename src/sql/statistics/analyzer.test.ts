@@ -2,8 +2,9 @@
 import { expect, test } from "vitest";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
-import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
+import { eightTablets, MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
 import { defaultBatchSizes } from "../storage/batch-sizes.ts";
+import { tableRange } from "../storage/row-keys.ts";
 import { CLAIM_MS } from "./analyze-policy.ts";
 
 const INTERVAL_MS = 8_000;
@@ -17,14 +18,14 @@ interface Cluster {
   readonly pass: (ms: number) => Promise<string>;
 }
 
-async function cluster(own: Partial<SqlServerOptions> = {}): Promise<Cluster> {
+async function cluster(own: Partial<SqlServerOptions> = {}, splits: readonly string[] = []): Promise<Cluster> {
   const events: ObservedEvent[] = [];
   const options = {
     analyzeMs: INTERVAL_MS,
     observer: { observe: (event: ObservedEvent) => void events.push(event) },
     ...own,
   };
-  const server = new MemoryServer([], options);
+  const server = new MemoryServer(splits, options);
   const pass = async (ms: number): Promise<string> => {
     await server.cluster.pass(ms);
     const all = events.splice(0);
@@ -157,6 +158,23 @@ test("statistics/only-hints: ANALYZE is no DDL, and cached plans use its result"
   await other.run("BEGIN; CREATE TABLE u (id int)"); // holds the catalog's lock
   expect(await session.run("BEGIN READ ONLY; ANALYZE t; ROLLBACK")).toEqual(["BEGIN", "ANALYZE", "ROLLBACK"]);
   expect([await usesIndex(), await usesIndex()]).toEqual([false, false]);
+});
+
+test("auto-analyze/failed-last: tables in an unavailable tablet block neither their database nor another one", async () => {
+  const { server, session, pass } = await cluster({}, eightTablets);
+  await session.run("CREATE DATABASE second");
+  const second = await server.connect(server.server, "second");
+  await session.run("CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY)");
+  for (const one of [session, second]) await one.run(TABLE);
+  const { link } = server.cluster;
+  const tabletOf = (key: Uint8Array): string => link.routing.at(key).tablet;
+  const down = new Set([1, 2].map((storage) => tabletOf(tableRange(storage).from)));
+  link.onSend = (request) => (request.type === "scan" && down.has(tabletOf(request.range.from)) ? "lost" : undefined);
+  await session.run(fill(1, 20));
+  await second.run(fill(1, 30));
+  expect(await pass(120_000)).toBe("t 20,t 30");
+  await session.run("ALTER TABLE t ALTER n TYPE text"); // found by a check, like the two unavailable tables
+  expect(await pass(400_000)).toBe("t 20");
 });
 
 test("statistics/own-storage: a rewritten table is analyzed again, although no statement has changed its rows", async () => {

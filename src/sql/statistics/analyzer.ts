@@ -8,6 +8,8 @@
  * auto-analyze/changes-kept. Changes that are reported during an analysis count toward the next one.
  * auto-analyze/own-catalog. An analysis reads the catalog at the snapshot of its rows. An older one would lack an enum
  *     value that was added while other tables were analyzed.
+ * auto-analyze/failed-last. A step ends at its first error, so an outage costs one timeout per step. The next step
+ *     visits that database and table last, so a tablet without a quorum does not block the tables in other tablets.
  *
  * Counts that a node has not reported are lost when it stops. That delays an analysis by at most an eighth of its
  * threshold.
@@ -56,6 +58,8 @@ interface DatabaseUse {
   readonly unreported: Map<number, Unreported>;
   /** Storages without statistics that were found empty. */
   readonly empty: Set<number>;
+  /** auto-analyze/failed-last: storages whose last check or analysis has failed, the oldest failure first. */
+  readonly failed: Set<number>;
   readonly loaded: Promise<void>;
 }
 
@@ -92,7 +96,8 @@ export class Analyzer {
     if (!this.#databases.has(database)) {
       const loaded = this.#store.refresh(database).catch(ignoreSqlError);
       const refreshAtMs = this.#options.clock.monotonicMs() + REFRESH_MS;
-      this.#databases.set(database, { refreshAtMs, isPending: false, unreported: new Map(), empty: new Set(), loaded });
+      const storages = { unreported: new Map(), empty: new Set<number>(), failed: new Set<number>() };
+      this.#databases.set(database, { refreshAtMs, isPending: false, ...storages, loaded });
     }
     await this.#databases.get(database)?.loaded;
   }
@@ -190,7 +195,10 @@ export class Analyzer {
         else await this.#maintain(database, use);
       } catch (error) {
         use.isPending = true;
-        if (!hasState(error, "3D000")) throw error;
+        if (!hasState(error, "3D000")) {
+          if (this.#databases.delete(database)) this.#databases.set(database, use); // auto-analyze/failed-last
+          throw error;
+        }
         this.forget(database);
       }
     }
@@ -204,17 +212,30 @@ export class Analyzer {
     const tables = new Map(
       [...catalog.objects()].flatMap((it) => (it.kind === "table" ? [[it.rows.storage, it] as const] : [])),
     );
-    for (const known of [use.unreported, use.empty])
+    for (const known of [use.unreported, use.empty, use.failed])
       for (const storage of known.keys()) if (!tables.has(storage)) known.delete(storage);
     const activity = (table: Table): TableActivity | undefined =>
       this.#store.activity(database).get(table.rows.storage);
     for (const table of tables.values())
       if (!this.task.signal.aborted) await this.#report(database, use, table, activity(table));
     const isDue = (table: Table): boolean => dueAtMs(table, activity(table), this.#intervalMs) <= clock.wallMs();
-    const due = [...tables.values()].filter(isDue);
-    for (const [i, table] of due.entries()) {
-      this.#backlog = due.length - i;
-      if (!this.task.signal.aborted) await this.#analyzeIfClaimed(database, table).finally(() => (this.#backlog = 0));
+    const isUnknown = (table: Table): boolean =>
+      activity(table) === undefined && isAutoAnalyzed(table) && !use.empty.has(table.rows.storage);
+    const waiting = inVisitOrder(tables, use).filter((table) => isUnknown(table) || isDue(table));
+    for (const [i, table] of waiting.entries()) {
+      if (this.task.signal.aborted) break;
+      const { storage } = table.rows;
+      this.#backlog = waiting.length - i;
+      use.failed.delete(storage);
+      try {
+        if (isUnknown(table)) await this.#checkUnknown(database, use, storage);
+        if (isDue(table) && !this.task.signal.aborted) await this.#analyzeIfClaimed(database, table);
+      } catch (error) {
+        use.failed.add(storage);
+        throw error;
+      } finally {
+        this.#backlog = 0;
+      }
     }
     // auto-analyze/quiescent. A claim that expires is found by the next statement's refresh.
     const unclaimed = [...tables.values()].filter((table) => activity(table)?.claimedAtMs === undefined);
@@ -246,19 +267,17 @@ export class Analyzer {
       await this.#store.update(database, storage, (before) => this.#added(before, { changed, grown }));
       own.changed = Math.max(0, own.changed - changed);
       own.grown -= grown;
-    } else if (known === undefined && isAutoAnalyzed(table) && !use.empty.has(storage)) {
-      // A rewrite or a restore has filled the table, or the node that counted its rows has stopped.
-      if (await this.#isEmpty(storage)) use.empty.add(storage);
-      else
-        await this.#store.update(
-          database,
-          storage,
-          (before) => before ?? this.#added(before, { changed: 1, grown: 0 }),
-        );
     }
     if (own === undefined) return;
     own.changedMax = isAutoAnalyzed(table) ? changedMax : Number.POSITIVE_INFINITY;
     if (own.changed > own.changedMax) this.committed(database, new Map([[storage, { changed: 0, grown: 0 }]]));
+  }
+
+  /** A rewrite or a restore may have filled the table, or the node that counted its rows may have stopped. */
+  async #checkUnknown(database: Oid, use: DatabaseUse, storage: number): Promise<void> {
+    if (await this.#isEmpty(storage)) use.empty.add(storage);
+    else
+      await this.#store.update(database, storage, (before) => before ?? this.#added(before, { changed: 1, grown: 0 }));
   }
 
   #added(before: TableActivity | undefined, { changed, grown }: ChangedRows): TableActivity {
@@ -316,6 +335,12 @@ export class Analyzer {
     const { transactions, plainRows, batchSizes } = this.#options;
     return new SqlTransaction(transactions, { level: "read-committed", lockTimeoutMs: 0, plainRows, batchSizes });
   }
+}
+
+/** auto-analyze/failed-last. The tables that this node has changed come first: their tablets have accepted writes. */
+function inVisitOrder(tables: ReadonlyMap<number, Table>, { unreported, failed }: DatabaseUse): readonly Table[] {
+  const others = [...new Set([...unreported.keys(), ...tables.keys()])].filter((storage) => !failed.has(storage));
+  return [...others, ...failed].flatMap((storage) => tables.get(storage) ?? []);
 }
 
 function ignoreSqlError(error: unknown): void {
