@@ -232,7 +232,8 @@ export interface Journal {
   /**
    * Assigns to the worker those runs that are still unowned. Thousands of histories could exhaust memory, so one call
    * returns only about `charsMax` characters at most (default `CLAIMED_CHARS_MAX`). The worker calls again for the
-   * rest, until the result is empty.
+   * rest, until the result is empty. Fails with `HomeUnavailable` if the worker now owns some of the runs, but none of
+   * their histories can be read.
    */
   claim(worker: string, runs: readonly string[], charsMax?: number): Promise<readonly ClaimedRun[]>;
   /** Resolves with the ids of new runs whose id is taken. `isRetry`: a retry after an unknown outcome. */
@@ -266,7 +267,10 @@ export interface Journal {
   admit(work: (rows: SharedRows) => Promise<Admission>): Promise<void>;
   /** Deletes entries made obsolete by the checkpoint at entry number `before`. Some may remain. */
   trim(run: string, before: number): Promise<void>;
-  /** Deletes one batch of runs that ended before this wall time. Resolves with whether there may be more. */
+  /**
+   * Deletes one batch of runs that ended before this wall time. Resolves with whether there may be more. Fails with
+   * `HomeUnavailable` when only runs that cannot be read are left.
+   */
   purge(beforeMs: number, limit: number): Promise<boolean>;
   /** The whole journal of a run, in order. */
   entries(run: string): Promise<readonly string[]>;

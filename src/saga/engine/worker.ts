@@ -18,11 +18,14 @@
  * saga-worker/fair-claims. A worker claims unowned runs in the order in which its polls first listed them, so a backlog
  *     of one saga does not starve the others. After a poll without capacity, the next free slot is offered to them
  *     before a run that starts in this process.
+ * saga-worker/isolated-failures. A claimed run whose home is unavailable stays owned, so that polls do not list it, but
+ *     has no slot. Its claim is retried with a backoff. So is the end of an expired worker, for which no poll waits.
  *
  *     ms      0      500    1,000            3,400         4,000
  *     A       beat   beat   paused …         no attempt                wakes up: its next write fails; it rejoins
  *     B                     sees beat 2                    ends A, takes its runs
  */
+import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
@@ -33,6 +36,7 @@ import type { Random } from "../../ports/random.ts";
 import { wakeRun } from "../admission/admitter.ts";
 import { UsageError } from "../failure.ts";
 import type { ClaimedRun, InboxMessage, RunHeader, Served, WorkerView } from "../journal.ts";
+import { HomeUnavailable } from "../journals/home-outages.ts";
 import { isSuspended } from "../journals/journal-rules.ts";
 import type { ChildRuns } from "../run/child-runs.ts";
 import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
@@ -48,6 +52,7 @@ import {
   type EnginePorts,
   type EngineSettings,
   EVICT_AFTER_MS,
+  FAILURE_PAUSE_MS,
   SHUTDOWN_TIMEOUT_MS,
   sizesOf,
   type WorkerTimings,
@@ -83,6 +88,15 @@ const POLL_FACTOR_ALONE = 40;
 /** How often a shutdown checks whether the attempts and writes have ended. */
 const DRAIN_CHECK_MS = 5;
 
+/** saga-worker/isolated-failures */
+const BACKOFF: Backoff = { initialDelayMs: FAILURE_PAUSE_MS, maxDelayMs: 10_000 };
+
+interface Retry {
+  readonly failures: number;
+  /** On the monotonic clock. */
+  readonly atMs: number;
+}
+
 export class Worker implements RunHost {
   readonly clock: Clock;
   readonly random: Random;
@@ -102,13 +116,18 @@ export class Worker implements RunHost {
   /** Runs whose header is being written. Another run may have the id. */
   readonly #new = new Map<string, LiveRun>();
   readonly #expiry: ExpiryTracker;
-  /** Ended workers whose runs are being released. */
+  /** Workers that are being ended, or whose runs are being released. */
   readonly #releasing = new Set<string>();
+  /** By worker: its end has failed. */
+  readonly #endRetries = new Map<string, Retry>();
   readonly #presence: Presence;
   readonly #sizes: BatchSizes;
   readonly #timings: WorkerTimings;
   /** Unowned runs with a pending claim. A claim whose response was lost is retried. */
   readonly #claiming = new Set<string>();
+  /** saga-worker/isolated-failures: claimed runs whose history could not be read, the longest waiting first. */
+  readonly #unread = new Set<string>();
+  #unreadRetry: Retry | undefined;
   /** saga-worker/fair-claims: the unowned runs that the last poll with capacity left, the longest known first. */
   #free: readonly string[] = [];
   /** The last poll had no capacity, so it did not list unowned runs. */
@@ -173,7 +192,10 @@ export class Worker implements RunHost {
       failed: (error) => this.#failed("confirm a wait", error),
     });
     this.#presence = new Presence(ports, this.#timings, this.id, {
-      isIdle: () => this.#runs.size + this.#claiming.size === 0 && this.#writer.isIdle && this.#suspensions.isDone,
+      isIdle: () =>
+        this.#runs.size + this.#claiming.size + this.#unread.size === 0 &&
+        this.#writer.isIdle &&
+        this.#suspensions.isDone,
       failed: (error) => this.#failed("beat", error),
       lost: () => this.#ended(),
     });
@@ -243,7 +265,7 @@ export class Worker implements RunHost {
 
   /** Also true if it is about to own the run: a duplicate start must not block the run itself. */
   owns(run: string): boolean {
-    return this.#runs.has(run) || this.#claiming.has(run);
+    return this.#runs.has(run) || this.#claiming.has(run) || this.#unread.has(run);
   }
 
   /** `isNewId`: the id was generated randomly for this run. */
@@ -408,19 +430,22 @@ export class Worker implements RunHost {
     // An unowned run in memory was started twice, which will be rejected, or was just parked (saga-worker/no-reclaim).
     const others = free.filter((run) => !this.#runs.has(run) && !this.#suspensions.isDue(run));
     const ordered = inKnownOrder(others, this.#free).filter((run) => !this.#claiming.has(run));
+    const isRetry = served.length > 0 && this.#unread.size > 0 && this.#isDue(this.#unreadRetry);
+    if (isRetry) for (const run of [...this.#unread].slice(0, Math.max(0, this.#freeSlots))) this.#claiming.add(run);
     for (const run of ordered.splice(0, this.#freeSlots)) this.#claiming.add(run);
-    if (this.#claiming.size > 0) await this.#claim([...this.#claiming]);
+    if (this.#claiming.size > 0) await this.#claimOrDefer(isRetry);
     if (served.length > 0) {
       this.#free = ordered;
       this.#mayHaveBacklog = false;
     }
-    await this.#takeOver(workers);
+    this.#takeOver(workers);
     // No notification is sent when capacity frees up, or when such a run leaves memory.
-    const isDone = this.#hasCapacity && !this.#isFull && others.length === free.length;
+    const isDone = this.#hasCapacity && !this.#isFull && others.length === free.length && this.#unread.size === 0;
     this.#isAlone =
       isDone && workers.every(({ id, beat, isEnded }) => id === this.id || (isIdleHeartbeat(beat) && !isEnded));
     const hasMore = free.length >= this.#sizes.moved && others.length > 0;
-    return hasMore || this.#signaled.size > 0 || !this.#suspensions.isDone;
+    const hasWaited = isRetry && ordered.length > 0 && !this.#isDue(this.#unreadRetry); // for the slots of the retry
+    return hasMore || hasWaited || this.#signaled.size > 0 || !this.#suspensions.isDone;
   }
 
   /**
@@ -448,6 +473,31 @@ export class Worker implements RunHost {
     this.#suspensions.receives(id, messages);
     const fresh = messages.filter((message) => message.type !== "signal" || !read.received.has(message.id));
     deliverAll(run, fresh);
+  }
+
+  /** saga-worker/isolated-failures. Only a retry prolongs the backoff: new runs must not postpone it forever. */
+  async #claimOrDefer(isRetry: boolean): Promise<void> {
+    for (const run of this.#claiming) this.#unread.delete(run);
+    try {
+      await this.#claim([...this.#claiming]);
+      if (this.#unread.size === 0) this.#unreadRetry = undefined;
+    } catch (error) {
+      if (!(error instanceof HomeUnavailable)) throw error;
+      for (const run of error.claimed) this.#unread.add(run);
+      this.#claiming.clear();
+      if (!isRetry && this.#unreadRetry !== undefined) return;
+      this.#unreadRetry = this.#nextRetry(this.#unreadRetry);
+      this.#failed("claim", error);
+    }
+  }
+
+  #isDue(retry: Retry | undefined): boolean {
+    return retry === undefined || retry.atMs <= this.clock.monotonicMs();
+  }
+
+  #nextRetry(last: Retry | undefined): Retry {
+    const failures = (last?.failures ?? 0) + 1;
+    return { failures, atMs: this.clock.monotonicMs() + backoffMs(BACKOFF, failures) };
   }
 
   /** The journal returns only as many histories per call as fit in memory. */
@@ -479,28 +529,38 @@ export class Worker implements RunHost {
     deliverAll(run, messages);
   }
 
-  async #takeOver(workers: readonly WorkerView[]): Promise<void> {
-    const { journal } = this.#ports;
+  #takeOver(workers: readonly WorkerView[]): void {
     const nowMs = this.clock.monotonicMs();
     const { beatMs, pollMs } = this.#timings;
     // After a long gap the journal may have been stalled, for example by a step in its own thread.
     if (nowMs - this.#polledMs >= POLL_FACTOR * pollMs + 2 * beatMs) this.#expiry.grantGrace(2 * beatMs);
     this.#polledMs = nowMs;
     this.#expiry.retain(workers);
+    for (const id of this.#endRetries.keys())
+      if (!workers.some((worker) => worker.id === id && !worker.isEnded)) this.#endRetries.delete(id);
     for (const { id, beat, isEnded } of workers) {
       if (id === this.id) continue;
       const hasExpired = this.#expiry.isOverdue({ id, beat }, ttlMsOf(beat, this.#timings));
       // saga-worker/live-session
       const isDead = isEnded || hasExpired || this.#ports.processes?.hasExited(processOf(id)) === true;
-      if (!isDead) continue;
-      if (!isEnded) {
-        if (!(await journal.end(id, beat))) continue; // it has just woken up
-        this.#settings.onEvent({ type: "worker-lost", worker: id });
-      }
-      if (this.#releasing.has(id)) continue;
+      if (!isDead || this.#releasing.has(id) || !this.#isDue(this.#endRetries.get(id))) continue;
       this.#releasing.add(id);
-      void this.#guard("release", () => this.#release(id)).then(() => this.#releasing.delete(id));
+      void this.#guard("release", async () => {
+        if (isEnded || (await this.#end(id, beat))) await this.#release(id);
+      }).then(() => this.#releasing.delete(id));
     }
+  }
+
+  /** False: the worker has just woken up. */
+  async #end(worker: string, beat: number): Promise<boolean> {
+    try {
+      if (!(await this.#ports.journal.end(worker, beat))) return false;
+    } catch (error) {
+      this.#endRetries.set(worker, this.#nextRetry(this.#endRetries.get(worker)));
+      throw error;
+    }
+    this.#settings.onEvent({ type: "worker-lost", worker });
+    return true;
   }
 
   /** Each released page can be claimed immediately, while the next one is being released. */

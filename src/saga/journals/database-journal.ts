@@ -54,6 +54,7 @@ import { isCount, isId, objectOf, optional, parseStored } from "../stored-data.t
 import type { StoredUpdate, UpdatesQuery } from "../updates.ts";
 import { putEvictions } from "./evictions.ts";
 import type { Home } from "./home.ts";
+import { type HomeFailure, HomeOutages, HomeUnavailable } from "./home-outages.ts";
 import {
   firstRowOf,
   getText,
@@ -69,6 +70,7 @@ import {
   type Parts,
   pagesOf,
   putText,
+  type RowReader,
   rowsIn,
   rowsOf,
   scanned,
@@ -84,7 +86,7 @@ import {
   PAYLOAD_CHARS_MAX,
   released,
 } from "./journal-rules.ts";
-import { purgeRuns, trimEntries } from "./old-rows.ts";
+import { type PurgePass, purgeRuns, trimEntries } from "./old-rows.ts";
 import { readEntries, readHistories, type Unread } from "./run-histories.ts";
 import { findOwned, listEnded, listedIn, OwnedRuns } from "./run-lists.ts";
 import {
@@ -145,6 +147,9 @@ export class DatabaseJournal implements Journal {
   readonly #db: Database<string>;
   readonly #namespace: string;
   readonly #home: Home | undefined;
+  readonly #outages: HomeOutages;
+  /** Where the next purge continues. Undefined: at the oldest run. */
+  #purgePass: PurgePass | undefined;
   /** By worker id: one for the engine, and one for each fork that it creates. */
   readonly #writers = new Map<string, Writer>();
   #states: StateWatches | undefined;
@@ -165,6 +170,7 @@ export class DatabaseJournal implements Journal {
     this.#namespace = namespace;
     this.#db = journalRows(db, namespace);
     this.#notifier = new WorkNotifier(this.#db);
+    this.#outages = new HomeOutages(this.#db);
   }
 
   get notifiesOfWork(): boolean {
@@ -193,6 +199,7 @@ export class DatabaseJournal implements Journal {
       if (home !== undefined) tx.put(homeFence(home, worker), LIVE);
       this.#notifier.notifyIn(tx, ALL_WORKERS);
     };
+    await reachHome(this.#db, home, worker);
     try {
       await this.#db.transaction(join);
     } catch (error) {
@@ -266,9 +273,10 @@ export class DatabaseJournal implements Journal {
       ]);
       if (fence !== LIVE) return true;
       if (beat !== undefined && beatIn(last) !== beat) return false;
+      const home = joined === undefined ? undefined : joinedOf(joined).home;
+      await reachHome(tx, home, worker);
       tx.put(key("dispatch", "worker", worker), beat === undefined ? ENDED : CRASHED);
       tx.delete(key("worker", worker));
-      const home = joined === undefined ? undefined : joinedOf(joined).home;
       if (home !== undefined) tx.delete(homeFence(home, worker));
       return true;
     });
@@ -326,12 +334,18 @@ export class DatabaseJournal implements Journal {
     runs: readonly string[],
     charsMax: number = CLAIMED_CHARS_MAX,
   ): Promise<readonly ClaimedRun[]> {
+    const unread: string[] = [];
+    let failure: HomeFailure | undefined;
     for (let at = 0; at < runs.length; at += MOVE_CONCURRENCY * MOVE_BATCH) {
       const pages = pagesOf(runs.slice(at, at + MOVE_CONCURRENCY * MOVE_BATCH), MOVE_BATCH);
       const claimed = (await Promise.all(pages.map((page) => this.#claim(worker, page)))).flat();
+      const { found, omitted } = await this.#outages.read(claimed, (some) => readHistories(this.#db, some, charsMax));
       // The caller calls again for the rest
-      if (claimed.length > 0) return await readHistories(this.#db, claimed, charsMax);
+      if (found.length > 0) return found;
+      unread.push(...claimed.map(({ id }) => id));
+      failure ??= omitted;
     }
+    if (failure !== undefined) throw new HomeUnavailable(failure, unread);
     return [];
   }
 
@@ -359,7 +373,7 @@ export class DatabaseJournal implements Journal {
         // The header names the home before any entry is written there.
         const homes = home === undefined || run.homes.includes(home) ? run.homes : [...run.homes, home];
         if (isUnbound || homes !== run.homes) putHeader(tx, header, { owner: worker, homes });
-        acquired.push({ run: { ...header, ...owned }, homes: run.homes });
+        acquired.push({ id, run: { ...header, ...owned }, homes: run.homes });
       }
       return acquired;
     });
@@ -410,6 +424,7 @@ export class DatabaseJournal implements Journal {
    * attempt has read a fence, so rewriting the fence makes it fail.
    */
   async #renewFences(worker: string): Promise<void> {
+    await reachHome(this.#db, this.#home?.node, worker);
     await this.#writer(worker).fenced.write((tx) => {
       tx.put(key("dispatch", "worker", worker), LIVE);
       if (this.#home !== undefined) tx.put(homeFence(this.#home.node, worker), LIVE);
@@ -554,7 +569,12 @@ export class DatabaseJournal implements Journal {
   }
 
   async purge(beforeMs: number, limit: number): Promise<boolean> {
-    return await purgeRuns(this.#db, beforeMs, limit, this.#report);
+    const pass = this.#purgePass ?? {};
+    this.#purgePass = undefined; // also after a failure
+    const mayHaveMore = await purgeRuns(this.#db, { beforeMs, limit, pass }, this.#outages, this.#report);
+    if (mayHaveMore) this.#purgePass = pass;
+    else if (pass.omitted !== undefined) throw new HomeUnavailable(pass.omitted);
+    return mayHaveMore;
   }
 
   async views(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
@@ -672,6 +692,14 @@ function putEntries(tx: Tx, part: string, { id, from, entries }: JournalChange):
 
 /** No run has an empty id. */
 const homeFence = (node: number, worker: string): Parts => key(homePart(node), "", "worker", worker);
+
+/**
+ * saga-home/isolated: precedes a write of both fences. If the home did not vote, the commit would stay undecided, and
+ * its intent on the other fence would block the polls of all workers.
+ */
+async function reachHome(reader: RowReader, home: number | undefined, worker: string): Promise<void> {
+  if (home !== undefined) await reader.getMany([homeFence(home, worker)]);
+}
 
 const isJoined = objectOf({ home: optional(isCount), served: isServedList });
 const joinedOf = (text: string): Joined => parseStored<Joined>(text, isJoined) ?? { served: [] };

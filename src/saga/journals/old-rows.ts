@@ -1,11 +1,13 @@
 /** Deletes entries before a checkpoint, and runs that ended long ago, from the journal in Althing's keyspace. */
 import type { Database } from "../../database/database.ts";
 import type { Key } from "../../database/database-key.ts";
+import type { HomeFailure, HomeOutages } from "./home-outages.ts";
 import {
   entryParts,
   isFirst,
   type JournalRow,
   key,
+  keyAfter,
   lastOf,
   numberOf,
   OUT_OF_LINE,
@@ -37,40 +39,64 @@ export async function trimEntries(db: Database<string>, run: string, before: num
   if (rows.length === TRIM_ROWS) await trimEntries(db, run, before);
 }
 
+/** saga-home/isolated: the progress of consecutive purges past the runs whose home is unavailable. */
+export interface PurgePass {
+  /** The lists before this key have only such runs. */
+  from?: Key;
+  omitted?: HomeFailure | undefined;
+}
+
 /** Deletes as many whole runs as fit in one transaction. A larger run is deleted over several calls. */
 export async function purgeRuns(
   db: Database<string>,
-  beforeMs: number,
-  limit: number,
+  { beforeMs, limit, pass }: { readonly beforeMs: number; readonly limit: number; readonly pass: PurgePass },
+  outages: HomeOutages,
   report: (what: string) => void,
 ): Promise<boolean> {
   const rowsMax = limit * PURGED_ROWS;
-  const lists = await scanned(db, { from: key("ended"), to: key("ended", beforeMs), limit });
+  const lists = await scanned(db, { from: pass.from ?? key("ended"), to: key("ended", beforeMs), limit });
   for (const [row] of lists.filter((list) => listedIn(list) === undefined)) {
     report(`a list of ended runs, from the run ${lastOf(row)} on; these runs will not be deleted`);
     await db.delete(row);
   }
-  const old = lists.flatMap((list) => (listedIn(list) ?? []).map((run) => ({ list, run }))).slice(0, limit);
+  const listed = lists.map((list) => (listedIn(list) ?? []).map((run) => ({ list, run })));
+  // The whole first list, or the pass could never leave it behind
+  const old = listed.flat().slice(0, Math.max(limit, listed[0]?.length ?? 0));
+  const skipped = new Set<string>();
   const purged: Purged[] = [];
   let count = 0;
+  const isFull = (): boolean => count >= rowsMax || purged.length >= limit;
   for (const group of pagesOf(old, READ_BATCH)) {
-    if (count >= rowsMax) break;
+    if (isFull()) break;
     const ids = group.map(({ run }) => run);
     const runs = await readRuns(db, ids);
-    const histories = await Promise.all(ids.map((id, index) => historyOf(db, id, runs[index]?.homes ?? [], rowsMax)));
+    const { found: histories, omitted } = await outages.read(
+      ids.map((id, index) => ({ id, homes: runs[index]?.homes ?? [] })),
+      async (some) =>
+        new Map(await Promise.all(some.map(async (run) => [run.id, await historyOf(db, run, rowsMax)] as const))),
+    );
+    pass.omitted ??= omitted;
     for (const [index, { list, run }] of group.entries()) {
-      if (count >= rowsMax) break;
+      if (isFull()) break;
       const stored = runs[index];
       if (stored !== undefined && !hasEnded(stored.state.status) && !isCorrupt(stored)) {
         purged.push({ list, run, rows: [], isComplete: true }); // the list is wrong or outdated
         continue;
       }
-      const history = histories[index] ?? [];
+      const history = histories.get(run);
+      if (history === undefined) {
+        skipped.add(run);
+        continue;
+      }
       const isComplete = history.length < rowsMax;
       const rows = isComplete ? [...history, ...rowsOfRuns([run])] : history;
       purged.push({ list, run, rows, isComplete, stored });
       count += rows.length;
     }
+  }
+  for (const runs of listed) {
+    if (!runs.every(({ run }) => skipped.has(run))) break;
+    if (runs[0] !== undefined) pass.from = keyAfter(runs[0].list[0]);
   }
   if (purged.length === 0) return lists.length > 0;
   const byList = [...Map.groupBy(purged, ({ list }) => list)];
@@ -103,13 +129,12 @@ interface Purged {
 
 async function historyOf(
   db: Database<string>,
-  run: string,
-  homes: readonly number[],
+  { id, homes }: { readonly id: string; readonly homes: readonly number[] },
   limit: number,
 ): Promise<readonly Key[]> {
   const rows: Key[] = [];
   for (const part of [...entryParts(homes), "once", "published"]) {
-    for await (const [row] of db.scan({ prefix: key(part, run), limit: limit - rows.length })) rows.push(row);
+    for await (const [row] of db.scan({ prefix: key(part, id), limit: limit - rows.length })) rows.push(row);
   }
   return rows;
 }

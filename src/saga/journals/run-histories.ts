@@ -41,6 +41,7 @@ const PAGE_ROWS = 8;
 
 /** A run that was claimed, before its history is read. */
 export interface Unread {
+  readonly id: string;
   readonly run: RunView;
   readonly homes: readonly number[];
 }
