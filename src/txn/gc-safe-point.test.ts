@@ -58,6 +58,45 @@ test("safe-point/held-snapshot: the horizon does not pass a snapshot that is hel
   expect(horizons).toEqual([10, 20, 25, 40]);
 });
 
+describe("safe-point/open-runs: while the keys from t on do not respond", () => {
+  const run = (from: string, to: string | undefined, start: number): SettledKeys => ({
+    ...keys(from, to, 0),
+    oldestRun: timestamp(start),
+  });
+  /** The horizon after each of these rounds. */
+  const horizons = (rounds: readonly (readonly SettledKeys[])[], safePoint = new GcSafePoint(0)) =>
+    rounds.map((responses) => {
+      safePoint.onResponses(responses);
+      return safePoint.next(timestamp(1_000), 0)?.horizon;
+    });
+
+  test("a run counts until its tablet responds without it", () => {
+    const [left, right] = [keys("", "m", 0), keys("m", "t", 0)];
+    expect(horizons([[run("", "m", 50), run("m", "t", 70)], [], [left], [right]])).toEqual([49, 49, 69, 1_000]);
+  });
+
+  test("after a split it counts until both halves have responded, and after a merge until the merged tablet has", () => {
+    const split = [[run("", "t", 50)], [keys("", "c", 0), keys("m", "t", 0)], [keys("c", "m", 0)]];
+    expect(horizons(split)).toEqual([49, 49, 1_000]);
+    const merge = [
+      [run("m", "t", 50)],
+      [keys("", "m", 0)],
+      [run("", "t", 50)],
+      [keys("m", "t", 0)],
+      [keys("", "t", 0)],
+    ];
+    expect(horizons(merge)).toEqual([49, 49, 49, 49, 1_000]);
+  });
+
+  test("a run on those keys stays, and so does one that another controller has seen", () => {
+    const rounds = [[keys("", "t", 0)], [keys("t", undefined, 0)]];
+    expect(horizons([[run("t", undefined, 50)], ...rounds])).toEqual([49, 49, 1_000]);
+    const before = new GcSafePoint(0);
+    horizons([[run("", "t", 50)]], before);
+    expect(horizons(rounds, new GcSafePoint(0, before.state))).toEqual([49, 1_000]);
+  });
+});
+
 test("a long history keeps a bounded number of samples, and the horizon follows closely", () => {
   const historyMs = 1_000;
   let safePoint = new GcSafePoint(historyMs);

@@ -20,9 +20,10 @@
  *
  * safe-point/held-snapshot. The horizon does not pass a snapshot that is held (`database/held-snapshot.ts`). It was new
  *     when the hold began, so the horizon was not there yet.
- * safe-point/open-runs. The horizon does not pass the start of a large transaction that a tablet reported in the last
- *     round, so that it can still read and write in other tablets. Safety does not depend on this: a tablet keeps its
- *     own horizon below its runs, and rejects a transaction that began before it.
+ * safe-point/open-runs. The horizon does not pass the start of a large transaction that a tablet has reported, so that
+ *     it can still read and write in other tablets. A report counts for each of the tablet's keys until a later
+ *     response covers that key, whichever tablet holds it then. Safety does not depend on this: a tablet keeps its own
+ *     horizon below its runs, and rejects a transaction that began before it.
  *
  * Example for safe-point/covers-all-keys: T has committed, and one intent of it, on z, is not resolved yet. The tablet
  * that holds m to the end has just been split at t in its log, and the directory still has the old range. It names two
@@ -31,7 +32,7 @@
  */
 import { compareBytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
-import { compareEnds, type KeyRange } from "../keyspace/key-range.ts";
+import { compareEnds, EVERY_KEY, intersectRanges, type KeyRange } from "../keyspace/key-range.ts";
 
 /** safe-point/settled */
 export interface SettledKeys {
@@ -55,9 +56,15 @@ interface Sample {
   readonly now: Timestamp;
 }
 
+/** safe-point/open-runs: keys that may have a run, and the highest horizon that its transaction allows. */
+interface OpenRun {
+  readonly range: KeyRange;
+  readonly below: Timestamp;
+}
+
 /** What one controller hands to the next. */
 export interface GcState extends GcThresholds {
-  /** safe-point/open-runs */
+  /** safe-point/open-runs. The keys are not handed over, so for the next controller it counts for every key. */
   readonly belowRuns: Timestamp;
   /** Oldest first, beginning with the last one that the horizon has reached. */
   readonly samples: readonly Sample[];
@@ -73,7 +80,7 @@ export class GcSafePoint {
   readonly #samples: Sample[];
   #horizon: Timestamp;
   #forget: Timestamp;
-  #belowRuns: Timestamp;
+  #runs: readonly OpenRun[];
 
   /** It is safe to begin with any earlier state, or with none. */
   constructor(historyMs: number, state: GcState = NEW_GC_STATE) {
@@ -81,11 +88,20 @@ export class GcSafePoint {
     this.#samples = [...state.samples];
     this.#horizon = state.horizon;
     this.#forget = state.forget;
-    this.#belowRuns = state.belowRuns;
+    this.#runs = state.belowRuns === TIMESTAMP_MAX ? [] : [{ range: EVERY_KEY, below: state.belowRuns }];
   }
 
   get state(): GcState {
     return { horizon: this.#horizon, forget: this.#forget, belowRuns: this.#belowRuns, samples: [...this.#samples] };
+  }
+
+  get #belowRuns(): Timestamp {
+    return lowest(this.#runs.map(({ below }) => below));
+  }
+
+  /** Whether `state` is from the last round of this instance. The oracle issues each timestamp only once. */
+  isAt({ samples }: GcState): boolean {
+    return samples.length > 0 && samples.at(-1)?.now === this.#samples.at(-1)?.now;
   }
 
   /**
@@ -114,14 +130,25 @@ export class GcSafePoint {
 
   /** Handles the tablets' responses, in any order. Some may be missing. */
   onResponses(responses: readonly SettledKeys[]): void {
-    const settled = settledEverywhere(responses);
+    const missing = missingRanges(responses);
+    const runs: OpenRun[] = [];
     // A tablet that did not respond may still have its run.
-    if (settled !== undefined) this.#belowRuns = TIMESTAMP_MAX;
-    for (const { oldestRun } of responses)
-      if (oldestRun !== undefined && oldestRun <= this.#belowRuns) this.#belowRuns = timestamp(oldestRun - 1);
-    if (settled !== undefined && settled > this.#forget) this.#forget = settled;
+    for (const { range, below } of this.#runs) {
+      for (const gap of missing) {
+        const rest = intersectRanges(range, gap);
+        if (rest !== undefined) runs.push({ range: rest, below });
+      }
+    }
+    for (const { range, oldestRun } of responses)
+      if (oldestRun !== undefined) runs.push({ range, below: timestamp(oldestRun - 1) });
+    this.#runs = runs;
+    if (missing.length > 0) return; // safe-point/covers-all-keys
+    const settled = lowest(responses.map((response) => response.settled));
+    if (settled > this.#forget) this.#forget = settled;
   }
 }
+
+const lowest = (all: readonly Timestamp[]): Timestamp => all.reduce((a, b) => (b < a ? b : a), TIMESTAMP_MAX);
 
 /** The index of the sample whose removal leaves the smallest gap. Never the first or the last. */
 function mostRedundant(samples: readonly Sample[]): number {
@@ -129,14 +156,13 @@ function mostRedundant(samples: readonly Sample[]): number {
   return 1 + gaps.indexOf(Math.min(...gaps));
 }
 
-/** safe-point/covers-all-keys: returns undefined if the responses do not cover every key. */
-function settledEverywhere(responses: readonly SettledKeys[]): Timestamp | undefined {
-  let least: Timestamp = TIMESTAMP_MAX;
-  let end: Uint8Array | undefined = EMPTY_BYTES; // the responses cover every key up to here; undefined: to the end
-  for (const { range, settled } of responses.toSorted((a, b) => compareBytes(a.range.from, b.range.from))) {
-    if (end !== undefined && compareBytes(range.from, end) > 0) return undefined;
+/** The keys that no response covers. */
+function missingRanges(responses: readonly SettledKeys[]): readonly KeyRange[] {
+  const missing: KeyRange[] = [];
+  let end: Uint8Array | undefined = EMPTY_BYTES; // the keys up to here are accounted for; undefined: to the end
+  for (const { range } of responses.toSorted((a, b) => compareBytes(a.range.from, b.range.from))) {
+    if (end !== undefined && compareBytes(range.from, end) > 0) missing.push({ from: end, to: range.from });
     if (compareEnds(range.to, end) > 0) end = range.to;
-    if (settled < least) least = settled;
   }
-  return end === undefined ? least : undefined;
+  return end === undefined ? missing : [...missing, { from: end, to: undefined }];
 }

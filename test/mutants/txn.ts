@@ -159,13 +159,8 @@ export const txnMutants: readonly Mutant[] = [
     edits: [
       {
         file: safePoint,
-        find: "if (end !== undefined && compareBytes(range.from, end) > 0) return undefined;\n",
-        replace: "\n",
-      },
-      {
-        file: safePoint,
-        find: "return end === undefined ? least : undefined;",
-        replace: "return responses.length > 0 ? least : undefined;",
+        find: "if (missing.length > 0) return;",
+        replace: "if (responses.length === 0) return;",
       },
     ],
     why: "a record is deleted while a tablet that the directory does not know yet has an intent of its transaction",

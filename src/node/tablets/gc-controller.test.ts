@@ -79,6 +79,22 @@ test("overwritten versions stay for `historyMs`, however fast the timestamps ris
   await collecting.close();
 });
 
+test("safe-point/open-runs: the horizon passes a run that has ended, while another tablet does not respond", async () => {
+  let horizon = 0;
+  let run: { readonly oldestRun?: Timestamp } = { oldestRun: timestamp(500) };
+  const collecting = new Collecting([groupId(1_000), groupId(1_001)], 1_000, (call) => {
+    if (call.type !== "propose" || call.command.type !== "collect" || call.tablet !== 1_000) return undefined;
+    ({ horizon } = call.command);
+    return { type: "collected", range: { from: utf8(""), to: utf8("m") }, settled: timestamp(0), ...run };
+  });
+  await collecting.pass(4, 1_000);
+  expect(horizon).toBe(499);
+  run = {};
+  await collecting.pass(2, 1_000);
+  expect(horizon).toBe(5_000);
+  await collecting.close();
+});
+
 test("gc-progress/survives-leaders, gc-progress/clock-lags: each leader stays for less than a round", async () => {
   const directory = new MapDirectory();
   const descriptors = [{ tablet: groupId(1_000), replicas: [nodeId(1)] }];

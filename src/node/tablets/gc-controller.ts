@@ -104,7 +104,11 @@ export class GcController {
     this.#isUrgent = false;
     if (!map().isBootstrapped || !meta.isReadyLeader) return "idle";
     const from = this.#progress.stored;
-    if (this.#continued?.from !== from) this.#continued = { from, safePoint: new GcSafePoint(historyMs, from.state) };
+    if (this.#continued?.from !== from) {
+      // safe-point/open-runs: only the instance that ran the stored round knows which keys have the runs.
+      const own = this.#continued?.safePoint;
+      this.#continued = { from, safePoint: own?.isAt(from.state) ? own : new GcSafePoint(historyMs, from.state) };
+    }
     const { safePoint } = this.#continued;
     const now = await timestamps.next();
     const thresholds = safePoint.next(
