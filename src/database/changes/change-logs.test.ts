@@ -1,10 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
+import { rangesOverlap } from "../../keyspace/key-range.ts";
 import { collected, MemoryCluster } from "../testing/memory-database.ts";
 import { byteValues } from "../value-codec.ts";
 import { ChangeLogs } from "./change-logs.ts";
-import { CHANGE_ROWS, type LogPosition } from "./log-rows.ts";
+import { areaRange, CHANGE_ROWS, type LogPosition } from "./log-rows.ts";
 
 async function setUp(bytesMax?: number) {
   const cluster = new MemoryCluster();
@@ -95,6 +96,26 @@ describe("ChangeLogs", () => {
     void logs.wait(log, page).then(() => woken++);
     await cluster.pass(50);
     expect(woken).toBe(2);
+  });
+
+  it("maintain() limits a log while the inboxes of others are unavailable, and waits for few timeouts", async () => {
+    const { cluster, db, logs, log, append } = await setUp(1_000);
+    const create = () => db.transaction((tx) => logs.create(tx, { kind: "slot", name: "other" }));
+    const others = await cluster.until(Promise.all(Array.from({ length: 20 }, create)));
+    await append("x".repeat(2_000));
+    const lost = [...others, "dropped"].map((other) => areaRange("inbox", other));
+    cluster.link.onSend = (request) =>
+      request.type === "scan" && lost.some((range) => rangesOverlap(range, request.range)) ? "lost" : undefined;
+    const failed: (string | undefined)[] = [];
+    const maintain = () => logs.maintain((_, other) => failed.push(other));
+    const statuses = maintain().catch((error: unknown) => error);
+    await cluster.pass(100_000);
+    expect(await cluster.link.until(statuses, 10)).toMatchObject([{ log, isInvalid: true, bytes: 0 }]);
+    expect(new Set(failed.splice(0))).toEqual(new Set([undefined, ...others]));
+
+    cluster.link.onSend = () => "lost";
+    expect(await cluster.failureOf(maintain())).toMatchObject({ code: "TXN_TIMEOUT" });
+    expect(failed).toEqual([]);
   });
 
   it("changes/complete-or-invalid: discards a log over its limit, and the entries of a dropped one", async () => {

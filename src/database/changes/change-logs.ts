@@ -80,6 +80,8 @@ export interface LogStatus {
 const LOG_BYTES_DEFAULT: number = 1024 * 1024 * 1024;
 /** The delay before the next read if the cluster cannot watch a log. */
 const RETRY_MS = 200;
+/** After a log has failed, this many are maintained concurrently: those of an unavailable tablet share a timeout. */
+const LOGS_AFTER_FAILURE = 64;
 
 type AnyTransaction = Pick<DatabaseTransaction<unknown>, "withValues">;
 
@@ -245,21 +247,42 @@ export class ChangeLogs {
 
   /**
    * Orders and trims all logs, invalidates those over their limit, and deletes the entries of dropped logs. One node
-   * calls it every few seconds. `onError` receives the failure of a single log.
+   * calls it every few seconds. `onError` receives the failure of a single log, or of that deletion. Fails if the logs
+   * cannot be listed.
    */
-  async maintain(onError: (error: unknown, log: string) => void): Promise<readonly LogStatus[]> {
-    let found = await this.#sequencer.transaction((calls) => this.#sweep(calls));
-    while (found.hasDeleted) found = await this.#sequencer.transaction((calls) => this.#sweep(calls));
+  async maintain(onError: (error: unknown, log?: string) => void): Promise<readonly LogStatus[]> {
+    const logs = await this.#listAndSweep(onError);
     const statuses: LogStatus[] = [];
-    for (const log of found.logs) {
+    let batchSize = 1;
+    const maintainLog = async (log: string): Promise<void> => {
       try {
         await this.#sequencer.sequence(log);
         statuses.push(statusOf(log, await this.#sequencer.trim(log)));
       } catch (error) {
-        if (!hasCode(error, "NOT_FOUND")) onError(error, log);
+        if (hasCode(error, "NOT_FOUND")) return;
+        batchSize = LOGS_AFTER_FAILURE;
+        onError(error, log);
       }
-    }
+    };
+    while (logs.length > 0) await Promise.all(logs.splice(0, batchSize).map(maintainLog));
     return statuses;
+  }
+
+  /** The sweep reads the keys between all logs, so one unavailable tablet fails it. That must not stop the trimming. */
+  async #listAndSweep(onError: (error: unknown) => void): Promise<string[]> {
+    let logs: string[] | undefined;
+    try {
+      for (let hasDeleted = true; hasDeleted; ) {
+        hasDeleted = await this.#sequencer.transaction(async (calls) => {
+          logs = [...(await this.#states(calls)).keys()];
+          return await this.#sweep(calls, logs);
+        });
+      }
+    } catch (error) {
+      if (logs === undefined || !(error instanceof AlthingError)) throw error;
+      onError(error);
+    }
+    return logs ?? [];
   }
 
   /** The encoded states, by log. */
@@ -276,19 +299,18 @@ export class ChangeLogs {
     return states;
   }
 
-  /** Lists the logs, and deletes a page of the entries that belong to none of them. */
-  async #sweep(calls: TransactionCalls): Promise<{ readonly logs: readonly string[]; readonly hasDeleted: boolean }> {
-    const logs = [...(await this.#states(calls)).keys()];
+  /** Deletes a page of the entries that belong to none of `logs`, which `calls` has listed. False: there are none. */
+  async #sweep(calls: TransactionCalls, logs: readonly string[]): Promise<boolean> {
     for (const area of ["inbox", "ordered"] as const) {
       const [all, used] = [areaRange(area), logs.map((log) => areaRange(area, log))];
       for (const [i, from] of [all.from, ...used.map(({ to }) => to ?? all.from)].entries()) {
         const gap = { from, to: used[i]?.from ?? all.to };
         const rows = isEmptyRange(gap) ? [] : (await this.#sequencer.scan(calls, gap)).rows;
         deleteRows(calls, rows);
-        if (rows.length > 0) return { logs, hasDeleted: true };
+        if (rows.length > 0) return true;
       }
     }
-    return { logs, hasDeleted: false };
+    return false;
   }
 }
 

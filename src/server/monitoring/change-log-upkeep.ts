@@ -29,7 +29,7 @@ export class ChangeLogUpkeep {
 
   async #step(): Promise<StepResult> {
     const before = this.#statuses;
-    const onError = (error: unknown, log: string): void => this.task.reportError(error, { log });
+    const onError = (error: unknown, log?: string): void => this.task.reportError(error, { log });
     this.#statuses = this.#isResponsible() ? await this.#logs.maintain(onError) : [];
     for (const { log, owner, isInvalid, bytesMax } of this.#statuses) {
       if (!isInvalid || before.some((it) => it.log === log && it.isInvalid)) continue;
