@@ -1,9 +1,11 @@
 /** The cleaner of dropped storages: over several tablets, with a second cleaner, and across a change of leaders. */
 import { expect, test } from "vitest";
+import { equalBytes } from "../../base/bytes.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
+import { STILL_READABLE } from "../../txn/txn-limits.ts";
 import { SqlError } from "../sql-error.ts";
-import { entryKey, storagePrefix, storageRange } from "../storage/row-keys.ts";
+import { chunkRange, entryKey, storagePrefix, storageRange } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { databaseRange, encodeCatalogValue, garbageDatabase, garbageKey } from "./catalog-store.ts";
 import { StorageCleaner } from "./dropped-storages.ts";
@@ -70,4 +72,38 @@ test.each([1, 2, 3])("dropped-storage/listed: nothing is left if request %i of t
   cluster.link.changeLeaders();
   await cluster.until(Promise.all([clean(), clean()]));
   expect(await counts()).toEqual([ROWS, 0, ROWS, 0]);
+});
+
+test.each([
+  ["is unavailable", "lost"],
+  ["has an older horizon", { type: "unavailable", why: STILL_READABLE }],
+] as const)(
+  "clear-range/tablets-isolated: the others are cleared, once, while the first tablet %s",
+  async (_, fault) => {
+    const { cluster, counts, drop } = await setUp();
+    await drop();
+    cluster.link.collectGarbage();
+    const cleared: KeyRange[] = [];
+    cluster.link.onSend = (request) => {
+      if (request.type !== "clear-range") return undefined;
+      if (equalBytes(request.range.from, storageRange(DROPPED).from)) return fault;
+      return void cleared.push(request.range);
+    };
+    const cleaner = new StorageCleaner(cluster.gateway, cluster.link.clock);
+    for (let pass = 0; pass < 3; pass++) await cluster.until(cleaner.cleanAll());
+    expect(await counts()).toEqual([ROWS, 10, ROWS, 1]);
+    expect(cleared).toHaveLength(3);
+    expect(cleared).toContainEqual(chunkRange(DROPPED));
+    cluster.link.onSend = () => undefined;
+    await cluster.until(cleaner.cleanAll());
+    expect(await counts()).toEqual([ROWS, 0, ROWS, 0]);
+  },
+);
+
+test("clear-range/tablets-isolated: many unavailable tablets share a timeout", async () => {
+  const cluster = new MemoryCluster(Array.from({ length: 100 }, (_, i) => `b${i}`));
+  const [marker, range] = [Uint8Array.of(0x61), { from: Uint8Array.of(0x62), to: undefined }];
+  await cluster.until(cluster.gateway.begin({ level: "read-committed" }).commit([{ key: marker, value: marker }]));
+  cluster.link.onSend = ({ type }) => (type === "read" ? undefined : "lost");
+  expect(await cluster.link.until(cluster.gateway.clearRange(range, marker), 5_000)).toBe(false);
 });

@@ -51,6 +51,8 @@ export class StorageCleaner {
   readonly #service: TransactionService;
   readonly #clock: Clock;
   readonly #hasEnded: HasEnded;
+  /** By storage, the ranges that an earlier pass has not cleared. A repeated clearing would interrupt compactions. */
+  readonly #remaining = new Map<number, readonly KeyRange[]>();
   /** The number of listed storages that are not cleared yet. */
   backlog = 0;
 
@@ -81,13 +83,16 @@ export class StorageCleaner {
     for (const key of abandoned) await this.#write((statement) => statement.update(key, encodeCatalogValue(NO_OWNER)));
     keys.push(...abandoned);
     this.backlog = keys.length;
+    const listed = new Set(keys.map(oidOfKey));
+    for (const storage of this.#remaining.keys()) if (!listed.has(storage)) this.#remaining.delete(storage);
     for (const key of keys) {
       if (signal.aborted) return;
-      // dropped-storage/listed
-      const clear = async (range: KeyRange): Promise<boolean> =>
-        (await this.#service.clearRange?.(range, key)) === true;
-      if ((await clear(storageRange(oidOfKey(key)))) && (await clear(chunkRange(oidOfKey(key)))))
-        await this.#unlist(key);
+      const storage = oidOfKey(key);
+      const ranges = this.#remaining.get(storage) ?? [storageRange(storage), chunkRange(storage)];
+      const isCleared = await Promise.all(ranges.map(async (range) => await this.#service.clearRange?.(range, key)));
+      const remaining = ranges.filter((_, i) => isCleared[i] !== true);
+      if (remaining.length > 0) this.#remaining.set(storage, remaining);
+      else await this.#unlist(key); // dropped-storage/listed
       await sleep(this.#clock, PAUSE_MS, signal);
     }
   }

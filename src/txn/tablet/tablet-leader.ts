@@ -64,7 +64,7 @@ import type {
   Write,
 } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
-import type { TxnLimits } from "../txn-limits.ts";
+import { STILL_READABLE, type TxnLimits } from "../txn-limits.ts";
 import { CommitPriority } from "./commit-priority.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
 import { type InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
@@ -117,7 +117,7 @@ const NO_TRANSACTION = transactionId({ start: TIMESTAMP_ZERO, process: 0, counte
 const NOTHING: readonly LeaderEffect[] = [];
 const NO_CHANGE: TabletResponse = { type: "changed", keys: [] };
 const BUSY: TabletResponse = { type: "unavailable", why: "too many requests wait in this tablet" };
-const STILL_READABLE: TabletResponse = { type: "unavailable", why: "older snapshots may still read the range" };
+const TOO_EARLY: TabletResponse = { type: "unavailable", why: STILL_READABLE };
 const YIELDING: TabletResponse = { type: "unavailable", why: "a commit that was overtaken by reads has priority" };
 
 export class TabletLeader {
@@ -280,7 +280,7 @@ export class TabletLeader {
       case "clear-range":
         if (!containsRange(this.#state.range, request.range)) return this.#respond(id, this.#wrongTablet());
         // clear-range/after-horizon
-        if (this.#state.horizon < request.horizon) return this.#respond(id, STILL_READABLE);
+        if (this.#state.horizon < request.horizon) return this.#respond(id, TOO_EARLY);
         return this.#propose(id, request, request);
       case "inquire":
         return this.#respond(id, this.#recordResponse(request.transaction, request.anchor, nowMs));
