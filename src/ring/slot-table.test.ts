@@ -272,7 +272,7 @@ describe("mostKept()", () => {
 });
 
 it.each([{ replicas: 4 }, { replicas: 3, minZones: 1 }])("getN() returns the nodes of the slot with %j", (options) => {
-  const nodes = [..."abcdef"].map((id, index) => ({ id, zone: index < 3 ? "x" : "y" }));
+  const nodes = ["a", "b", "c", "d", "e", "f"].map((id, index) => ({ id, zone: index < 3 ? "x" : "y" }));
   const table = new SlotTable({ nodes, slots: 256, ...options });
   for (let i = 0; i < 500; i++) {
     const key = `key-${i}`;
@@ -285,7 +285,7 @@ it.each([{ replicas: 4 }, { replicas: 3, minZones: 1 }])("getN() returns the nod
 it("places slots on nodes with the largest and very small weights", () => {
   for (const heavy of [1, 2, 3]) {
     for (const replicas of [1, 2, 3, 4]) {
-      const nodes = [..."abcdef"].map((id, index) => ({ id, weight: index < heavy ? 2 ** 32 : 1e-9 }));
+      const nodes = ["a", "b", "c", "d", "e", "f"].map((id, index) => ({ id, weight: index < heavy ? 2 ** 32 : 1e-9 }));
       expect(new Set(new SlotTable({ nodes, slots: 64, replicas }).owners(0)).size).toBe(replicas);
     }
   }
