@@ -58,7 +58,14 @@ export type ProgressKind = (typeof progressKinds)[number];
 const lasting: ReadonlySet<ProgressKind> = new Set(["broken", "sleeper", "amnesia", "rotten"]);
 
 const FAULT_MS = 5_000;
-const GAP_MS = 7_500;
+/**
+ * `sleeper` pauses nodes repeatedly, so by lag/bounded-extension an election can begin up to ten election timeouts
+ * after the fault. That is all of `FAULT_MS`.
+ */
+const SLEEPER_MS = 6_000;
+const faultMsOf = (kind: ProgressKind): number => (kind === "sleeper" ? SLEEPER_MS : FAULT_MS);
+/** From the end of one fault to the start of the next. */
+const REST_MS = 2_500;
 /** `sleeper`, `amnesia`, `rotten`: five election timeouts in which only nodes with less data can communicate. */
 const STILL_MS = 2_500;
 /** `broken`: one or two chunks arrive between two breaks. */
@@ -134,11 +141,12 @@ function faultsOn(kind: ProgressKind, nodes: number, node: number, atMs: number)
     case "amnesia": {
       const absent = minorityOf(nodes, node);
       const [harmed = node, ...still] = others.slice(absent.length - 1);
-      const lateMs = atMs + FAULT_MS - 50;
+      const forMs = faultMsOf(kind);
+      const lateMs = atMs + forMs - 50;
       const isAsleep = kind === "sleeper"; // it wakes before it can receive anything
-      const away = absent.map((other): Fault => ({ type: "pause", atMs, node: other, forMs: FAULT_MS }));
+      const away = absent.map((other): Fault => ({ type: "pause", atMs, node: other, forMs }));
       return [
-        cutOff(absent, nodes, atMs, isAsleep ? FAULT_MS + 2 : FAULT_MS),
+        cutOff(absent, nodes, atMs, isAsleep ? forMs + 2 : forMs),
         ...(isAsleep ? away : []),
         ...still.map((other): Fault => ({ type: "pause", atMs: lateMs, node: other, forMs: STILL_MS })),
         kind === "rotten"
@@ -191,7 +199,7 @@ export function progressScenario(
   // `sleeper`: after a round one of the nodes with a complete disk leads, and these nodes are paused next.
   const stride = kind === "sleeper" ? nodes - minorityOf(nodes, 1).length : 1;
   const hit = Array.from({ length: 3 }, (_, i) => ((seed + i * stride) % nodes) + 1);
-  const gapMs = lasting.has(kind) ? GAP_MS + STILL_MS : GAP_MS;
+  const gapMs = faultMsOf(kind) + REST_MS + (lasting.has(kind) ? STILL_MS : 0);
   const groups = hit.map((node, i) => faultsOn(kind, nodes, node, 500 + gapMs * i));
   // Connections are reset, so that paused nodes do not get old messages.
   const stalled = kind === "sleeper" ? { stalledMsMax: 0 } : {};
@@ -217,7 +225,7 @@ export function progressScenario(
       assert(marked.length === marks * hit.length, "every fault must have happened", { kind, marked });
       const began = hit.map((_, i) => marked[i * marks] ?? 0);
       for (const [i, fromMs] of began.entries()) {
-        const toMs = fromMs + FAULT_MS;
+        const toMs = fromMs + faultMsOf(kind);
         const served = scenario.acknowledged.filter(({ byMs }) => byMs > fromMs + GRACE_MS && byMs < toMs).length;
         assert(served > 0, "a majority keeps serving", { kind, node: hit[i], fromMs, toMs });
         if (kind === "wiped") for (const node of ended.nodes) checkVote(node);
