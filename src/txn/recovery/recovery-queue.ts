@@ -6,7 +6,8 @@
  * Source  Gray & Lamport 2006, section 4 (any process may begin a recovery, and several may run concurrently).
  *
  * recovery/bounded-queue. One recovery per transaction at a time, and at most `recoveriesMax` in all. The others wait,
- *     first come first served.
+ *     first come first served. While any waits, a recovery that has run for `TURN_MS` starts over at the end of the
+ *     queue. Otherwise those that need an unavailable tablet would block all others.
  */
 
 import { keyName } from "../key-name.ts";
@@ -54,9 +55,12 @@ interface Suspect {
 interface Running {
   readonly suspicion: Suspicion;
   readonly recovery: Recovery;
+  readonly startMs: number;
   decision: Decision | undefined;
 }
 
+/** Longer than the timeouts of four attempts (retried-request/growing-timeout). */
+const TURN_MS = 20_000;
 const NOTHING: readonly RecoveryQueueEffect[] = [];
 
 export class RecoveryQueue {
@@ -90,10 +94,30 @@ export class RecoveryQueue {
         return [...this.#runEffects(running, running.recovery.step(event)), ...this.#startRecoveries(event.nowMs)];
       }
       case "tick":
-        return [...this.#running.values()].flatMap((running) =>
-          this.#runEffects(running, running.recovery.step(event)),
-        );
+        return [
+          ...this.#rotate(event.nowMs),
+          ...[...this.#running.values()].flatMap((running) => this.#runEffects(running, running.recovery.step(event))),
+        ];
     }
+  }
+
+  /** recovery/bounded-queue. A recovery may stop at any point, as if its node had crashed. */
+  #rotate(nowMs: number): readonly RecoveryQueueEffect[] {
+    const [oldest] = this.#running.values();
+    if (oldest === undefined || nowMs - oldest.startMs < TURN_MS || !this.#hasWaiting()) return NOTHING;
+    const { transaction } = oldest.suspicion;
+    const reported = this.#suspects.get(transaction);
+    this.#running.delete(transaction);
+    this.#suspects.delete(transaction);
+    const effects = this.#startRecoveries(nowMs); // makes room in the queue
+    if (reported !== undefined) this.#suspects.set(transaction, reported);
+    this.#suspect(oldest.suspicion);
+    return effects;
+  }
+
+  #hasWaiting(): boolean {
+    for (const transaction of this.#suspects.keys()) if (!this.#running.has(transaction)) return true;
+    return false;
   }
 
   #suspect({ transaction, anchor, keys, isRun = false, prepared }: Suspicion): void {
@@ -117,6 +141,7 @@ export class RecoveryQueue {
       const running: Running = {
         suspicion,
         recovery: new Recovery(suspicion, this.#routing, this.#options, this.#ids),
+        startMs: nowMs,
         decision: undefined,
       };
       this.#running.set(transaction, running);

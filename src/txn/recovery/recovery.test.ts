@@ -138,6 +138,20 @@ describe("Recovery", () => {
 });
 
 describe("Observer", () => {
+  it("recovery/bounded-queue: recoveries that get no response take turns with the others", () => {
+    const queue = new RecoveryQueue(new PlainRouting([]), { ...options, recoveriesMax: 2, suspectsMax: 2 });
+    const all = [1, 2, 3, 4].map((counter) => transactionId({ start: timestamp(5), process: 2, counter }));
+    for (const each of all)
+      queue.step({ type: "suspect", suspicion: { transaction: each, anchor, keys: [anchor] }, nowMs: 0 });
+    const runningAt = (nowMs: number): readonly unknown[] => {
+      for (const _ of all) queue.step({ type: "tick", nowMs });
+      return queue.running().map((each) => each.transaction);
+    };
+    expect(runningAt(19_000)).toEqual(all.slice(0, 2));
+    expect(runningAt(20_000)).toEqual(all.slice(2));
+    expect(runningAt(40_000)).toEqual(all.slice(0, 2));
+  });
+
   it("runs one recovery per transaction, and at most the allowed number (recovery/bounded-queue)", () => {
     const observer = new RecoveryQueue(new PlainRouting([]), { ...options, recoveriesMax: 2, suspectsMax: 3 });
     const others = [1, 2, 3, 4, 5].map((counter) => transactionId({ start: timestamp(5), process: 2, counter }));
