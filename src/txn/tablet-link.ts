@@ -19,6 +19,8 @@ export interface Routing {
   at(key: Uint8Array): TabletLocation;
   /** The tablet that holds the keys just below `end`; undefined: the last tablet. Its range ends at `end` or above. */
   below(end: Uint8Array | undefined): TabletLocation;
+  /** A hint: a request to the tablet of `key` has failed, and it has not staged a commit since. */
+  isUnresponsive?(key: Uint8Array): boolean;
 }
 
 export interface TabletLocation {

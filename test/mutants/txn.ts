@@ -308,7 +308,7 @@ export const txnMutants: readonly Mutant[] = [
         find: "if (!tally.isUnknown) return this.#retry(tally, nowMs);",
         replace: "if (nowMs >= 0) return this.#retry({ ...tally, isUnavailable: true }, nowMs);",
       },
-      { file: coordinator, find: "if (this.#attempt === 1) return", replace: "if (this.#attempt >= 1) return" },
+      { file: coordinator, find: "if (this.#attempt === 1 && !isDoubtful) return", replace: "if (!isDoubtful) return" },
     ],
     why: "recovery commits the first attempt while the second one is in progress",
   },

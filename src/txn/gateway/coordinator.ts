@@ -22,6 +22,10 @@
  *     never apply. The probe is a read at the commit timestamp: it validates that a written key has no version with
  *     exactly that timestamp.
  * commit/within-lease. A transaction that relies on a lease uses only commit timestamps that the lease allows.
+ * commit/contained-outage. In the staged form, a new commit does not block keys in healthy tablets for as long as
+ *     another tablet is unavailable. If the anchor has recently failed, the record is written before any intent. If a
+ *     vote is still missing well after the deadline, the gateway proposes ABORTED, which recovery could not do without
+ *     that tablet. It may, because it has not reported `committed`, and the first decision at the anchor is final.
  *
  * One written tablet: a one-phase commit. One log entry validates and writes everything, without intents and without a
  * record.
@@ -188,6 +192,7 @@ export class Coordinator {
   /** A prepare was sent twice. A rejection of the retry does not show that the original was rejected. */
   #hasRetriedPrepare = false;
   #isReported = false;
+  #hasProposed = false;
 
   constructor(work: CommitWork, routing: Routing, options: CoordinatorOptions, ids: RequestIds) {
     this.#work = work;
@@ -269,7 +274,10 @@ export class Coordinator {
     this.#attempt++;
     if (this.#options.form === "plain") return this.#prepare(round, round.written);
     this.#mayCommit = true;
-    if (this.#attempt === 1) return this.#prepare(round, round.written);
+    // commit/contained-outage
+    const { anchor } = this.#work;
+    const isDoubtful = anchor !== undefined && this.#routing.isUnresponsive?.(anchor) === true;
+    if (this.#attempt === 1 && !isDoubtful) return this.#prepare(round, round.written);
     const sends = round.written.filter(({ isAnchor }) => isAnchor).map((part) => this.#stage(part, round.at));
     assert(sends.length === 1, "one tablet holds the anchor", { sends: sends.length });
     this.#phase = { type: "restaging", round, tally: tallyOf(sends), sends }; // commit/one-attempt
@@ -457,6 +465,7 @@ export class Coordinator {
     const request = { type: "decide", transaction, anchor, decision: proposed, ifAttempt: undefined } as const;
     const call = new RetriedRequest({ key: anchor, request }, this.#ids, this.#options);
     this.#phase = { type: "deciding", proposed, fallback, call };
+    this.#hasProposed = true;
     return [call.send()];
   }
 
@@ -526,8 +535,17 @@ export class Coordinator {
     if (phase.type === "idle" || phase.type === "ended") return NOTHING;
     // After a suspension past both deadlines, this tick only reports the outcome, and the next one ends the cleanup.
     if (this.#isReported && nowMs >= this.#deadlineMs + this.#options.cleanupMs) return this.#ended();
+    if (this.#isReported && nowMs >= this.#deadlineMs + this.#options.cleanupMs / 2 && this.#lacksVote())
+      return this.#abort({ type: "unknown" }, nowMs); // commit/contained-outage
     const late = nowMs >= this.#deadlineMs && !this.#isReported ? this.#timedOut(nowMs) : NOTHING;
     return [...late, ...this.#heartbeatIfDue(nowMs), ...this.#tickPhase(nowMs)];
+  }
+
+  /** Whether a staged attempt is undecided, as far as this gateway knows. */
+  #lacksVote(): boolean {
+    const phase = this.#phase;
+    if (!this.#mayCommit || this.#hasProposed || phase.type === "resolving") return false;
+    return phase.type !== "recovering" || phase.recovery.phase === "forbidding";
   }
 
   #tickPhase(nowMs: number): readonly CoordinatorEffect[] {

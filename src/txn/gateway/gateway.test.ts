@@ -470,3 +470,45 @@ describe("cleanup after a commit", () => {
     expect(resolves()).toBe(2);
   });
 });
+
+describe.each(["unavailable", "unknown"] as const)("commit/contained-outage: a tablet that is %s", (type) => {
+  const failure = type === "unknown" ? ({ type } as const) : ({ type, why: "no leader" } as const);
+  const commit = { ...defaultCoordinatorOptions, form: "staged" } as const;
+
+  /** The tablet of the keys below `m` fails until the returned function is called. */
+  function outage(cluster: MemoryCluster): () => void {
+    const { link } = cluster;
+    const send = link.send.bind(link);
+    link.readsNow = false;
+    link.send = (key, request, timeoutMs, done) => {
+      if (fromUtf8(key) >= "m") return send(key, request, timeoutMs, done);
+      const timer = link.clock.timer(type === "unknown" ? timeoutMs : 1, () => done(failure));
+      return () => timer.cancel();
+    };
+    return () => void (link.send = send);
+  }
+
+  it("leaves no intent elsewhere if it is the anchor", async () => {
+    const cluster = new MemoryCluster(["m"], { transaction: { commit } });
+    const end = outage(cluster);
+    await cluster.until(begin(cluster.gateway).commit([put("b", "1")])); // the gateway notices the outage
+    const outcome = await cluster.until(begin(cluster.gateway).commit([put("a", "1"), put("z", "1")]));
+    expect(outcome.type).not.toBe("committed");
+    expect(await valueOf(cluster, "z")).toBeUndefined();
+    await cluster.link.clock.advance(10_000);
+    end();
+    const later = await cluster.until(begin(cluster.gateway).commit([put("a", "2"), put("z", "2")]));
+    expect([later.type, await valueOf(cluster, "z")]).toEqual(["committed", "2"]);
+  });
+
+  it("does not keep the anchor's keys blocked if it is another participant", async () => {
+    const cluster = new MemoryCluster(["m"], { transaction: { commit } });
+    const end = outage(cluster);
+    const outcome = await cluster.until(begin(cluster.gateway).commit([put("z", "1"), put("a", "1")]));
+    expect(outcome.type).toBe("unknown");
+    await cluster.link.clock.advance(10_000);
+    expect(await valueOf(cluster, "z")).toBeUndefined();
+    end();
+    expect(await valueOf(cluster, "a")).toBeUndefined();
+  });
+});

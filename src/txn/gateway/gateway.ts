@@ -26,7 +26,7 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage, type WaitCounts } from "../deadlock.ts";
 import type { SendEffect } from "../retried-request.ts";
 import { PreparedFinisher } from "../runs/finish-prepared.ts";
-import type { FreshRead, Routing, TabletLink } from "../tablet-link.ts";
+import type { FreshRead, TabletLink } from "../tablet-link.ts";
 import {
   isRead,
   type ReadRequest,
@@ -51,6 +51,7 @@ import { clearRange } from "./clear-range.ts";
 import { PrefetchedReads } from "./first-reads.ts";
 import { type GatewayContext, GatewayTransaction } from "./gateway-transaction.ts";
 import { watchKeys } from "./key-watch-call.ts";
+import { ObservedRouting } from "./observed-routing.ts";
 import { pagesNow } from "./range-batch.ts";
 import { readNow } from "./read-now.ts";
 import { readOnce } from "./read-once.ts";
@@ -112,7 +113,7 @@ export class Gateway implements TransactionService {
   readonly #timeoutMs: number;
   readonly #defaults: Readonly<Record<IsolationLevel, TransactionOptions>>;
   readonly #gateway: GatewayContext;
-  readonly #routing: Routing;
+  readonly #routing: ObservedRouting;
   readonly #detector = new DeadlockDetector();
   readonly #transactions = new Map<TransactionId, GatewayTransaction>();
   /** Transactions that wait for their first timestamp, and so have no id yet. */
@@ -153,8 +154,7 @@ export class Gateway implements TransactionService {
       "repeatable-read": { ...all, level: "repeatable-read" },
       serializable: { ...all, level: "serializable" },
     };
-    // Reads the map each time, because the link may replace it.
-    this.#routing = { at: (key) => link.routing.at(key), below: (end) => link.routing.below(end) };
+    this.#routing = new ObservedRouting(link);
     this.#gateway = {
       nowMs: () => clock.monotonicMs(),
       routing: this.#routing,
@@ -412,6 +412,7 @@ export class Gateway implements TransactionService {
       if (request.type === "lock" || isRead(request)) this.#mayWait.add(request);
       const cancel = this.#options.link.send(key, request, timeoutMs, (response) => {
         this.#mayWait.delete(request);
+        this.#routing.observe({ key, request }, response);
         transaction.onResponse(id, response);
       });
       return () => {

@@ -1,6 +1,7 @@
 /** A gateway of `txn-world.ts`: runs programs as transactions, may be suspended without noticing it, and may crash. */
 import type { Timestamp } from "../../base/timestamp.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage } from "../deadlock.ts";
+import { ObservedRouting } from "../gateway/observed-routing.ts";
 import { Transaction, type TransactionEffect, type TransactionOptions } from "../gateway/transaction.ts";
 import type { Savepoint } from "../gateway/transaction-state.ts";
 import type { SendEffect } from "../retried-request.ts";
@@ -61,6 +62,7 @@ export class WorldGateway {
   readonly world: GatewayWorld;
   process: number;
   readonly #map: CachedMap;
+  readonly #routing: ObservedRouting;
   #detector = new DeadlockDetector();
   #running = new Map<TransactionId, Running>();
   #begun = 0;
@@ -73,6 +75,7 @@ export class WorldGateway {
     this.world = world;
     this.process = world.nextProcess();
     this.#map = new CachedMap(world.directory);
+    this.#routing = new ObservedRouting({ routing: this.#map });
   }
 
   get open(): number {
@@ -87,7 +90,7 @@ export class WorldGateway {
       if (this.process !== process) return;
       this.#starting.delete(done);
       const id = transactionId({ start: world.oracle(), process, counter: this.#begun++ % 2 ** 24 });
-      const transaction = new Transaction(id, this.#map, { ...world.transactionOptions, ...options });
+      const transaction = new Transaction(id, this.#routing, { ...world.transactionOptions, ...options });
       const model = { writes: new OwnWrites(world.options.hasUniqueValues === true), savepoints: new Map() };
       const running: Running = {
         transaction,
@@ -262,6 +265,7 @@ export class WorldGateway {
     world.at({ type: "send", gateway: this, request });
     if (this.process !== process) return;
     send(world, this.#map, effect, (response) => {
+      this.#routing.observe(effect, response);
       this.#step(process, running, () => ({ type: "response", id: effect.id, response, nowMs: world.nowMs }));
     });
   }

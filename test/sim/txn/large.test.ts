@@ -21,7 +21,7 @@ testSeeds(
 
 testSeeds(
   "an update of all rows loses no concurrent update, and is seen whole or not at all",
-  seeds,
+  { ...seeds, usual: 36 }, // most seeds commit no increment, so a dozen can have too few by chance
   (seed) => runIncrements(shapeOf(seed)).increments,
   (increments) => expect(sumOf(increments, Number)).toBeGreaterThan(increments.length),
 );
