@@ -50,6 +50,7 @@ let lagging: Set<number>;
 let reading: readonly number[];
 let holds: readonly string[];
 let duringScan: () => Promise<void>;
+let duringSessionCount: () => Promise<void>;
 let duringSweep: () => Promise<unknown>;
 
 const blob = (counter: number, session = 7): BlobId => ({ session, counter });
@@ -69,6 +70,7 @@ beforeEach(async () => {
   progress = [];
   lagging = new Set();
   duringSweep = async () => undefined;
+  duringSessionCount = async () => undefined;
   sites = new Map(ids.map((id) => [id, new Site()]));
   for (const [self, one] of sites) {
     await one.world.open();
@@ -136,7 +138,7 @@ function start(self: NodeId, one: Site): void {
     liveSessions: async () => new Map([...live].map((session) => [session, WRITER])),
     removeGarbage: () => undefined,
     releasedBytes: () => releasedBytes,
-    sessionCount: async () => sessions,
+    sessionCount: () => duringSessionCount().then(() => sessions),
     renewSession: async () => undefined,
     holds: async () => holds,
     blobBytes: 8_000,
@@ -602,6 +604,14 @@ describe("Upkeep", () => {
     await untilAudited();
     for (const id of [blob(1), blob(2)]) expect(placesOf(id)).toEqual([1, 2, 3]);
     expect((await site(1).upkeep.state()).auditedVersion).toBe(0);
+  });
+
+  it("blob-upkeep/partial-repair: repairs a damaged copy while no audit can start", async () => {
+    await putDamaged(1, blob(2));
+    await put(2, blob(2));
+    duringSessionCount = () => Promise.reject(new AlthingError("GROUP_NO_LEADER", "Cannot read: no leader"));
+    await untilAudited();
+    expect(placesOf(blob(2))).toEqual([1, 2]);
   });
 
   it("blob-audit/new-session: does not touch a session that has begun during the audit", async () => {

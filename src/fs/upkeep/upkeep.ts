@@ -168,7 +168,10 @@ export class Upkeep {
       name: "blob-repair",
       step: async (): Promise<StepResult> => {
         checkedVersion = placement.version;
-        const hasFiles = await this.#check();
+        const hasFiles = await this.#check().catch(async (error: unknown) => {
+          await this.#fetchMissing(checkedVersion); // blob-upkeep/partial-repair
+          throw error;
+        });
         const isOver = (): boolean => this.#repairTask.signal.aborted || placement.version !== checkedVersion;
         const untilMs = ports.clock.monotonicMs() + checkMs / 2;
         await heldRepair?.repair(isOver, () => ports.clock.monotonicMs() > untilMs);
@@ -303,10 +306,7 @@ export class Upkeep {
     if (this.#isDue(situation, nowMs)) {
       const changes = this.#diskChanges.count;
       const { abandonedCount } = this.#options.fetcher;
-      const isTruncated = await this.#audit(situation).catch(async (error: unknown) => {
-        await this.#fetchMissing(version); // blob-upkeep/partial-repair
-        throw error;
-      });
+      const isTruncated = await this.#audit(situation);
       const tookMs = ports.clock.monotonicMs() - nowMs;
       if (!isTruncated && changes === this.#diskChanges.count) {
         this.#needsSecondAudit = version !== (this.#audited?.version ?? FIRST_VERSION);
