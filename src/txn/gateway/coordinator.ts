@@ -33,7 +33,7 @@
  * after the other.
  * Staged form: one round, as in CockroachDB's parallel commits. The anchor's prepare carries the record STAGING, which
  * lists every written key. The transaction is committed as soon as all these keys are prepared at the record's
- * timestamp, though no log says COMMITTED yet.
+ * timestamp, though no log says COMMITTED yet. Only its own gateway can still abort it (commit/contained-outage).
  *
  * Example: the transaction writes a (tablet A, the anchor) and m (tablet M), and its commit timestamp is 100.
  *

@@ -6,8 +6,8 @@
  * Source  Gray & Lamport 2006, section 4 (any process may begin a recovery, and several may run concurrently).
  *
  * recovery/bounded-queue. One recovery per transaction at a time, and at most `recoveriesMax` in all. The others wait,
- *     first come first served. While any waits, a recovery that has run for `TURN_MS` starts over at the end of the
- *     queue. Otherwise those that need an unavailable tablet would block all others.
+ *     first come first served. While any waits, a recovery that has stayed in one phase for `TURN_MS` starts over at
+ *     the end of the queue. Otherwise those that need an unavailable tablet would block all others.
  */
 
 import { keyName } from "../key-name.ts";
@@ -55,7 +55,8 @@ interface Suspect {
 interface Running {
   readonly suspicion: Suspicion;
   readonly recovery: Recovery;
-  readonly startMs: number;
+  /** When the recovery entered its phase. */
+  sinceMs: number;
   decision: Decision | undefined;
 }
 
@@ -91,7 +92,10 @@ export class RecoveryQueue {
         this.#byRequest.delete(event.id);
         const running = transaction === undefined ? undefined : this.#running.get(transaction);
         if (running === undefined) return NOTHING;
-        return [...this.#runEffects(running, running.recovery.step(event)), ...this.#startRecoveries(event.nowMs)];
+        const { phase } = running.recovery;
+        const effects = running.recovery.step(event);
+        if (running.recovery.phase !== phase) running.sinceMs = event.nowMs;
+        return [...this.#runEffects(running, effects), ...this.#startRecoveries(event.nowMs)];
       }
       case "tick":
         return [
@@ -103,15 +107,15 @@ export class RecoveryQueue {
 
   /** recovery/bounded-queue. A recovery may stop at any point, as if its node had crashed. */
   #rotate(nowMs: number): readonly RecoveryQueueEffect[] {
-    const [oldest] = this.#running.values();
-    if (oldest === undefined || nowMs - oldest.startMs < TURN_MS || !this.#hasWaiting()) return NOTHING;
-    const { transaction } = oldest.suspicion;
+    const stalled = [...this.#running.values()].find(({ sinceMs }) => nowMs - sinceMs >= TURN_MS);
+    if (stalled === undefined || !this.#hasWaiting()) return NOTHING;
+    const { transaction } = stalled.suspicion;
     const reported = this.#suspects.get(transaction);
     this.#running.delete(transaction);
     this.#suspects.delete(transaction);
     const effects = this.#startRecoveries(nowMs); // makes room in the queue
     if (reported !== undefined) this.#suspects.set(transaction, reported);
-    this.#suspect(oldest.suspicion);
+    this.#suspect(stalled.suspicion);
     return effects;
   }
 
@@ -141,7 +145,7 @@ export class RecoveryQueue {
       const running: Running = {
         suspicion,
         recovery: new Recovery(suspicion, this.#routing, this.#options, this.#ids),
-        startMs: nowMs,
+        sinceMs: nowMs,
         decision: undefined,
       };
       this.#running.set(transaction, running);

@@ -138,6 +138,19 @@ describe("Recovery", () => {
 });
 
 describe("Observer", () => {
+  it("recovery/bounded-queue: a slow recovery keeps its turn while it advances", () => {
+    const queue = new RecoveryQueue(new PlainRouting([]), { ...options, recoveriesMax: 1, suspectsMax: 2 });
+    const all = [1, 2].map((counter) => transactionId({ start: timestamp(5), process: 2, counter }));
+    const [inquiry] = all.flatMap((each) =>
+      queue.step({ type: "suspect", suspicion: { transaction: each, anchor, keys: [anchor] }, nowMs: 0 }),
+    );
+    if (inquiry?.type !== "send") throw new Error("it inquires");
+    const response = { type: "decided", decision: { type: "aborted" } } as const;
+    queue.step({ type: "response", id: inquiry.id, response, nowMs: 15_000 });
+    queue.step({ type: "tick", nowMs: 30_000 });
+    expect(queue.running()).toEqual([{ transaction: all[0], phase: "resolving" }]);
+  });
+
   it("recovery/bounded-queue: recoveries that get no response take turns with the others", () => {
     const queue = new RecoveryQueue(new PlainRouting([]), { ...options, recoveriesMax: 2, suspectsMax: 2 });
     const all = [1, 2, 3, 4].map((counter) => transactionId({ start: timestamp(5), process: 2, counter }));
