@@ -279,6 +279,7 @@ it.each([{ replicas: 4 }, { replicas: 3, minZones: 1 }])("getN() returns the nod
     const owners = table.ownerIds(table.slotOf(table.hash(key)));
     expect(table.getN(key, options.replicas).toSorted()).toEqual(owners.toSorted());
     expect(owners).toEqual(expect.arrayContaining([...table.getN(key, 2)]));
+    expect(table.getN(key, 3, { minZones: 2 })).toHaveLength(3);
   }
 });
 

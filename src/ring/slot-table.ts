@@ -139,9 +139,9 @@ export class SlotTable implements Placement {
     return (this.nodes[this.locate(hashKey(key, this.seed))] as RingNode).id; // `locate` returns an index of this list
   }
 
-  /** With `n` up to `replicas`, it chooses among the nodes that hold the key's slot. */
+  /** Chooses among the nodes that hold the key's slot, unless `n` or `minZones` is larger than the table's. */
   getN(key: Key, n: number, options?: SpreadOptions): readonly string[] {
-    if (n > this.replicas) return chooseN(this, key, n, options);
+    if (n > this.replicas || (options?.minZones ?? 0) > this.minZones) return chooseN(this, key, n, options);
     const hash = this.hash(key);
     const nodes = this.owners(this.slotOf(hash)).map((node) => this.nodes[node] as RingNode); // owners are indexes
     const walk: Placement["walk"] = (_, visit) => void nodes.some((_node, index) => visit(index));
