@@ -43,6 +43,8 @@ const ignore = (): void => undefined;
 /** tm-store/stays-inside */
 const guard: Guard = { borrower: "handler", errorOf: (message) => new AlthingError("REQUEST_INVALID", message) };
 
+/** tm-store/silent-process, for the row of the identity, which all processes lock. */
+const IDENTITY_MS = 5_000;
 const DEFAULT_TABLE = "tx_branch";
 const ENDED = "state in ('read-only', 'committed', 'rolled-back')";
 
@@ -95,7 +97,7 @@ export function postgresStore<P extends Pool>(
     },
     identity: async (proposed) => {
       let identity = proposed;
-      await inTransaction(pool, undefined, async (connection) => {
+      await inTransaction(pool, IDENTITY_MS, async (connection) => {
         const [row] = withTimes<StoredBranch>(await connection.query(upsert, ["identity", "identity", proposed]));
         identity = row?.calls ?? proposed;
         return "commit";
