@@ -173,9 +173,12 @@ export class DirectoryTarget implements BackupTarget {
 async function renameIfAbsent(from: string, to: string): Promise<void> {
   try {
     await link(from, to);
-  } catch (error) {
-    // File systems without hard links differ in their error.
-    if (!hasErrno(error) || error.code !== "EEXIST") return await rename(from, to);
+  } catch {
+    // File systems without hard links differ in their error, so it does not tell whether the file exists.
+    const found = await stat(to).catch((error: unknown) => {
+      if (!isMissing(error)) throw error;
+    });
+    if (found === undefined) return await rename(from, to);
   }
   await rm(from);
 }
