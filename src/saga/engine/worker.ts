@@ -336,7 +336,8 @@ export class Worker implements RunHost {
     this.#departures.left(run.run);
     this.#host.finished(run.run, last);
     this.#suspensions.left(run.run, isSuspended(last.status));
-    if (isSuspended(last.status) || this.#mayHaveBacklog || this.#free.length > 0) this.wake();
+    const hasUnread = this.#unread.size > 0 && this.#isDue(this.#unreadRetry);
+    if (isSuspended(last.status) || this.#mayHaveBacklog || this.#free.length > 0 || hasUnread) this.wake();
     const { name: saga } = run.saga;
     if (last.status !== "parked" && last.status !== "paused")
       this.#settings.onEvent({ type: "run-ended", run: run.run, saga, status: last.status, reason: last.note });
