@@ -25,6 +25,7 @@ class Faults extends ObjectWorld {
   constructor(seed: number) {
     super({}, seed % 2 === 0 ? SPLITS : []);
     this.prng = new Prng(seed);
+    this.cluster.link.startRecovery();
   }
 
   /** Of ten messages one is lost, or its response. */

@@ -17,6 +17,8 @@ import type { Clock } from "../../ports/clock.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { BLOCKED_MS, type DeadlockMessage } from "../deadlock.ts";
 import { keyName, keyOfName } from "../key-name.ts";
+import type { Suspicion } from "../recovery/recovery.ts";
+import { defaultRecoveryQueueOptions, RecoveryQueue, type RecoveryQueueEvent } from "../recovery/recovery-queue.ts";
 import type { LeaderEffect } from "../tablet/leader-events.ts";
 import { Participant } from "../tablet/participant.ts";
 import { computeRows, type ProgramRun } from "../tablet/row-programs.ts";
@@ -48,6 +50,7 @@ export const requestedLocks = (
 
 const TERM = term(1);
 const TICK_MS = 50;
+const RECOVERY_TIMEOUT_MS = 2_000;
 const UNKNOWN: TabletResponse = { type: "unknown" };
 const utf8 = new TextEncoder();
 
@@ -71,6 +74,7 @@ export class MemoryLink implements TabletLink {
   #onSend: (request: TabletRequest) => InjectedFault = () => undefined;
   readonly #tablets = new Map<string, MemoryTablet>();
   readonly #gateways = new Map<number, (message: DeadlockMessage) => void>();
+  #recoveries: RecoveryQueue | undefined;
   #last = 1_000_000;
 
   /** `splits`: the first keys of all tablets but the first. */
@@ -90,6 +94,23 @@ export class MemoryLink implements TabletLink {
   set onSend(intercept: (request: TabletRequest) => InjectedFault) {
     this.#onSend = intercept;
     this.readsNow = false;
+  }
+
+  /** From now on, an abandoned transaction whose intent blocks a request is recovered. Otherwise it blocks forever. */
+  startRecovery(): void {
+    this.#recoveries = new RecoveryQueue(this.routing, defaultRecoveryQueueOptions);
+    for (const tablet of this.#tablets.values())
+      tablet.onSuspect = (suspicion) => this.#recover({ type: "suspect", suspicion, nowMs: this.clock.monotonicMs() });
+  }
+
+  #recover(event: RecoveryQueueEvent): void {
+    for (const effect of this.#recoveries?.step(event) ?? []) {
+      if (effect.type !== "send") continue;
+      const { id, key, request } = effect;
+      this.send(key, request, RECOVERY_TIMEOUT_MS, (response) =>
+        this.#recover({ type: "response", id, response, nowMs: this.clock.monotonicMs() }),
+      );
+    }
   }
 
   /** The timestamp oracle of a gateway. */
@@ -220,6 +241,7 @@ export class MemoryLink implements TabletLink {
   #scheduleTick(): void {
     this.clock.timer(TICK_MS, () => {
       const nowMs = this.clock.monotonicMs();
+      this.#recover({ type: "tick", nowMs });
       for (const tablet of this.#tablets.values()) {
         tablet.tick(nowMs);
         for (const { transaction, holders, name, isQueued } of tablet.leader.lockWaits(nowMs - BLOCKED_MS)) {
@@ -234,6 +256,7 @@ export class MemoryLink implements TabletLink {
 
 class MemoryTablet {
   leader: TabletLeader;
+  onSuspect: ((suspicion: Suspicion) => void) | undefined;
   readonly state: NaiveTablet;
   readonly #participant: Participant;
   readonly #clock: Clock;
@@ -283,6 +306,9 @@ class MemoryTablet {
       } else if (effect.type === "propose") {
         const { id, command } = effect;
         queueMicrotask(() => this.#apply(id, command));
+      } else if (effect.type === "blocked") {
+        for (const { transaction, key, anchor } of effect.by)
+          if (anchor !== undefined) this.onSuspect?.({ transaction, anchor: anchor.slice(), keys: [key] });
       }
     }
   }
