@@ -6,7 +6,8 @@
  * fs-write/own-result. Each change has its own result. A rejected change rolls back its own writes, and the others
  *     continue.
  * fs-write/ack-after-commit. Nothing is acknowledged, and no blob released, before the transaction has committed.
- * fs-write/arrival-order. Changes run in arrival order, so the changes of one object stay ordered.
+ * fs-write/arrival-order. Changes run in arrival order, so the changes of one object stay ordered. During a stall, a
+ *     change overtakes only changes of other objects.
  * fs-write/bisect-failure. If the transaction fails because of one of its changes, each half is retried separately. So
  *     a change that can never succeed, or that conflicts repeatedly, fails alone.
  * fs-write/gather. After a transaction with several changes, the next one waits until as many new ones have arrived
@@ -14,10 +15,20 @@
  *     transactions then do the same work. A single client never waits.
  * fs-write/guessed-reads. A transaction with only puts guesses its reads, as long as they add new objects to the same
  *     folders as the previous one (`database/speculative-reads.ts`).
+ * fs-write/stall. The queue waits at most `LATE_MS` for a transaction, which may need a tablet without a quorum. If it
+ *     is still prefetching, it is abandoned, and its changes return to the queue. Otherwise it may commit, so it keeps
+ *     its changes and continues in the background. Until the stall ends, a change joins a batch only after a probe: a
+ *     read of its own rows. If the probe fails, the change fails alone.
  *
  * Example: 3 puts arrive, one of them with `If-None-Match: *` for an object that exists.
  *     one transaction reads all folders and objects in one call, and writes two objects
  *     it commits; then two callers get their results, and the third one PreconditionFailed
+ *
+ * Example for fs-write/stall: the tablet with the object a has no quorum.
+ *     0 s      puts of a and b share a transaction, whose prefetch hangs
+ *     4.5 s    it is abandoned, and both are probed. The probe of b returns, and b is committed
+ *     6 s      puts of a and c arrive, and are probed. c is committed
+ *     35 s     the first put of a fails with TXN_TIMEOUT
  */
 import { AlthingError, type ErrorCode, hasCode, isCoreError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
@@ -120,11 +131,30 @@ const WAITING_MAX = 20_000;
 /** fs-write/gather */
 const GATHER_MS_MAX = 5;
 const GATHER_SHARE = 1 / 4;
+/** fs-write/stall. Allows for two lost requests, each sent again after 2 s, which is cheaper than starting over. */
+const LATE_MS = 4_500;
+/** Limits the cost of a total outage. Further changes wait for a probe to end. */
+const PROBES_MAX = 1_024;
+/** If every prefetch is slow, a change must still get its turn. */
+const ABANDONED_MAX = 2;
 
 interface Waiting {
   readonly change: Change<unknown>;
   readonly resolve: (result: unknown) => void;
   readonly reject: (error: unknown) => void;
+  /** fs-write/stall: the number of its transactions that were abandoned. */
+  abandoned?: number;
+  probe?: Probe | undefined;
+}
+
+interface Probe {
+  readonly beganMs: number;
+  hasPassed: boolean;
+}
+
+/** fs-write/stall. While a transaction prefetches, no change is running, and it has certainly not committed. */
+interface Progress {
+  phase: "prefetching" | "running" | "abandoned";
 }
 
 type Outcome =
@@ -138,6 +168,10 @@ export class ChangeQueue {
   readonly #batchDelay: BatchDelay;
   #waiting: Waiting[] = [];
   #isRunning = false;
+  /** fs-write/stall */
+  #isStalled = false;
+  #probes = 0;
+  readonly #background = new Set<readonly Waiting[]>();
 
   constructor(options: ChangeQueueOptions) {
     this.#options = options;
@@ -156,9 +190,7 @@ export class ChangeQueue {
       // Receives this change's result
       this.#waiting.push({ change, resolve: resolve as (result: unknown) => void, reject });
       this.#batchDelay.arrived();
-      if (this.#isRunning) return;
-      this.#isRunning = true;
-      this.#options.clock.afterIteration(() => void this.#run());
+      this.#wake();
     });
   }
 
@@ -171,12 +203,19 @@ export class ChangeQueue {
     });
   }
 
+  #wake(): void {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    this.#options.clock.afterIteration(() => void this.#run());
+  }
+
   async #run(): Promise<void> {
     const { clock } = this.#options;
     while (this.#waiting.length > 0) {
       const batch = this.#take();
+      if (batch.length === 0) break; // the end of a probe or of a background transaction wakes the queue
       const beganMs = clock.monotonicMs();
-      await this.#commit(batch);
+      await this.#commitUntilLate(batch);
       if (batch.length === 1 || this.#waiting.length >= this.#batchMax) continue;
       // fs-write/gather
       this.#batchDelay.begin(batch.length, Math.min(GATHER_MS_MAX, (clock.monotonicMs() - beganMs) * GATHER_SHARE));
@@ -186,17 +225,88 @@ export class ChangeQueue {
   }
 
   #take(): readonly Waiting[] {
+    this.#isStalled &&= this.#background.size > 0 || this.#waiting.some((waiting) => this.#isSuspect(waiting));
+    const ready = this.#isStalled ? this.#ready() : this.#waiting;
     let bytes = 0;
     let count = 0;
-    for (const { change } of this.#waiting) {
+    for (const { change } of ready) {
       for (const content of change.contents ?? []) bytes += content.type === "inline" ? content.bytes.length : 0;
       if (count > 0 && (count >= this.#batchMax || bytes > BATCH_BYTES_MAX)) break;
       count++;
     }
-    return this.#waiting.splice(0, count);
+    if (!this.#isStalled) return this.#waiting.splice(0, count);
+    const batch = new Set(ready.slice(0, count));
+    this.#waiting = this.#waiting.filter((waiting) => !batch.has(waiting));
+    return [...batch];
   }
 
-  async #commit(batch: readonly Waiting[]): Promise<void> {
+  /** fs-write/stall: it may have caused the stall, or its probe is late. */
+  #isSuspect({ abandoned, probe }: Waiting): boolean {
+    if (probe?.hasPassed === true) return false;
+    if (abandoned !== undefined) return true;
+    return probe !== undefined && this.#options.clock.monotonicMs() - probe.beganMs >= LATE_MS;
+  }
+
+  /** fs-write/stall, fs-write/arrival-order. Starts the missing probes, and returns the changes that may run. */
+  #ready(): readonly Waiting[] {
+    const blocked = new Set([...this.#background].flat().flatMap(namesOf));
+    return this.#waiting.filter((waiting) => {
+      if (waiting.probe === undefined && this.#probes < PROBES_MAX) void this.#probe(waiting);
+      const names = namesOf(waiting);
+      if (waiting.probe?.hasPassed === true && !names.some((name) => blocked.has(name))) return true;
+      for (const name of names) blocked.add(name);
+      return false;
+    });
+  }
+
+  async #probe(waiting: Waiting): Promise<void> {
+    const { clock, database } = this.#options;
+    const probe: Probe = { beganMs: clock.monotonicMs(), hasPassed: false };
+    waiting.probe = probe;
+    this.#probes++;
+    try {
+      await database.transaction((tx) => this.#prefetch(tx, new TransactionRows(tx, tx), [waiting.change]));
+      probe.hasPassed = true;
+    } catch (error) {
+      // If the stall has ended, the change may be in a transaction, which alone knows its outcome.
+      const index = this.#waiting.indexOf(waiting);
+      if (index >= 0) this.#waiting.splice(index, 1)[0]?.reject(error);
+    }
+    this.#probes--;
+    this.#wake();
+  }
+
+  /** fs-write/stall */
+  #commitUntilLate(batch: readonly Waiting[]): Promise<void> {
+    const progress: Progress = { phase: "prefetching" };
+    return new Promise((resolve) => {
+      const late = this.#options.clock.timer(LATE_MS, () => {
+        this.#stall(batch, progress);
+        resolve();
+      });
+      void this.#commit(batch, progress).then(() => {
+        late.cancel();
+        resolve();
+        if (this.#background.delete(batch)) this.#wake();
+      });
+    });
+  }
+
+  #stall(batch: readonly Waiting[], progress: Progress): void {
+    this.#isStalled = true;
+    if (progress.phase === "running" || batch.some(({ abandoned }) => abandoned === ABANDONED_MAX)) {
+      this.#background.add(batch);
+      return;
+    }
+    progress.phase = "abandoned";
+    for (const waiting of batch) {
+      waiting.abandoned = (waiting.abandoned ?? 0) + 1;
+      waiting.probe = undefined;
+    }
+    this.#waiting.unshift(...batch);
+  }
+
+  async #commit(batch: readonly Waiting[], progress: Progress = { phase: "running" }): Promise<void> {
     const changes = batch.map(({ change }) => change);
     const arePuts = changes.every(({ isPut }) => isPut === true); // fs-write/guessed-reads
     if (!arePuts) this.#puts.forget();
@@ -204,9 +314,12 @@ export class ChangeQueue {
     let work: QueuedChange | undefined;
     try {
       const runner = arePuts ? this.#puts : this.#options.database;
-      const outcomes = await runner.transaction((tx) => {
+      const outcomes = await runner.transaction(async (tx) => {
         work = new QueuedChange(new TransactionRows(tx, tx));
-        return this.#runAll(tx, work, changes);
+        enter(progress, "prefetching");
+        await this.#prefetch(tx, work.rows, changes);
+        enter(progress, "running");
+        return await this.#runAll(work, changes);
       });
       batch.forEach(({ resolve, reject }, i) => {
         const outcome = outcomes[i];
@@ -223,9 +336,13 @@ export class ChangeQueue {
         for (const object of objects) contents.erasure?.bucketChanged(object.bucket);
       }
     } catch (error) {
+      if (progress.phase === "abandoned") return;
+      progress.phase = "running"; // the halves may commit
       if (work !== undefined && work.released.length > 0 && mayHaveCommitted(error)) contents.requestAudit();
       // A full disk rejects a whole transaction, but admits its deletions.
-      if (batch.length === 1 || !(isRequestError(error) || hasCode(error, "DISK_FULL"))) {
+      const isDivisible = isRequestError(error) || hasCode(error, "DISK_FULL");
+      // fs-write/stall: after a timeout, each half with the cause would take as long again.
+      if (batch.length === 1 || !isDivisible || hasCode(error, "TXN_TIMEOUT")) {
         for (const { reject } of batch) reject(error);
         return;
       }
@@ -235,15 +352,19 @@ export class ChangeQueue {
     }
   }
 
-  async #runAll(
+  async #prefetch(
     tx: DatabaseTransaction<Uint8Array>,
-    work: QueuedChange,
+    rows: TransactionRows,
     changes: readonly Change<unknown>[],
-  ): Promise<readonly Outcome[]> {
-    const { names, load, requireSessions } = this.#options;
-    await load(work.rows, changes); // fs-write/guessed-reads: the first read may guess the most
+  ): Promise<void> {
+    const { load, requireSessions } = this.#options;
+    await load(rows, changes); // fs-write/guessed-reads: the first read may guess the most
     const sessions = sessionsOf(changes);
     if (sessions.length > 0) await requireSessions(tx, sessions);
+  }
+
+  async #runAll(work: QueuedChange, changes: readonly Change<unknown>[]): Promise<readonly Outcome[]> {
+    const { names } = this.#options;
     const outcomes: Outcome[] = [];
     for (const change of changes) {
       if (change.needsPruning === true && work.emptied.length > 0) await names.prune(work.rows, work.emptied.splice(0));
@@ -254,6 +375,15 @@ export class ChangeQueue {
     return outcomes;
   }
 }
+
+/** fs-write/stall: an abandoned transaction runs no change, and so writes nothing. */
+function enter(progress: Progress, phase: "prefetching" | "running"): void {
+  if (progress.phase === "abandoned")
+    throw new AlthingError("ABORTED", "Cannot continue the transaction: its changes have returned to the queue");
+  progress.phase = phase;
+}
+
+const namesOf = ({ change }: Waiting): readonly string[] => change.objects.map(({ bucket, key }) => `${bucket}/${key}`);
 
 /** fs-write/own-result */
 async function attempt(
