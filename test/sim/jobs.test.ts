@@ -418,6 +418,32 @@ it("job-worker/staging-cleanup a folder that cannot be removed does not keep a w
   expect((await world.ended("b")).state.status).toBe("done");
 });
 
+it("job-worker/staging-cleanup a folder in a tablet without a quorum delays no job, and is removed later", async () => {
+  const world = new JobNodes(1);
+  const first = world.start("1");
+  const { staging } = await world.submit("a", 1);
+  await world.ended("a");
+  first.kill();
+  world.files.write(`${staging}/work-0/late/part`, "");
+  const { clock } = world.rig;
+  let attempts = 0;
+  const timeOut = async (): Promise<void> => {
+    attempts++;
+    await sleep(clock, 10_000);
+    throw new AlthingError("TXN_TIMEOUT", "Cannot continue the transaction: a step took too long");
+  };
+  world.files.onRemove = (path) => (path === staging ? timeOut() : undefined);
+  world.start("1");
+  await world.cluster.pass(1_000);
+  await world.submit("b", 1);
+  await world.cluster.pass(5_000);
+  expect((await world.cluster.until(world.jobStore.view("b")))?.state.status).toBe("done");
+  expect(attempts).toBe(1);
+  world.files.onRemove = () => undefined;
+  await world.cluster.pass(6_000);
+  expect(world.files.below(staging)).toEqual([]);
+});
+
 it("job-worker/staging-cleanup a job that is not among the first open ones keeps its files", async () => {
   const world = new JobNodes(1);
   world.openMax = 1;

@@ -9,7 +9,7 @@
  * job-worker/rejoin. A worker that was ended kills its executors and rejoins under a new id.
  * job-worker/staging-cleanup. When a job has ended, each worker that ran its tasks removes the job's folder again: a
  *     task may have written there after the master removed it. A worker may die before that, so a new one also does it
- *     for the most recent jobs.
+ *     for the most recent jobs. Polls do not wait for a removal, because the folder's tablet may have no quorum.
  * job-worker/program-failure. A job whose functions cannot be fetched does not block other jobs on this worker. If its
  *     program is missing or was changed, or the job is denied access to it twice, the job ends.
  * job-worker/map-output-cleanup. Map output on this node's disk is removed when its stage or job has ended, also by the
@@ -117,6 +117,9 @@ export class JobWorker {
   #busyMs = 0;
   #polledMs = 0;
   #purgeMs = 0;
+  #isTidying = false;
+  /** After a failure, `#tidy` does not run before this time. */
+  #tidyMs = 0;
 
   constructor(ports: WorkerPorts, settings: WorkerSettings) {
     this.#ports = ports;
@@ -135,7 +138,7 @@ export class JobWorker {
     const { timings } = this.#settings;
     const { signal } = this.#stop;
     this.#busyMs = clock.monotonicMs();
-    while (!signal.aborted && clock.monotonicMs() - this.#busyMs < timings.idleMs) {
+    while (!signal.aborted && (this.#isTidying || clock.monotonicMs() - this.#busyMs < timings.idleMs)) {
       let pauseMs = timings.pollMs;
       try {
         if (this.#session === undefined) await this.#join();
@@ -208,12 +211,13 @@ export class JobWorker {
       if (state.owner === this.#id ? !this.#masters.has(header.id) : !live.has(state.owner))
         await this.#forJob(header, () => this.#claim(header.id, state.owner));
     }
-    await this.#cleanUp(new Set(open.map(({ header }) => header.id)));
+    const openIds = new Set(open.map(({ header }) => header.id));
+    await this.#cleanUp(openIds);
+    if (!this.#isTidying && nowMs >= this.#tidyMs) void this.#tidy(openIds);
     await this.#sweep(open);
     await this.#share(open, workers.length);
     await Promise.all([...this.#tasks.values()].map((tasks) => this.#forJob(tasks.header, () => tasks.poll())));
     await this.#print();
-    await this.#purge();
   }
 
   /** Fails the jobs whose submitters have lost a permission, and returns the other open ones. */
@@ -275,10 +279,34 @@ export class JobWorker {
       this.#tasks.delete(id);
       this.#uncleaned.set(id, tasks.header);
     }
-    for (const [id, { output, staging }] of this.#uncleaned) {
-      if (open.has(id) || (await this.#runs(id))) continue;
-      await this.#removeStaging(output.type, staging); // job-worker/staging-cleanup
-      this.#uncleaned.delete(id);
+  }
+
+  /** job-worker/staging-cleanup. One removal runs at a time, and one that fails does not prevent the others. */
+  async #tidy(open: ReadonlySet<string>): Promise<void> {
+    const ended = [...this.#uncleaned.values()].filter(({ id }) => !open.has(id));
+    let hasFailed = false;
+    this.#isTidying = true;
+    for (const step of [...ended.map((header) => () => this.#cleanStaging(header)), () => this.#purge()]) {
+      if (this.#stop.signal.aborted) break;
+      try {
+        await step();
+      } catch (error) {
+        if (!(error instanceof AlthingError)) throw error;
+        hasFailed = true;
+      }
+    }
+    if (hasFailed) this.#tidyMs = this.#ports.clock.monotonicMs() + this.#settings.timings.leaseMs;
+    this.#isTidying = false;
+  }
+
+  async #cleanStaging(header: JobHeader): Promise<void> {
+    if (await this.#runs(header.id)) return;
+    this.#uncleaned.delete(header.id); // first, because tasks that end during the removal add it again
+    try {
+      await this.#removeStaging(header.output.type, header.staging);
+    } catch (error) {
+      this.#uncleaned.set(header.id, header);
+      throw error;
     }
   }
 

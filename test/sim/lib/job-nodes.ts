@@ -524,6 +524,7 @@ class MemoryFiles implements JobStorage {
   readonly #files = new Map<string, { readonly text: string; readonly size: number }>();
   /** A folder that cannot be removed. */
   undeletable: string | undefined;
+  onRemove: (path: string) => Promise<void> | undefined = () => undefined;
   onRead: (path: string) => void = () => undefined;
   onRemoved: (path: string) => void = () => undefined;
   onRename: () => Promise<void> = () => Promise.resolve();
@@ -579,6 +580,7 @@ class MemoryFiles implements JobStorage {
 
   async removeFolder(path: string): Promise<void> {
     await this.#moment();
+    await this.onRemove(path);
     if (path === this.undeletable) throw new AlthingError("ACCESS_DENIED", `Cannot remove ${path}: it is kept`);
     for (const name of this.below(path)) this.#files.delete(name);
     this.onRemoved(path);
