@@ -1,5 +1,6 @@
 /** Delays, priorities and keys. Queues without them: `engine/locks.test.ts`. With crashes: `test/sim/saga-waits.test.ts`. */
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { assert } from "../../base/assert.ts";
 import { DatabaseTransaction, type ScanOptions } from "../../database/database-transaction.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { QueueOptions, StartRunOptions } from "../engine/engine-options.ts";
@@ -131,6 +132,34 @@ it("a key's waiters are admitted after a deployment has removed its concurrency"
     await rig.clock.advance(3_000);
   }
   expect(begun.join("")).toBe("abcd");
+});
+
+it("saga-due/postponed: runs in a tablet without a quorum do not stop other timers, and wake up later", async () => {
+  const rig = new SagaRig("database");
+  rig.sizes = { page: 3, moved: 3, written: 3 };
+  const woken: string[] = [];
+  const nap = saga("nap", async (ctx, ms: number) => {
+    await ctx.sleep(ms);
+    await ctx.step("woken", () => void woken.push(ctx.run));
+  });
+  const engine = await rig.engine([nap], { evictAfterMs: 500 });
+  // The first page has two such runs and another one. The three of them would then fill a page.
+  const naps = { stuck1: 8_000, a: 8_000, stuck2: 8_000, stuck3: 8_500, b: 9_000, c: 30_000 };
+  await rig.until(Promise.all(Object.entries(naps).map(([id, ms]) => engine.start(nap, ms, { id }))));
+  await rig.clock.advance(5_000);
+  const link = rig.cluster?.link;
+  assert(link !== undefined, "the journal is in a cluster");
+  const isStuck = (key: Uint8Array): boolean => /run\0.stuck/su.test(String.fromCharCode(...key));
+  link.onSend = (request) => (request.type === "read" && request.keys.some(isStuck) ? "lost" : undefined);
+  await rig.clock.advance(20_000);
+  expect(woken.toSorted()).toEqual(["a", "b"]);
+  await rig.clock.advance(60_000);
+  expect(woken.toSorted()).toEqual(["a", "b", "c"]);
+  expect(rig.events.map(({ type }) => type)).toContain("journal-failed");
+  link.onSend = () => undefined;
+  await rig.clock.advance(20_000);
+  expect(woken.toSorted()).toEqual(Object.keys(naps).toSorted());
+  expect(await rig.until(rig.openJournal().share((rows) => rows.scan("due/", 9)))).toEqual([]);
 });
 
 it("a deadline counts from the start time", async () => {

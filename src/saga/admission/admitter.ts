@@ -8,14 +8,18 @@
  *     and waits for one when it is resumed. Only a run that is cancelled while suspended continues without a slot.
  * saga-queue/rate. At most `rate.count` runs start in any period of `rate.perMs`.
  * saga-delay/not-early. A delayed run is admitted no earlier than its start time, by the admitting worker's clock.
+ * saga-due/postponed. The rows of a run may be in a tablet without a quorum. So entries that are not handled after
+ *     `LATE_MS` are tried again separately, and those that are late again move `POSTPONE_MS` down the list. Their work
+ *     is idempotent, so the earlier attempts may still succeed.
  */
 import { allFinished } from "../../base/all-finished.ts";
 import { hexOf } from "../../base/bytes.ts";
-import { hasCode } from "../../base/errors.ts";
+import { Deferred } from "../../base/deferred.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type EnginePorts, type Limits, type QueueOptions, type SagaEvent, sizesOf } from "../engine/engine-options.ts";
 import { enterAfterDelay, NO_KEY, slotsOf, waiterRow, waitersOf } from "../engine/queue-slots.ts";
 import { idIn, type SharedRows, scanKeys } from "../shared-rows.ts";
-import { COMMON, type DueEntry, dueEntries, firstAndRest } from "./due-list.ts";
+import { COMMON, type DueEntry, type DueType, dueEntries, dueRow, firstAndRest } from "./due-list.ts";
 import { keyDueRow, keyIdOf, serveKey } from "./keys.ts";
 import { RateWindow } from "./rate-window.ts";
 
@@ -37,11 +41,17 @@ export interface AdmitterOptions {
 }
 
 const ONE_AT_A_TIME: Limits = { concurrency: 1 };
+/** saga-due/postponed. Longer than the 2 s after which a lost request is sent again. */
+const LATE_MS = 3_000;
+const POSTPONE_MS = 10_000;
+/** The time in the key of a `start` or `schedule` entry orders runs or names an occurrence, so it cannot change. */
+const POSTPONABLE: readonly DueType[] = ["timer", "wake", "locks", "key"];
 
 export class Admitter {
   readonly #ports: EnginePorts;
   readonly #options: AdmitterOptions;
   readonly #page: number;
+  #isClosed = false;
 
   constructor(ports: EnginePorts, options: AdmitterOptions) {
     this.#ports = ports;
@@ -61,12 +71,57 @@ export class Admitter {
     const nowMs = clock.wallMs();
     const due = entries.filter(({ atMs }) => atMs <= nowMs); // saga-delay/not-early
     if (due.length > 0 && limit < this.#page) return await this.round(true);
-    const parts = [...Map.groupBy(due, ({ type }) => type)].map(([type, some]) => this.#handle(type, some, nowMs));
+    const parts = [...Map.groupBy(due, ({ type }) => type)].map(([type, some]) => this.#serve(type, some, nowMs));
     await Promise.allSettled(parts);
     const hasAdmitted = queue !== undefined && (await this.#admitWaiters(queue));
     await Promise.all(parts);
     if (due.length > 0 || hasAdmitted) this.#options.onWork();
     return due.length > 0 || hasAdmitted ? 0 : (entries[0]?.atMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** A running round starts no further attempts. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** saga-due/postponed */
+  async #serve(typeName: string, entries: readonly DueEntry[], nowMs: number): Promise<void> {
+    const type = POSTPONABLE.find((one) => one === typeName);
+    if (type === undefined) return await this.#handle(typeName, entries, nowMs);
+    let late = await this.#lateEntries(type, [entries], nowMs);
+    const singles = late.map((entry) => [entry]);
+    if (singles.length > 1) late = await this.#lateEntries(type, singles, nowMs);
+    if (late.length > 0) await this.#postpone(type, late);
+  }
+
+  /** Handles the groups concurrently. Resolves with the entries that are not done after `LATE_MS`. */
+  async #lateEntries(
+    type: DueType,
+    groups: readonly (readonly DueEntry[])[],
+    nowMs: number,
+  ): Promise<readonly DueEntry[]> {
+    const pending = new Set(groups);
+    const late = new Deferred<void>();
+    const timer = this.#ports.clock.timer(LATE_MS, () => late.resolve());
+    const work = groups.map((group) => this.#handle(type, group, nowMs).then(() => void pending.delete(group)));
+    await Promise.race([allFinished(work), late.promise]).finally(() => timer.cancel());
+    return this.#isClosed ? [] : [...pending].flat();
+  }
+
+  async #postpone(type: DueType, entries: readonly DueEntry[]): Promise<void> {
+    const { journal, clock } = this.#ports;
+    const atMs = clock.wallMs() + POSTPONE_MS;
+    const why = `the journal has not responded in ${LATE_MS} ms; they are tried again in ${POSTPONE_MS} ms`;
+    const error = new AlthingError("TIMEOUT", `Cannot handle ${entries.length} of the due ${type} entries: ${why}`);
+    this.#options.emit({ type: "journal-failed", operation: "serve timers and keys", error });
+    await journal.share((rows) => {
+      const move = async ({ row, name }: DueEntry): Promise<void> => {
+        if ((await rows.get(row)) === undefined) return; // it is done, or another process has moved it
+        rows.delete(row);
+        rows.put(dueRow(this.#options.queue ?? COMMON, atMs, type, name), ""); // saga-due/with-cause
+      };
+      return allFinished(entries.map(move));
+    });
   }
 
   async #handle(type: string, entries: readonly DueEntry[], nowMs: number): Promise<void> {

@@ -128,6 +128,7 @@ class Rounds {
 
   close(): void {
     this.#state = "closed";
+    this.#admitter.close();
     this.#timer?.cancel();
   }
 
