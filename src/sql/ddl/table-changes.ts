@@ -64,7 +64,9 @@ export async function changeRows(
   // A foreign key involves two tables, but a change log covers only one.
   const isNew = ({ oid }: Constraint): boolean => !before.constraints.some((old) => old.oid === oid);
   const hasReferences = references.length + work.fromChildren.length > 0 || referencesOf(table).some(isNew);
-  const online = readsRows && !hasReferences ? await startOnline?.(before) : undefined;
+  const mayBeOnline =
+    startOnline !== undefined && readsRows && !hasReferences && !callsMutable(ddl, before, table, work);
+  const online = mayBeOnline ? await startOnline(before) : undefined;
   const movesKeys =
     isCopied || work.newIndexes.some((it) => it.isUnique && before.indexes.some(({ oid }) => oid === it.oid));
   const children = movesKeys ? childrenOf(ddl, table) : [];
@@ -98,6 +100,26 @@ export async function changeRows(
   }
   // Foreign keys come last: the parent may be this table, and its key a newly built index.
   await checkReferences(ddl, table, work);
+}
+
+/**
+ * Whether a new value or check calls a user's function that may read or write tables. An online change would call it
+ * again for a changed row, at an older snapshot than the row's, and may roll back its writes.
+ */
+function callsMutable(ddl: DdlContext, before: Table, after: Table, work: TableWork): boolean {
+  let isFound = false;
+  const onObject = (oid: Oid): void => {
+    const object = ddl.change.catalog.objectOf(oid);
+    isFound ||= object?.kind === "routine" && object.volatility !== "immutable";
+  };
+  const plan = { ...ddl.plan, onObject };
+  for (const { number, generated } of after.columns) {
+    const value = generated === undefined ? work.values.get(number) : undefined; // generation is immutable
+    if (value !== undefined) planStoredExpression(plan, before, value, anyUse);
+  }
+  for (const constraint of work.newConstraints)
+    if (constraint.type === "check") planStoredExpression(plan, after, constraint.expression, anyUse);
+  return isFound;
 }
 
 /**

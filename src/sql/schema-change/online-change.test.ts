@@ -503,3 +503,37 @@ test("online-ddl/log-withdrawn: the cleanup backs off while a writer stays open"
   await server.cluster.pass(120_000);
   expect(await storedIn(server)).toEqual(before);
 });
+
+describe("a rewrite that calls a user's function", () => {
+  const create = (volatility: string, body: string): string =>
+    `create function f(x int) returns int ${volatility} language plpgsql as 'begin ${body}; end'`;
+
+  test.each(["alter n type numeric using f(n)", "add z serial, add check (f(n) is not null)"])(
+    "lets it see the rows that were committed with a new row: %s",
+    async (action) => {
+      const { b, starts } = await setUp();
+      await b.run(`insert into p values (4), (5), (6); ${create("stable", "return (select id from p where id = x)")}`);
+      const { ends } = await starts(`alter table t ${action}`);
+      await b.run("insert into p values (7); insert into t (id, n) values (7, 7)");
+      expect(await ends()).toBe("ALTER TABLE");
+      expect(await b.rows("select n from t where id = 7")).toEqual(await b.rows("select 7"));
+    },
+  );
+
+  test("keeps its writes once for each row", async () => {
+    const { b, starts } = await setUp();
+    await b.run(`create table calls (x int); ${create("volatile", "insert into calls values (x); return x")}`);
+    const { ends } = await starts("alter table t alter n type numeric using f(n)");
+    await b.run("update t set n = n where id = 2");
+    expect(await ends()).toBe("ALTER TABLE");
+    expect(await b.run("select count(*) from calls")).toEqual(["6"]);
+  });
+
+  test("stays online if it is immutable", async () => {
+    const { b, starts } = await setUp();
+    await b.run(create("immutable", "return x"));
+    const { state, ends } = await starts("alter table t alter n type numeric using f(n)");
+    expect([await b.run("insert into t (id, n) values (7, 7)"), state.isOver]).toEqual([["INSERT 0 1"], false]);
+    expect(await ends()).toBe("ALTER TABLE");
+  });
+});
