@@ -7,6 +7,8 @@ import type { QueueOptions, StartRunOptions } from "../engine/engine-options.ts"
 import { checkQueues } from "../engine/queues.ts";
 import { saga } from "../saga.ts";
 import { type JournalKind, journalKinds, SagaRig } from "../testing/saga-rig.ts";
+import { Admitter } from "./admitter.ts";
+import { COMMON, dueRow } from "./due-list.ts";
 
 async function open(kind: JournalKind, queue?: QueueOptions) {
   const rig = new SagaRig(kind);
@@ -202,4 +204,19 @@ it("a key's runs are admitted while further runs keep starting on it", async () 
   await end("first");
   await rig.clock.advance(10_000);
   expect(begun.has("second")).toBe(true);
+});
+
+it("saga-due/postponed: work that is only slow ends, although its entry has moved", async () => {
+  const rig = new SagaRig("database");
+  const { clock, random } = rig;
+  const journal = rig.openJournal();
+  await rig.until(journal.share(async (rows) => rows.put(dueRow(COMMON, 0, "locks", "run"), "")));
+  const releaseLocks = vi.fn(() => sleep(clock, 5_000));
+  const handlers = { releaseLocks, fireSchedule: () => expect.unreachable() };
+  const options = { queue: undefined, limits: {}, handlers, emit: () => undefined, onWork: () => undefined };
+  const admitter = new Admitter({ journal, clock, random }, options);
+  await rig.until(admitter.round(true));
+  await clock.advance(60_000);
+  expect(await rig.until(admitter.round(true))).toBe(Number.POSITIVE_INFINITY);
+  expect(releaseLocks).toHaveBeenCalledOnce();
 });

@@ -51,6 +51,8 @@ export class Admitter {
   readonly #ports: EnginePorts;
   readonly #options: AdmitterOptions;
   readonly #page: number;
+  /** saga-due/postponed: the new rows. A late attempt deletes them too, or slow work would be repeated forever. */
+  readonly #moved = new WeakMap<DueEntry, string>();
   #isClosed = false;
 
   constructor(ports: EnginePorts, options: AdmitterOptions) {
@@ -114,11 +116,13 @@ export class Admitter {
     const why = `the journal has not responded in ${LATE_MS} ms; they are tried again in ${POSTPONE_MS} ms`;
     const error = new AlthingError("TIMEOUT", `Cannot handle ${entries.length} of the due ${type} entries: ${why}`);
     this.#options.emit({ type: "journal-failed", operation: "serve timers and keys", error });
+    const movedRow = (name: string): string => dueRow(this.#options.queue ?? COMMON, atMs, type, name);
+    for (const entry of entries) this.#moved.set(entry, movedRow(entry.name));
     await journal.share((rows) => {
       const move = async ({ row, name }: DueEntry): Promise<void> => {
         if ((await rows.get(row)) === undefined) return; // it is done, or another process has moved it
         rows.delete(row);
-        rows.put(dueRow(this.#options.queue ?? COMMON, atMs, type, name), ""); // saga-due/with-cause
+        rows.put(movedRow(name), ""); // saga-due/with-cause
       };
       return allFinished(entries.map(move));
     });
@@ -137,7 +141,11 @@ export class Admitter {
     else if (type === "locks") await allFinished(entries.map(({ name }) => handlers.releaseLocks(idIn(name))));
     else if (type !== "timer") this.#reportCorrupt("an entry of a due list; it is deleted");
     await journal.admit((rows) => {
-      for (const { row } of entries) rows.delete(row);
+      for (const entry of entries) {
+        rows.delete(entry.row);
+        const moved = this.#moved.get(entry);
+        if (moved !== undefined) rows.delete(moved);
+      }
       return Promise.resolve({ woken: type === "timer" ? entries.map(({ name }) => idIn(name)) : [], nowMs });
     });
   }
