@@ -194,7 +194,7 @@ export const rules = {
     summary:
       "A worker whose lease expires loses its runs. Another worker replays the journal and resumes after the last recorded step.",
     file: "src/saga/engine/worker.ts",
-    find: "  async #takeOver(",
+    find: "  #takeOver(",
     lines: 19,
   },
   copies: {
