@@ -15,13 +15,31 @@ export class Semaphore {
     this.#capacity = capacity;
   }
 
-  /** Returns undefined if the weight is granted immediately, otherwise a promise. The caller must release it. */
-  acquire(weight = 1): Promise<void> | undefined {
+  /**
+   * Returns undefined if the weight is granted immediately, otherwise a promise. The caller must release it. If
+   * `signal` aborts the wait, the promise rejects with its reason, and nothing is held.
+   */
+  acquire(weight = 1, signal?: AbortSignal): Promise<void> | undefined {
     if (this.#waiting.length === 0 && this.#fits(weight)) {
       this.#held += weight;
       return undefined;
     }
-    return new Promise((grant) => void this.#waiting.push({ weight, grant }));
+    if (signal === undefined) return new Promise((grant) => void this.#waiting.push({ weight, grant }));
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      const leave = (): void => {
+        this.#waiting.splice(this.#waiting.indexOf(request), 1);
+        this.release(0); // the next request may fit
+        reject(signal.reason);
+      };
+      const grant = (): void => {
+        signal.removeEventListener("abort", leave);
+        resolve();
+      };
+      const request = { weight, grant };
+      this.#waiting.push(request);
+      signal.addEventListener("abort", leave, { once: true });
+    });
   }
 
   release(weight = 1): void {
@@ -34,9 +52,9 @@ export class Semaphore {
     }
   }
 
-  /** Holds `weight` while `work` runs. */
-  async run<T>(work: () => Promise<T>, weight = 1): Promise<T> {
-    await this.acquire(weight);
+  /** Holds `weight` while `work` runs. `signal` aborts only the wait. */
+  async run<T>(work: () => Promise<T>, weight = 1, signal?: AbortSignal): Promise<T> {
+    await this.acquire(weight, signal);
     try {
       return await work();
     } finally {

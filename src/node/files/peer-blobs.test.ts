@@ -1,15 +1,17 @@
 /** What a node sends for a blob, over a network that delivers immediately. */
 import { expect, test } from "vitest";
 import { incarnation, nodeId } from "../../base/ids.ts";
+import { Semaphore } from "../../base/semaphore.ts";
 import { PeerCalls } from "../../group/peers/node-calls.ts";
 import { Peers } from "../../group/peers/peers.ts";
 import { StreamKind } from "../../group/streams/peer-streams.ts";
 import { enrolled } from "../../group/testing/test-enrolment.ts";
 import { FakeNetwork, FakeObserver, fakeKernels, fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { BLOCK_BYTES } from "../../storage/blobs/blob-format.ts";
 import { decodeBlobHeader } from "./blob-wire.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
-import { PeerBlobs } from "./peer-blobs.ts";
+import { PeerBlobs, type PeerBlobsOptions } from "./peer-blobs.ts";
 
 test("a streamed blob carries its checksums", async () => {
   const clock = new ManualClock();
@@ -60,4 +62,37 @@ test("a streamed blob carries its checksums", async () => {
     [7, 7],
     [7, 7],
   ]);
+});
+
+test("blob-write/slow-node a put that is queued for this node's stalled disk can be aborted", async () => {
+  const disk = Promise.withResolvers<void>();
+  const started: number[] = [];
+  const write: LocalBlobs["put"] = ({ id }) => {
+    started.push(id.counter);
+    return disk.promise;
+  };
+  const self = nodeId(1);
+  const local = { memory: new Semaphore(10 * BLOCK_BYTES), put: write } as LocalBlobs;
+  const blobs = new PeerBlobs({ self, local } as PeerBlobsOptions); // no other node is called
+  const controller = new AbortController();
+  const put = (counter: number, pages: number, signal = controller.signal): Promise<void> =>
+    blobs.put(self, { id: { session: 1, counter }, slot: 0, parts: [new Uint8Array(pages * BLOCK_BYTES)] }, signal);
+  const [writing, queued, next] = [put(1, 8), put(2, 8), put(3, 2, new AbortController().signal)];
+  controller.abort();
+  await expect(queued).rejects.toMatchObject({ code: "ABORTED" });
+  await expect(put(4, 8)).rejects.toMatchObject({ code: "ABORTED" });
+  expect(started).toEqual([1, 3]);
+  disk.resolve();
+  await Promise.all([writing, next]);
+  expect(local.memory.acquire(10 * BLOCK_BYTES)).toBeUndefined();
+});
+
+test("blob-write/slow-node small blobs that wait for this node's disk count as the pages that they keep", async () => {
+  const self = nodeId(1);
+  const write: LocalBlobs["put"] = () => new Promise(() => undefined);
+  const local = { memory: new Semaphore(BLOCK_BYTES), put: write } as LocalBlobs;
+  const blobs = new PeerBlobs({ self, local } as PeerBlobsOptions); // no other node is called
+  const blob = { id: { session: 1, counter: 1 }, slot: 0, parts: [new Uint8Array(5_000)] };
+  void blobs.put(self, blob, new AbortController().signal);
+  await expect(blobs.put(self, blob, AbortSignal.abort())).rejects.toMatchObject({ code: "ABORTED" });
 });

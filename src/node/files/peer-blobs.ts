@@ -19,6 +19,7 @@ import type { UpkeepNodes, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import { CallService, type PeerCalls } from "../../group/peers/node-calls.ts";
 import { StreamKind } from "../../group/streams/peer-streams.ts";
 import type { StreamEnd, StreamWriter } from "../../group/streams/stream-writer.ts";
+import { BLOCK_BYTES } from "../../storage/blobs/blob-format.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 
@@ -72,8 +73,7 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
   async put(node: NodeId, blob: NewBlob, signal: AbortSignal): Promise<void> {
     let bodyBytes = 0;
     for (const part of blob.parts) bodyBytes += part.length;
-    const { local } = this.#options;
-    if (node === this.self) return await local.memory.run(() => local.put(blob), bodyBytes);
+    if (node === this.self) return await this.#putLocally(blob, bodyBytes, signal);
     const { id, slot, replaces = false, checksums } = blob;
     const header: BlobHeader = { id, slot, replaces, bodyBytes, checksums };
     if (bodyBytes > CALL_BODY_BYTES_MAX) return await this.#putAsStream(node, header, blob.parts, signal);
@@ -137,6 +137,18 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
     const isBulk = request.type === "put" || request.type === "read";
     const options = signal === undefined ? { isBulk } : { isBulk, signal };
     return this.#options.calls.call(node, CallService.blobs, encodeRequest(request), options);
+  }
+
+  /** blob-write/slow-node. Only the wait for memory can be aborted: after that, the disk may be using the body. */
+  async #putLocally(blob: NewBlob, bodyBytes: number, signal: AbortSignal): Promise<void> {
+    const { local } = this.#options;
+    // Whole pages, or small blobs that wait for a stalled disk would keep all the pages for uploads.
+    const heldBytes = Math.ceil(bodyBytes / BLOCK_BYTES) * BLOCK_BYTES;
+    try {
+      await local.memory.run(() => local.put(blob), heldBytes, signal);
+    } catch (error) {
+      throw error === signal.reason ? abortError(this.self) : error;
+    }
   }
 
   async #putAsStream(
