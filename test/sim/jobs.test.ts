@@ -300,6 +300,48 @@ it("job/retry-elsewhere a small job is done although two of three nodes have a f
   }
 });
 
+const sicknesses = [
+  ["job-worker/start-failure", "start", "spawn EAGAIN"],
+  ["job-worker/start-failure", "directory", "ENOSPC: no space left on device"],
+  ["job/retry-elsewhere", "sample", "read EIO"],
+] as const;
+
+it.each(sicknesses)("%s a job is done although one node fails at %s", async (_, sickness) => {
+  for (const sick of ["1", "2"]) {
+    const world = new JobNodes(1);
+    world.sickNodes.set(sick, sickness);
+    world.start("1");
+    await world.submit("a", 2, null, { maxAttempts: 4 });
+    await world.cluster.pass(100); // node 1 is the master now
+    world.start("2");
+    expect((await world.ended("a")).state, sick).toMatchObject({ status: "done", reason: null });
+  }
+});
+
+it.each(sicknesses)("%s a job fails with the cause if all nodes fail at %s", async (_, sickness, reason) => {
+  for (const nodes of [["1"], ["1", "2", "3"]]) {
+    const world = new JobNodes(1);
+    for (const node of nodes) {
+      world.sickNodes.set(node, sickness);
+      world.start(node);
+    }
+    await world.submit("a", 1, null, { maxAttempts: 4 });
+    expect((await world.ended("a", 4_000)).state).toMatchObject({ status: "failed", reason });
+  }
+});
+
+it("job-worker/start-failure a job fails if its only node can no longer start processes", async () => {
+  const world = new JobNodes(1);
+  world.start("1");
+  world.onOrder = ({ type }) => {
+    if (type !== "map") return undefined;
+    world.sickNodes.set("1", "start");
+    return "hangs"; // so that its process is replaced
+  };
+  await world.submit("a", 1);
+  expect((await world.ended("a", 10_000)).state).toMatchObject({ status: "failed", reason: "spawn EAGAIN" });
+});
+
 it("a job fails with the reason if its master cannot write a command", async () => {
   const world = new JobNodes(1);
   world.assignError = new AlthingError("DATA_CORRUPT", "Cannot write the command");

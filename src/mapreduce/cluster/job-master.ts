@@ -350,6 +350,7 @@ export class JobMaster implements Executors {
       taskTimeoutMs,
       signal: this.#cancel.signal,
       isShared: true,
+      elsewhereMs: this.#ports.timings.leaseMs,
     };
   }
 
@@ -525,10 +526,10 @@ export class JobMaster implements Executors {
     this.#last = summary;
   }
 
-  /** Executors that the job could use. Sampling needs one executor, before there are tasks. */
+  /** Executors that the job could use. Sampling needs an executor, before there are tasks. */
   get #needed(): number {
     const isSampling = this.#listener !== undefined && this.#listener !== this.#stage?.run;
-    if (this.#stage === undefined || isSampling) return 1;
+    if (this.#stage === undefined || isSampling) return this.#listener?.executorsNeeded ?? 1;
     return this.#stage.run.executorsNeeded;
   }
 

@@ -31,6 +31,8 @@ export interface TasksPorts {
   readonly runs: NodeRuns;
   /** Called when an offer or a report has been written. */
   readonly onReported: () => void;
+  /** job-worker/start-failure. Called when a slot is released for this reason. True: the job must fail. */
+  readonly onStartFailed: (reason: string) => boolean;
   /** Called when other workers have taken over this worker's work. */
   readonly onEnded: () => void;
 }
@@ -45,7 +47,7 @@ interface Offered {
   progressMs: number;
 }
 
-/** If this many processes exit before they are ready, the job cannot run. */
+/** If this many processes exit before they are ready, the job cannot run on this node now. */
 const EARLY_EXITS_MAX = 3;
 /** Functions may throw and print strings of any length, but rows have a size limit. */
 const REASON_CHARACTERS = 4_000;
@@ -157,7 +159,12 @@ export class JobTasks implements ExecutorListener {
   onLost(name: string, reason = "its process was ended"): void {
     const offered = this.#offered.get(name);
     if (offered !== undefined) void this.#guard(() => this.#report(name, offered, { type: "lost", reason }));
-    else if (++this.#earlyExits >= EARLY_EXITS_MAX) this.#reject(name, reason);
+    else if (++this.#earlyExits >= EARLY_EXITS_MAX) {
+      this.#size--;
+      if (this.#surplus > 0) this.#surplus--;
+      if (this.#ports.onStartFailed(reason)) this.#reject(name, reason);
+    }
+    this.#processes.resize(this.#size); // after early exits, a pool replaces no process unless it is asked to
   }
 
   async #report(name: string, offered: Offered, message: ExecutorMessage): Promise<void> {
@@ -192,7 +199,7 @@ export class JobTasks implements ExecutorListener {
     if (sent.type !== "done" || (!isAccepted && !mayBeDelivered)) this.#remove({ folder });
   }
 
-  /** No process of this job can run here, and therefore on no other node either: the master ends the job. */
+  /** No node is expected to run a process of this job: the master ends it. */
   #reject(name: string, reason: string): void {
     void this.#guard(async () => {
       const { workStore } = this.#ports;

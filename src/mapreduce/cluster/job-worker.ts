@@ -12,6 +12,9 @@
  *     for the most recent jobs. Polls do not wait for a removal, because the folder's tablet may have no quorum.
  * job-worker/program-failure. A job whose functions cannot be fetched does not block other jobs on this worker. If its
  *     program is missing or was changed, or the job is denied access to it twice, the job ends.
+ * job-worker/start-failure. If a job's processes exit before they are ready, or its directory cannot be written, the
+ *     cause may be this node. The worker releases the slot and retries later. It ends the job only if that has had no
+ *     executor on any node for `UNSERVED_LEASES`.
  * job-worker/map-output-cleanup. Map output on this node's disk is removed when its stage or job has ended, also by the
  *     next worker after a restart.
  * job-worker/log-once. Each printed line appears in the job's log once: a failed write is retried with the same key.
@@ -80,6 +83,11 @@ const PURGE_MS = 60_000;
 const LAST_JOBS = 20;
 /** The name under which executors that could not be started are reported. */
 const LOADER = "loader";
+/**
+ * job-worker/start-failure. Other nodes leave a new job to its master's node for one lease, and then need time to load
+ * it. `alone`: no other worker has slots, but one may still be starting.
+ */
+const UNSERVED_LEASES = { alone: 2, withOthers: 6 };
 /** Without tasks, a worker polls less often by this factor. */
 const IDLE_POLL_FACTOR = 3;
 
@@ -89,6 +97,9 @@ const IDLE_POLL_FACTOR = 3;
  */
 const shareOf = ({ executors, priority }: { readonly executors: number; readonly priority: number }, more: number) =>
   (executors + more - 1) / priority;
+
+/** An error of the operating system, such as ENOSPC. */
+const isSystemError = (error: unknown): boolean => error instanceof Error && "syscall" in error;
 
 export class JobWorker {
   readonly #ports: WorkerPorts;
@@ -101,10 +112,12 @@ export class JobWorker {
   readonly #lines = new Map<string, JobLines>();
   /** job-worker/staging-cleanup: jobs that had tasks here. */
   readonly #uncleaned = new Map<string, JobHeader>();
-  /** Jobs whose functions could not be fetched, with the time of the next attempt. */
+  /** Jobs whose functions could not be fetched or started, with the time of the next attempt. */
   readonly #failed = new Map<string, number>();
   /** When this worker first saw each job. */
   readonly #firstSeenMs = new Map<string, number>();
+  /** job-worker/start-failure: when each job was last seen with an executor, or else first seen. */
+  readonly #servedMs = new Map<string, number>();
   /** job-worker/map-output-cleanup: the stage at the last sweep. */
   readonly #swept = new Map<string, number>();
   /** job-worker/log-once: part of the keys of log rows. It stays the same when the worker rejoins. */
@@ -207,7 +220,8 @@ export class JobWorker {
     for (const { id, beat } of overdue) if (id !== this.#id) await workStore.end(id, beat);
     this.#slots = workers.reduce((sum, { slots }) => sum + slots, 0);
     const live = new Set(workers.map(({ id }) => id));
-    for (const { header, state } of open) {
+    for (const { header, state, summary } of open) {
+      if ((summary?.executors ?? 0) > 0 || !this.#servedMs.has(header.id)) this.#servedMs.set(header.id, nowMs);
       if (state.owner === this.#id ? !this.#masters.has(header.id) : !live.has(state.owner))
         await this.#forJob(header, () => this.#claim(header.id, state.owner));
     }
@@ -266,7 +280,7 @@ export class JobWorker {
   }
 
   async #cleanUp(open: ReadonlySet<string>): Promise<void> {
-    for (const seen of [this.#firstSeenMs, this.#failed]) {
+    for (const seen of [this.#firstSeenMs, this.#servedMs, this.#failed]) {
       for (const id of seen.keys()) if (!open.has(id)) seen.delete(id);
     }
     for (const [id, { waiting, sending }] of this.#lines) {
@@ -411,8 +425,8 @@ export class JobWorker {
       try {
         processes = await openProcesses(job, (line) => this.#log(job.id, line));
       } catch (error) {
-        if (!(error instanceof AlthingError)) throw error;
-        await this.#reject(job, error);
+        if (error instanceof AlthingError) await this.#reject(job, error);
+        else if (!isSystemError(error) || this.#startFailed(job.id, messageOf(error))) throw error;
         return;
       }
       if (this.#id !== worker || this.#stop.signal.aborted) {
@@ -421,10 +435,21 @@ export class JobWorker {
       }
       const onReported = (): void => this.#masters.get(job.id)?.wake();
       const ports = { workStore, clock, timings, storage, runs, onReported, onEnded: () => this.#ended() };
-      tasks = new JobTasks(ports, worker, job, processes);
+      const onStartFailed = (reason: string): boolean => this.#startFailed(job.id, reason);
+      tasks = new JobTasks({ ...ports, onStartFailed }, worker, job, processes);
       this.#tasks.set(job.id, tasks);
     }
     tasks.grow();
+  }
+
+  /** job-worker/start-failure. True: the job must fail. */
+  #startFailed(job: string, reason: string): boolean {
+    const { node, slots, timings } = this.#settings;
+    const nowMs = this.#ports.clock.monotonicMs();
+    this.#failed.set(job, nowMs + timings.leaseMs);
+    this.#log(job, `Cannot start a process of the job on node ${node}: ${reason}`);
+    const leases = this.#slots > slots ? UNSERVED_LEASES.withOthers : UNSERVED_LEASES.alone;
+    return nowMs - (this.#servedMs.get(job) ?? nowMs) >= leases * timings.leaseMs;
   }
 
   /** job-worker/program-failure */

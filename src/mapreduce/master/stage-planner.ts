@@ -52,6 +52,8 @@ export interface PlannerOptions {
   readonly signal: AbortSignal | undefined;
   /** The master shares its process with other jobs, so the input is limited (planner/bounded-input). */
   readonly isShared?: boolean;
+  /** job/retry-elsewhere: how long a failed command waits for an executor on another node. Default: 0. */
+  readonly elsewhereMs?: number;
 }
 
 export interface PlannedStage extends Pick<StagePlan, "splits" | "partitioning" | "nodes"> {
@@ -303,9 +305,14 @@ async function callWithRetries<Type extends TaskReport["type"]>(
   doing: string,
   options: PlannerOptions,
 ): Promise<TaskReport & { readonly type: Type }> {
+  const placement: Placement = { failedOn: new Set(), untilMs: 0, node: undefined };
   for (let tries = 1; ; ) {
-    const response = await callExecutor(ports, command, options);
+    const response = await callExecutor(ports, command, options, placement);
     if (response.type === expected) return response as TaskReport & { readonly type: Type }; // checked on this line
+    if ("reason" in response && response.reason !== undefined && placement.node !== undefined) {
+      placement.failedOn.add(placement.node);
+      placement.untilMs = ports.clock.monotonicMs() + (options.elsewhereMs ?? 0);
+    }
     if (response.type === "failed" && tries++ >= options.maxAttempts)
       throw new AlthingError("JOB_FAILED", response.reason);
     if (response.type !== "lost") continue;
@@ -314,6 +321,15 @@ async function callWithRetries<Type extends TaskReport["type"]>(
     const times = `${doing}, ${options.maxAttempts} times`;
     throw new AlthingError("JOB_FAILED", `Cannot finish a task: ${response.reason} (${times})`);
   }
+}
+
+/** job/retry-elsewhere, for the attempts of one command. */
+interface Placement {
+  readonly failedOn: Set<string>;
+  /** Executors on those nodes are not chosen before this time. */
+  untilMs: number;
+  /** Where the command was last sent. */
+  node: string | undefined;
 }
 
 export type ExecutorResponse =
@@ -326,6 +342,7 @@ export async function callExecutor(
   { executors, clock }: Pick<PlannerPorts, "executors" | "clock">,
   command: TaskCommand | undefined,
   { taskTimeoutMs, signal }: Pick<PlannerOptions, "taskTimeoutMs" | "signal">,
+  placement: Placement = { failedOn: new Set(), untilMs: 0, node: undefined },
 ): Promise<ExecutorResponse> {
   const done = new Deferred<ExecutorResponse>();
   let chosen: string | undefined;
@@ -338,16 +355,35 @@ export async function callExecutor(
       done.resolve({ type: "lost", reason: `it has not finished a record for ${Math.round(taskTimeoutMs / 1_000)} s` });
     });
   };
+  /** The nodes of the executors that were not chosen because the command has failed there. */
+  const avoided = new Map<string, string>();
+  const choose = (executor: string, node: string): void => {
+    chosen = executor;
+    placement.node = node;
+    avoided.clear();
+    if (command === undefined) done.resolve({ type: "ready" });
+    else {
+      wait();
+      executors.send(executor, command, { task: command.taskKey, revision: 0 });
+    }
+  };
+  let avoiding: Timer | undefined;
+  if (placement.failedOn.size > 0 && placement.untilMs > clock.monotonicMs()) {
+    avoiding = clock.timer(placement.untilMs - clock.monotonicMs(), () => {
+      avoiding = undefined;
+      const [first] = avoided;
+      if (first !== undefined) choose(...first);
+    });
+  }
   const listener: ExecutorListener = {
-    onJoined: (executor, _, running) => {
+    get executorsNeeded() {
+      return 1 + avoided.size;
+    },
+    onJoined: (executor, node, running) => {
       if (running !== undefined) executors.stop(executor); // a previous master's command, whose result is not needed
       if (running !== undefined || chosen !== undefined) return;
-      chosen = executor;
-      if (command === undefined) done.resolve({ type: "ready" });
-      else {
-        wait();
-        executors.send(executor, command, { task: command.taskKey, revision: 0 });
-      }
+      if (avoiding !== undefined && placement.failedOn.has(node)) avoided.set(executor, node);
+      else choose(executor, node);
     },
     onReport: (executor, report) => {
       const isResponse = report.type === "sampled" || report.type === "aligned";
@@ -360,6 +396,7 @@ export async function callExecutor(
       else if (isResponse || report.type === "failed") done.resolve(report);
     },
     onLost: (executor, reason) => {
+      if (avoided.delete(executor)) return;
       if (chosen === undefined || chosen === executor) done.resolve({ type: "lost", reason });
     },
   };
@@ -371,6 +408,7 @@ export async function callExecutor(
     return await done.promise;
   } finally {
     timer?.cancel();
+    avoiding?.cancel();
     signal?.removeEventListener("abort", abort);
   }
 }

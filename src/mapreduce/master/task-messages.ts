@@ -176,6 +176,8 @@ export interface ExecutorListener {
   onLost(executor: string, reason: string | undefined): void;
   /** Resolves when the reports received so far are durable. Absent: immediately. */
   settled?(): Promise<void>;
+  /** How many executors it could use now. Absent: one. */
+  readonly executorsNeeded?: number;
 }
 
 /** The executors of a job, on this machine or on others. */

@@ -87,6 +87,8 @@ export class JobNodes implements ProcessWorld {
   readonly disks = new Map<string, Set<string>>();
   /** Nodes on which every map fails. */
   readonly fullNodes = new Set<string>();
+  /** Nodes on which a job's directory cannot be created, processes exit before they are ready, or sampling fails. */
+  readonly sickNodes = new Map<string, "directory" | "start" | "sample">();
   /** Disks lose runs, nodes cannot be reached by others, and some are full. */
   hasBadDisks = false;
   /** What was lost so. A reduce may miss nothing else. */
@@ -156,6 +158,8 @@ export class JobNodes implements ProcessWorld {
           await process.awake();
           if (id === "changed") throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program was changed");
           if (id === "denied") throw new AlthingError("ACCESS_DENIED", "Cannot list the program: a policy denies it");
+          if (this.sickNodes.get(node) === "directory")
+            throw Object.assign(new Error("ENOSPC: no space left on device"), { code: "ENOSPC", syscall: "mkdtemp" });
           this.lastPrint = print;
           return new MemoryProcesses(this, process, node, id, print);
         },
@@ -353,6 +357,7 @@ class MemoryProcesses implements JobProcesses {
   #user: ExecutorListener | undefined;
   #count = 0;
   #size = 0;
+  #earlyExits = 0;
   #isClosed = false;
 
   constructor(world: JobNodes, process: SagaProcess, node: string, job: string, print: (line: string) => void) {
@@ -372,7 +377,13 @@ class MemoryProcesses implements JobProcesses {
     while (this.#names.size < size && !this.#isClosed) {
       const name = `e${this.#count++}`;
       this.#names.add(name);
-      this.#later(name, 10, () => this.#user?.onJoined(name, "here"));
+      this.#later(name, 10, () => {
+        if (this.#world.sickNodes.get(this.#node) === "start") {
+          this.#names.delete(name);
+          this.#user?.onLost(name, "spawn EAGAIN");
+          if (++this.#earlyExits < 3) this.resize(this.#size); // as `ExecutorPool` does
+        } else this.#user?.onJoined(name, "here");
+      });
     }
   }
 
@@ -426,7 +437,8 @@ class MemoryProcesses implements JobProcesses {
       return;
     }
     if (order.type === "sample") {
-      this.#user?.onReport(name, { type: "sampled", bounds: [Uint8Array.of(7, 200)] });
+      if (this.#world.sickNodes.get(this.#node) === "sample") this.#fail(name, order.attempt, "read EIO", undefined);
+      else this.#user?.onReport(name, { type: "sampled", bounds: [Uint8Array.of(7, 200)] });
       return;
     }
     const { attempt } = order;
