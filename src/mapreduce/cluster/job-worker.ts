@@ -84,8 +84,8 @@ const LAST_JOBS = 20;
 /** The name under which executors that could not be started are reported. */
 const LOADER = "loader";
 /**
- * job-worker/start-failure. Other nodes leave a new job to its master's node for one lease, and then need time to load
- * it. `alone`: no other worker has slots, but one may still be starting.
+ * Other nodes leave a new job to its master's node for one lease, and then need time to load it
+ * (job-worker/start-failure). `alone`: no other worker has slots, but one may still be starting.
  */
 const UNSERVED_LEASES = { alone: 2, withOthers: 6 };
 /** Without tasks, a worker polls less often by this factor. */
