@@ -7,6 +7,7 @@ import { referencesOf } from "../dml/change-work.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { keyOfRows, withRows } from "./create-table.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
+import { columnExpression } from "./stored-expression.ts";
 import { putWithViews } from "./view-columns.ts";
 
 /** The work on rows that the commands require. */
@@ -113,9 +114,11 @@ function callsMutable(ddl: DdlContext, before: Table, after: Table, work: TableW
     isFound ||= object?.kind === "routine" && object.volatility !== "immutable";
   };
   const plan = { ...ddl.plan, onObject };
-  for (const { number, generated } of after.columns) {
-    const value = generated === undefined ? work.values.get(number) : undefined; // generation is immutable
-    if (value !== undefined) planStoredExpression(plan, before, value, anyUse);
+  for (const column of after.columns) {
+    const value = work.values.get(column.number);
+    const source = column.generated === undefined ? before : after;
+    // The assignment to the column adds the checks of its domain.
+    if (value !== undefined) columnExpression(plan, source, value, column, anyUse.clause);
   }
   for (const constraint of work.newConstraints)
     if (constraint.type === "check") planStoredExpression(plan, after, constraint.expression, anyUse);

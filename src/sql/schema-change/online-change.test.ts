@@ -508,17 +508,21 @@ describe("a rewrite that calls a user's function", () => {
   const create = (volatility: string, body: string): string =>
     `create function f(x int) returns int ${volatility} language plpgsql as 'begin ${body}; end'`;
 
-  test.each(["alter n type numeric using f(n)", "add z serial, add check (f(n) is not null)"])(
-    "lets it see the rows that were committed with a new row: %s",
-    async (action) => {
-      const { b, starts } = await setUp();
-      await b.run(`insert into p values (4), (5), (6); ${create("stable", "return (select id from p where id = x)")}`);
-      const { ends } = await starts(`alter table t ${action}`);
-      await b.run("insert into p values (7); insert into t (id, n) values (7, 7)");
-      expect(await ends()).toBe("ALTER TABLE");
-      expect(await b.rows("select n from t where id = 7")).toEqual(await b.rows("select 7"));
-    },
-  );
+  test.each([
+    "alter n type numeric using f(n)",
+    "add z serial, add check (f(n) is not null)",
+    "alter n type known",
+    "add z known generated always as (n) stored",
+    "add z known[] generated always as (array[n]) stored",
+  ])("lets it see the rows that were committed with a new row: %s", async (action) => {
+    const { b, starts } = await setUp();
+    await b.run(`insert into p values (4), (5), (6); ${create("stable", "return (select id from p where id = x)")};
+      create domain known as int check (f(value) is not null)`);
+    const { ends } = await starts(`alter table t ${action}`);
+    await b.run("insert into p values (7); insert into t (id, n) values (7, 7)");
+    expect(await ends()).toBe("ALTER TABLE");
+    expect(await b.rows("select n from t where id = 7")).toEqual(await b.rows("select 7"));
+  });
 
   test("keeps its writes once for each row", async () => {
     const { b, starts } = await setUp();
