@@ -13,6 +13,8 @@
  * fs-read/folder-lanes. The rows of a snapshot arrive together, so a read may be blocked by the rows of others. After
  *     `LATE_MS` the reads of each folder continue in their own lane, and so do later reads of that folder, until the
  *     lane is empty.
+ * fs-read/divided-folder. A folder can span tablets. If the rows of a snapshot in its lane have not arrived after
+ *     `STALL_MS`, each half of the reads continues in its own snapshot.
  * fs-read/shared-snapshots. A snapshot starts concurrently with another only if at least as many reads wait for it as
  *     for the running one. So a few clients never wait for each other, and many clients share large snapshots: each
  *     costs messages to the timestamp oracle, to tablets, and to confirm their leadership.
@@ -54,6 +56,8 @@ const RUNNING_MAX = 2;
 const WAIT_MS = 10;
 /** fs-read/folder-lanes */
 const LATE_MS = 50;
+/** fs-read/divided-folder */
+const STALL_MS = 1_000;
 /** fs-read/gather */
 const GATHER_READS_MIN = 4;
 const GATHER_MS_MAX = 2;
@@ -104,7 +108,7 @@ export class ReadQueue {
   }
 }
 
-/** Rows of one folder are adjacent, so they are delayed together. */
+/** Rows of one folder are adjacent, so they are usually delayed together. */
 function folderOf({ objects, keys = [] }: Needs): string {
   const [object] = objects;
   if (object !== undefined) return `${object.bucket}/${object.key.slice(0, object.key.lastIndexOf("/") + 1)}`;
@@ -195,7 +199,14 @@ class Lane {
     const { database, clock, load } = this.#options;
     const { onLate } = this.#events;
     const beganMs = clock.monotonicMs();
-    const late = onLate === undefined ? undefined : clock.timer(LATE_MS, () => onLate(batch));
+    let halves: Promise<void> | undefined;
+    let late: Timer | undefined;
+    if (onLate !== undefined) late = clock.timer(LATE_MS, () => onLate(batch));
+    else if (batch.length > 1) {
+      late = clock.timer(STALL_MS, () => {
+        halves = this.#bisect(batch);
+      });
+    }
     try {
       await database.snapshot(async (snapshot) => {
         const rows = new TransactionRows(snapshot);
@@ -226,6 +237,7 @@ class Lane {
       });
     } catch (error) {
       late?.cancel();
+      if (halves !== undefined) return await halves; // fs-read/divided-folder
       // Reads that have already completed are unaffected by the following.
       if (batch.length === 1 || !isRequestError(error)) {
         for (const waiting of batch) {
@@ -234,8 +246,12 @@ class Lane {
         }
         return;
       }
-      const half = batch.length >>> 1;
-      await Promise.all([this.#read(batch.slice(0, half)), this.#read(batch.slice(half))]); // fs-read/bisect-failure
+      await this.#bisect(batch); // fs-read/bisect-failure
     }
+  }
+
+  async #bisect(batch: readonly Waiting[]): Promise<void> {
+    const half = batch.length >>> 1;
+    await Promise.all([this.#read(batch.slice(0, half)), this.#read(batch.slice(half))]);
   }
 }
