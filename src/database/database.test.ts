@@ -747,3 +747,12 @@ describe.each([undefined, { timeoutMs: 60_000 }])(
     });
   },
 );
+
+it("a single write to a tablet without a leader reports the outage, and not a conflict", async () => {
+  const cluster = new MemoryCluster();
+  cluster.link.onSend = () => ({ type: "unavailable", why: "no leader" });
+  expect(await cluster.failureOf(cluster.db.put("key", 1))).toMatchObject({
+    code: "TXN_RETRY",
+    details: { why: "unavailable" },
+  });
+});

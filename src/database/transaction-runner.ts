@@ -93,14 +93,21 @@ export class TransactionRunner {
   async write(action: string, { key, value }: PlainWrite): Promise<void> {
     const starting = this.#ports.whenStarted?.();
     if (starting !== undefined) await starting;
+    let outage: AlthingError | undefined;
     try {
       const outcome = await this.service.begin(SINGLE_WRITE).commit([{ key, value }]);
       if (outcome.type === "committed") return;
       throw errorOf(outcome);
     } catch (error) {
       if (!isRetryable(error)) throw error;
+      if (error.details["why"] === "unavailable") outage = error;
     }
-    await this.#runUntilDone((calls) => calls.write(action, key, value), {}, undefined, [key]);
+    try {
+      await this.#runUntilDone((calls) => calls.write(action, key, value), {}, undefined, [key]);
+    } catch (error) {
+      // A lock request that gets no response looks like a conflict.
+      throw isRetryable(error) && error.details["why"] === "intent" ? (outage ?? error) : error;
+    }
   }
 
   async #runUntilDone<R>(
