@@ -305,6 +305,24 @@ describe("target-stream/recheck", () => {
   }
 
   test.each([
+    ["update t set n = 1", "update t set n = 5 where id = 11", "UPDATE 1", "12|1"],
+    ["update t set n = 1", "update t set n = 5, id = 0 where id = 11", "UPDATE 1", "12|1"],
+    ["delete from t", "update t set n = 5 where id in (8, 12)", "DELETE 2", "10|1"],
+  ])("target-stream/skipped-row: %s, concurrently with %s", async (sql, concurrent, tag, left) => {
+    const { server, a, b } = await setUp();
+    await b.run(`update t set n = 1; create function skip() returns trigger language plpgsql as
+      $$ begin if tg_op = 'DELETE' and old.n = 1 or new.n = old.n then return null; end if;
+        if tg_op = 'DELETE' then return old; end if; return new; end $$;
+      create trigger skip before update or delete on t for each row execute function skip()`);
+    await b.run(`begin; ${concurrent}`);
+    const result = a.start(sql);
+    await server.cluster.pass(30);
+    await b.run("commit");
+    expect(await server.until(result)).toEqual([tag]);
+    expect(await b.run("select count(*), max(n) from t")).toEqual([left]);
+  });
+
+  test.each([
     "update t set n = n + 1 + 0 * nextval('calls'), k = -k where n < 9",
     "update t set n = n + m - 99 + 0 * nextval('calls'), k = -k from o where o.id = t.id and n < 9",
     "with x as (select 1 as m) update t set n = n + m + 0 * nextval('calls'), k = -k from x where n < 9 returning (table x)",

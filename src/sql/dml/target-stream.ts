@@ -6,6 +6,7 @@
  *     the row, so they never derive from a version that another transaction has replaced.
  * target-stream/recheck. At READ COMMITTED, a row that has changed since the snapshot is evaluated again in its newest
  *     version, under its lock. Everything else that the statement reads stays at the snapshot.
+ * target-stream/skipped-row. A row that a BEFORE trigger skips is locked too, and rechecked if it has changed.
  * target-stream/moved-row. If another transaction has changed the primary key of a target row, the statement locks its
  *     remaining rows and restarts. A deleted row is only skipped. To tell them apart, a change of a primary key also
  *     deletes a marker key. That key never has a value, so garbage collection removes the marker.
@@ -85,6 +86,8 @@ export class TargetStream {
   #recheck: ReturnType<TargetRows["planRecheck"]> | undefined;
   /** target-stream/moved-row */
   #mustRestart = false;
+  /** target-stream/skipped-row: keys that are not locked yet. */
+  readonly #skipped: Uint8Array[] = [];
   #count = 0;
   #work = 0;
 
@@ -115,7 +118,8 @@ export class TargetStream {
           const key = keyOfTarget(row);
           const isInOrder: boolean = last !== undefined && compareBytes(last, key) < 0;
           if (isLargeRow(storedOfTarget(row)) || (!isInOrder && isLongRow(row))) {
-            await this.#changeAlone(await changeOf(this.#plan, row, this.#execution));
+            const change = await changeOf(this.#plan, row, this.#execution);
+            await (change === undefined ? this.#skip(row) : this.#changeAlone(change));
             continue;
           }
           last = isInOrder ? key : undefined;
@@ -131,6 +135,7 @@ export class TargetStream {
       for (const records = await scattered.sorted(); await records.next(); ) {
         for (const row of format.readRows(records.value, 1).rows) await this.#add(row);
       }
+      await this.#lockSkipped();
       await this.#send();
       await this.#send(); // completes the last batch
       if (session.changeCountOf(table) !== changeCount) throw nestedChange(table);
@@ -144,7 +149,7 @@ export class TargetStream {
   #add(row: SqlRow): Promise<void> | undefined {
     if (this.#mustRestart) return this.#lock(keyOfTarget(row));
     const change = changeOf(this.#plan, row, this.#execution);
-    return change instanceof Promise ? change.then((it) => this.#push(it)) : this.#push(change);
+    return change instanceof Promise ? change.then((it) => this.#push(row, it)) : this.#push(row, change);
   }
 
   /** The row cannot move while the statement runs again. */
@@ -156,9 +161,26 @@ export class TargetStream {
     return batch.segment.bytes >= batchSizes.segmentBytes ? this.#send() : this.#pause();
   }
 
-  #push(change: RowChange | undefined): Promise<void> | undefined {
-    if (change === undefined) return this.#pause();
-    const { row, before, after } = change;
+  #skip(row: SqlRow): Promise<void> | undefined {
+    const count = this.#skipped.push(keyOfTarget(row).slice());
+    return count >= this.#execution.session.batchSizes.keys ? this.#lockSkipped() : this.#pause();
+  }
+
+  /** target-stream/skipped-row */
+  async #lockSkipped(): Promise<void> {
+    const keys = this.#skipped.splice(0);
+    if (keys.length === 0) return;
+    const strength = this.#plan.assign === undefined ? "update" : "no-key-update";
+    const states = await this.#execution.session.lockRows(this.#plan.targets.table, keys, strength);
+    const changed = keys.filter((_, i) => states[i] === "changed");
+    if (changed.length > 0) this.#mustRestart ||= await this.#hasMoved(changed);
+    if (changed.length > 0 && !this.#mustRestart) await this.#evaluateAgain(changed);
+    await this.#pause();
+  }
+
+  #push(row: SqlRow, change: RowChange | undefined): Promise<void> | undefined {
+    if (change === undefined) return this.#skip(row);
+    const { before, after } = change;
     const { writer, targets } = this.#plan;
     const value = after === undefined ? EMPTY_BYTES : writer.encoder.encode(after, this.#execution);
     if (value === undefined) return this.#changeAlone(change);
@@ -183,8 +205,7 @@ export class TargetStream {
     return isFull || batch.segment.rows >= batchSizes.segmentRows ? this.#send() : this.#pause();
   }
 
-  async #changeAlone(change: RowChange | undefined): Promise<void> {
-    if (change === undefined) return;
+  async #changeAlone(change: RowChange): Promise<void> {
     const { writer, targets } = this.#plan;
     const key = keyOfTarget(change.row);
     const strength = (change.after && writer.strengthOf(key, change.before, change.after)) ?? "update";
