@@ -171,29 +171,37 @@ test("fs-read/folder-lanes: a read waits only for a moment for the rows of other
   expect(clock.timerCount).toBe(0);
 });
 
-test("fs-read/divided-folder: a read does not wait for an unavailable tablet with other objects of its folder", async () => {
-  const clock = new ManualClock();
-  const outage = new Deferred<void>();
-  const queue = new ReadQueue({
-    verify: () => Promise.resolve(),
-    clock,
-    database: { snapshot: (work: (reader: unknown) => unknown) => work({}) } as unknown as Database<Uint8Array>,
-    load: async (_, needs) => {
-      if (needs.some(({ objects }) => objects[0]?.key === "z")) await outage.promise;
-      return undefined;
-    },
-  });
-  const results: string[] = [];
-  for (const key of ["a", "z", "b", "c"]) {
-    void queue.submit({ objects: [{ bucket: "box", key }], run: () => key }).then(
-      () => results.push(key),
-      () => results.push(`${key} failed`),
-    );
-  }
-  for (let i = 0; i < 30; i++) await clock.advance(100);
-  expect(results.toSorted()).toEqual(["a", "b", "c"]);
-  outage.reject(new AlthingError("TXN_TIMEOUT", "Cannot continue the transaction"));
-  await clock.advance(0);
-  expect(results.slice(3)).toEqual(["z failed"]);
-  expect(clock.timerCount).toBe(0);
-});
+test.each(["load", "run"])(
+  "fs-read/divided-folder: a read does not wait for another one that stalls in %s",
+  async (step) => {
+    const clock = new ManualClock();
+    const outage = new Deferred<void>();
+    const queue = new ReadQueue({
+      verify: () => Promise.resolve(),
+      clock,
+      database: { snapshot: (work: (reader: unknown) => unknown) => work({}) } as unknown as Database<Uint8Array>,
+      load: async (_, needs) => {
+        if (step === "load" && needs.some(({ objects }) => objects[0]?.key === "z")) await outage.promise;
+        return undefined;
+      },
+    });
+    const stalled = new Set<object>(); // a snapshot runs one call at a time
+    const fetch = async (rows: object, key: string): Promise<void> => {
+      if (key === "z") stalled.add(rows);
+      if (stalled.has(rows)) await outage.promise;
+    };
+    const results: string[] = [];
+    for (const key of ["a", "z", "b", "c"]) {
+      void queue.submit({ objects: [{ bucket: "box", key }], run: (rows) => fetch(rows, key) }).then(
+        () => results.push(key),
+        () => results.push(`${key} failed`),
+      );
+    }
+    for (let i = 0; i < 30; i++) await clock.advance(100);
+    expect(results.toSorted()).toEqual(["a", "b", "c"]);
+    outage.reject(new AlthingError("TXN_TIMEOUT", "Cannot continue the transaction"));
+    await clock.advance(0);
+    expect(results.slice(3)).toEqual(["z failed"]);
+    expect(clock.timerCount).toBe(0);
+  },
+);

@@ -14,7 +14,8 @@
  *     `LATE_MS` the reads of each folder continue in their own lane, and so do later reads of that folder, until the
  *     lane is empty.
  * fs-read/divided-folder. A folder can span tablets. If the rows of a snapshot in its lane have not arrived after
- *     `STALL_MS`, each half of the reads continues in its own snapshot.
+ *     `STALL_MS`, each half of the reads continues in its own snapshot. This also applies, in any lane, to the rows
+ *     that reads fetch afterwards.
  * fs-read/shared-snapshots. A snapshot starts concurrently with another only if at least as many reads wait for it as
  *     for the running one. So a few clients never wait for each other, and many clients share large snapshots: each
  *     costs messages to the timestamp oracle, to tablets, and to confirm their leadership.
@@ -200,13 +201,14 @@ class Lane {
     const { onLate } = this.#events;
     const beganMs = clock.monotonicMs();
     let halves: Promise<void> | undefined;
-    let late: Timer | undefined;
-    if (onLate !== undefined) late = clock.timer(LATE_MS, () => onLate(batch));
-    else if (batch.length > 1) {
-      late = clock.timer(STALL_MS, () => {
-        halves = this.#bisect(batch);
-      });
-    }
+    const divideIfStalled = (): Timer | undefined =>
+      halves !== undefined || unsettledIn(batch) < 2
+        ? undefined
+        : clock.timer(STALL_MS, () => {
+            const unsettled = batch.filter(({ isSettled }) => !isSettled);
+            if (unsettled.length > 1) halves = this.#bisect(unsettled);
+          });
+    let late = onLate === undefined ? divideIfStalled() : clock.timer(LATE_MS, () => onLate(batch));
     try {
       await database.snapshot(async (snapshot) => {
         const rows = new TransactionRows(snapshot);
@@ -214,11 +216,12 @@ class Lane {
           rows,
           batch.map(({ read }) => read),
         );
-        late?.cancel(); // further fetches by one read do not block the others
+        late?.cancel();
         const tookMs = clock.monotonicMs() - beganMs;
         const count = unsettledIn(batch);
         if (count >= GATHER_READS_MIN && tookMs >= SLOW_MS)
           this.#batchDelay.begin(count, Math.min(GATHER_MS_MAX, tookMs / 2)); // fs-read/gather
+        let left = count;
         const settle = async (waiting: Waiting): Promise<void> => {
           if (waiting.isSettled) return;
           try {
@@ -230,10 +233,12 @@ class Lane {
             waiting.reject(error);
           }
           waiting.isSettled = true;
+          if (--left < 2) late?.cancel();
         };
         const settled = batch.map(settle);
         this.#schedule(); // fs-read/shared-snapshots: most of them have their result by then
-        await Promise.all(settled); // fs-read/bounded-wait: some fetch further rows
+        late = divideIfStalled(); // some fetch further rows, and a snapshot runs one call at a time
+        await Promise.all(settled);
       });
     } catch (error) {
       late?.cancel();
