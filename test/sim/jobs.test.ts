@@ -330,6 +330,20 @@ it.each(sicknesses)("%s a job fails with the cause if all nodes fail at %s", asy
   }
 });
 
+it("job-worker/start-failure a start that fails slowly does not end a job that runs elsewhere", async () => {
+  const world = new JobNodes(1);
+  world.sickNodes.set("2", "directory");
+  world.sickDelayMs = 3_000;
+  world.onOrder = ({ type }) => (type === "map" ? "hangs" : undefined);
+  world.start("1");
+  await world.submit("a", 2);
+  await world.cluster.pass(100);
+  world.start("2");
+  await world.cluster.pass(4_000);
+  world.onOrder = () => undefined;
+  expect((await world.ended("a")).state).toMatchObject({ status: "done", reason: null });
+});
+
 it("job-worker/start-failure a job fails if its only node can no longer start processes", async () => {
   const world = new JobNodes(1);
   world.start("1");

@@ -106,8 +106,9 @@ async function openProcesses(
     await removeTree(own);
   };
   try {
+    // job-worker/start-failure: a system call has failed in the node, which logs the cause
     if (taskSocket === undefined)
-      throw new AlthingError("UNREACHABLE", `Cannot run the job ${job.id} now: the node has not opened its socket`);
+      throw Object.assign(new Error("the node cannot open a socket for the job; see its log"), { syscall: "listen" });
     for (const path of [programDirectory, side, cache, dirname(tokenFile)]) mkdirSync(path);
     const program = unpackProgram(text, job.programHash, programDirectory);
     const url = `unix:${taskSocket}`;

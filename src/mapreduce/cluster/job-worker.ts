@@ -449,7 +449,7 @@ export class JobWorker {
     this.#failed.set(job, nowMs + timings.leaseMs);
     this.#log(job, `Cannot start a process of the job on node ${node}: ${reason}`);
     const leases = this.#slots > slots ? UNSERVED_LEASES.withOthers : UNSERVED_LEASES.alone;
-    return nowMs - (this.#servedMs.get(job) ?? nowMs) >= leases * timings.leaseMs;
+    return this.#polledMs - (this.#servedMs.get(job) ?? nowMs) >= leases * timings.leaseMs;
   }
 
   /** job-worker/program-failure */

@@ -23,7 +23,7 @@ import type {
 } from "../../../src/mapreduce/master/task-messages.ts";
 import type { OutputSink } from "../../../src/mapreduce/output-sink.ts";
 import { keyPrefix } from "../../../src/mapreduce/row-output.ts";
-import type { Clock } from "../../../src/ports/clock.ts";
+import { type Clock, sleep } from "../../../src/ports/clock.ts";
 import type { Random } from "../../../src/ports/random.ts";
 import { type Fault, faulty, type ProcessWorld, SagaProcess } from "./saga-processes.ts";
 
@@ -89,6 +89,8 @@ export class JobNodes implements ProcessWorld {
   readonly fullNodes = new Set<string>();
   /** Nodes on which a job's directory cannot be created, processes exit before they are ready, or sampling fails. */
   readonly sickNodes = new Map<string, "directory" | "start" | "sample">();
+  /** How long the creation of a directory takes to fail. */
+  sickDelayMs = 0;
   /** Disks lose runs, nodes cannot be reached by others, and some are full. */
   hasBadDisks = false;
   /** What was lost so. A reduce may miss nothing else. */
@@ -158,8 +160,10 @@ export class JobNodes implements ProcessWorld {
           await process.awake();
           if (id === "changed") throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program was changed");
           if (id === "denied") throw new AlthingError("ACCESS_DENIED", "Cannot list the program: a policy denies it");
-          if (this.sickNodes.get(node) === "directory")
+          if (this.sickNodes.get(node) === "directory") {
+            await sleep(clock, this.sickDelayMs);
             throw Object.assign(new Error("ENOSPC: no space left on device"), { code: "ENOSPC", syscall: "mkdtemp" });
+          }
           this.lastPrint = print;
           return new MemoryProcesses(this, process, node, id, print);
         },
