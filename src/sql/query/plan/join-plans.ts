@@ -198,9 +198,10 @@ function isDeeper(node: QueryNode, levels: number): boolean {
   return someExpression(node, (e) => some(e, isDeep));
 }
 
+/** A volatile condition is not a pair, because a join may evaluate the key of a row more than once. */
 export function pairOf(condition: Expression, left: ReadonlySet<number>, right: ReadonlySet<number>): Pair | undefined {
-  if (condition.type !== "call" || condition.call.name !== "=" || condition.args.length !== 2 || isAsync(condition))
-    return undefined;
+  if (condition.type !== "call" || condition.call.name !== "=" || condition.args.length !== 2) return undefined;
+  if (isAsync(condition) || isVolatile(condition)) return undefined;
   const [a, b] = condition.args as readonly [Expression, Expression];
   const [onLeft, onRight] = readsAny(a, right) ? [b, a] : [a, b];
   if (readsAny(onLeft, right) || !readsAny(onRight, right) || readsAny(onRight, left) || !readsAny(onLeft, left))

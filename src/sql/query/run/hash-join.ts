@@ -14,7 +14,7 @@ import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";
 import { allPairs, type JoinSpec, nulls, Output } from "./join.ts";
 import { type Batch, batchesOf, batchRows, fromGenerator, type Operator } from "./operator.ts";
-import { canPartition, Partitions, type RowFile, rowFormat } from "./row-file.ts";
+import { Partitions, type RowFile, rowFormat } from "./row-file.ts";
 import { isSameKey, keyEncoder, type RowKey, RowMap } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 import { sequenceType, sortBySequence } from "./sort.ts";
@@ -70,7 +70,7 @@ class HashJoin {
     this.#emptyRight = nulls(spec.right.variables.length);
   }
 
-  /** `level`: how often these inputs have been partitioned. */
+  /** `level`: how often these inputs have been partitioned. After the last level all their hashes are equal. */
   async *join(lefts: Source, rights: Source, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
     const { right } = this.#spec;
     const rightKey = (row: SqlRow): RowKey | undefined => this.#keyOf(this.#keys.right, row, runtime);
@@ -88,8 +88,7 @@ class HashJoin {
         for (const row of batch) rows.push(row);
         if (files === undefined) {
           const bytes = batch.reduce((sum, row) => sum + bytesOf(row), 0);
-          if (!canPartition(level)) runtime.reserve(bytes);
-          if (!canPartition(level) || runtime.tryReserve(bytes, reserved)) {
+          if (runtime.tryReserve(bytes, reserved)) {
             reserved += bytes;
             continue;
           }

@@ -102,6 +102,10 @@ const queries: readonly string[] = [
   // 0 and -1 have the same hash.
   `SELECT x.a, y.n FROM (SELECT a - 1 AS a FROM t, generate_series(1, 1 + 0 * random()::int)) x FULL JOIN (SELECT -(g % 2) AS k, n FROM ${many}) y ON x.a = y.k AND nullif(y.n % 3, 0) > 1`,
   `SELECT k.id, n FROM k LEFT JOIN ${many} ON k.id - 1 = -(g % 2) ORDER BY k.id`,
+  // The hashes of these two keys differ only in the bits of the last partitioning level.
+  `SELECT x, y.n FROM generate_series(26082, 26082 + 1) x FULL JOIN (SELECT CASE WHEN n = 501 THEN 33626 ELSE 26082 END AS k, n FROM ${many}) y ON x = y.k`,
+  // A volatile key must not be evaluated once for the partition and again for the probe.
+  "SELECT count(y.c) > 300 FROM t x LEFT JOIN t y ON y.a = (x.a + floor(random() * 1000)::int) % 1000 AND y.d = x.d",
   // The rows of a correlated subquery for all keys: groups, and many rows of one key.
   "SELECT a, (SELECT max(c) FROM t y WHERE y.a = x.a * 7), (SELECT count(*) FROM t y WHERE y.c = x.c) FROM t x WHERE a < 200",
   "SELECT id, (SELECT min(y.c || y.id) FROM pairs y WHERE y.k + 0 = k.id AND y.id > k.id) FROM k WHERE id < 5",
