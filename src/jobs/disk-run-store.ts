@@ -29,10 +29,10 @@ export class DiskRunStore implements RunStore {
 
   create(): RunSink {
     const file = join(this.#directory, `run-${this.#count++}`);
-    const fd = openSync(file, "w");
+    const fd = this.#disk.open(file);
     this.#written.add(fd);
     const close = (): void => {
-      if (this.#written.delete(fd)) closeSync(fd);
+      if (this.#written.delete(fd)) this.#disk.close(fd);
     };
     return { file, append: (bytes) => this.#disk.write(fd, bytes), close };
   }
@@ -88,7 +88,7 @@ export class OutputFile {
 
   constructor(path: string, disk: TaskDisk) {
     this.path = path;
-    this.#fd = openSync(path, "w");
+    this.#fd = disk.open(path);
     this.#disk = disk;
   }
 
@@ -98,6 +98,6 @@ export class OutputFile {
   }
 
   close(): void {
-    closeSync(this.#fd);
+    this.#disk.close(this.#fd);
   }
 }

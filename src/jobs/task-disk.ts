@@ -3,9 +3,10 @@
  *
  * task-disk/reserve. On a node, tasks leave some disk space free: without it the node could not write its log, and
  *     would accept no writes. A task that needs more fails, and is retried on another node.
- * task-disk/write-errors. A failed write fails the attempt, even if user code catches it: output is missing.
+ * task-disk/write-errors. A failed open, write or close fails the attempt, even if user code catches the error:
+ *     output is missing.
  */
-import { statfsSync, writeSync } from "node:fs";
+import { closeSync, openSync, statfsSync, writeSync } from "node:fs";
 import { AlthingError } from "../base/errors.ts";
 import { diskError } from "../host/disk-error.ts";
 
@@ -27,15 +28,37 @@ export class TaskDisk {
     this.#reserveBytes = reserveBytes;
   }
 
+  /** Creates or truncates a file. Fails like `write`. */
+  open(path: string): number {
+    try {
+      return openSync(path, "w");
+    } catch (error) {
+      throw this.#fail(error);
+    }
+  }
+
   /** Fails with DISK_FULL or DISK_FAILED. */
   write(fd: number, bytes: Uint8Array): void {
     try {
       if (this.#reserveBytes > 0) this.#reserve(bytes.length);
       for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at);
     } catch (error) {
-      this.failure ??= diskError("store the output of a task", error);
-      throw this.failure;
+      throw this.#fail(error);
     }
+  }
+
+  /** Fails like `write`: some file systems report a failed write only here. */
+  close(fd: number): void {
+    try {
+      closeSync(fd);
+    } catch (error) {
+      throw this.#fail(error);
+    }
+  }
+
+  #fail(error: unknown): AlthingError {
+    this.failure ??= diskError("store the output of a task", error);
+    return this.failure;
   }
 
   #reserve(bytes: number): void {
