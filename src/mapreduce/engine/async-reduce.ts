@@ -42,7 +42,7 @@ export async function reduceConcurrently(
       try {
         await reduce(key, values, target, { ...context, write });
       } catch (error) {
-        throw failure(error);
+        throw failure(groups.causeOf(error));
       }
     };
     if (!values.isComplete) {

@@ -2,6 +2,8 @@
  * Splits sorted records into groups with equal keys. A group is streamed from the merge, so it need not fit in memory.
  *
  * reduce/one-group-per-record. Each record is in exactly one group, even if a function stops early.
+ * reduce/read-errors. A failed read fails the attempt with that error, even if a function catches it: the function has
+ *     not seen all values of its group.
  */
 import { type Codec, type KeyCodec, prefixEnd } from "../codecs.ts";
 import { ArenaCursor, commonLength, copyWords, viewOf } from "./arena.ts";
@@ -44,6 +46,8 @@ export class GroupReader {
   /** Whether `#records` is positioned at a record that no group has delivered. */
   #hasRecord: boolean;
   #group: GroupValues | undefined;
+  /** reduce/read-errors */
+  #failure: { readonly error: unknown } | undefined;
   recordCount = 0;
 
   constructor(records: SortedRecords, codecs: GroupCodecs) {
@@ -81,9 +85,20 @@ export class GroupReader {
     return this.#group;
   }
 
+  /** reduce/read-errors. Returns the read error that a function may have replaced with `caught`, or else `caught`. */
+  causeOf(caught: unknown): unknown {
+    return this.#failure === undefined ? caught : this.#failure.error;
+  }
+
   #advance(): boolean {
+    if (this.#failure !== undefined) throw this.#failure.error;
     this.recordCount++;
-    this.#hasRecord = this.#records.next();
+    try {
+      this.#hasRecord = this.#records.next();
+    } catch (error) {
+      this.#failure = { error };
+      throw error;
+    }
     if (!this.#hasRecord || this.#records.partition !== this.#partition) return false;
     const { view, keyAt } = this.#records;
     const length = this.#keyLength;

@@ -126,11 +126,14 @@ export function writeCombined(records: SortedRecords, plan: ShufflePlan, writer:
   // Whole keys: the records of one group are sorted by the rest of their keys, so they must stay apart.
   const groups = new GroupReader(records, { key, value, groupBy: undefined });
   for (let group = groups.next(); group !== undefined; group = groups.next()) {
-    const combined = combine(group, needsKey ? group.key : undefined);
     const { keyBytes } = groups;
     out.length = 0;
     out.append(keyBytes, 0, keyBytes.length);
-    value.write(out, combined, true);
+    try {
+      value.write(out, combine(group, needsKey ? group.key : undefined), true);
+    } catch (error) {
+      throw groups.causeOf(error);
+    }
     writer.add(groups.partition, out.bytes, 0, keyBytes.length, out.length);
   }
 }

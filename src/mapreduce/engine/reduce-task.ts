@@ -136,7 +136,8 @@ function* reduceGroups(
         const groupKey = plan.groupBy === undefined ? key : (key as readonly unknown[]).slice(0, plan.groupBy);
         output.write(groupKey, plan.aggregate.finish(mergeAll(plan.aggregate, group)));
       }
-    } catch (error) {
+    } catch (caught) {
+      const error = groups.causeOf(caught);
       if (isCoreError(error)) throw error;
       throw functionError(`reduce the group ${jsonForMessage(key)}`, error);
     }
