@@ -1,6 +1,9 @@
 /**
  * Map output on its way to the reduce tasks: buffered in memory, then spilled as sorted runs. At the end adjacent runs
  * are merged, so that a task leaves few files however little memory it has.
+ *
+ * map-output/spill-errors. A failed spill fails the task, even if the map catches the error. It is not repeated: each
+ *     later record would sort the full buffer again.
  */
 import { Arena } from "./arena.ts";
 import { GroupReader } from "./groups.ts";
@@ -41,6 +44,8 @@ export class MapOutput {
   readonly #partitioner: Partitioner;
   #buffer: MapBuffer;
   readonly #runs: Run[] = [];
+  /** map-output/spill-errors */
+  #failure: { readonly error: unknown } | undefined;
 
   /** `name` is the attempt's name. */
   constructor(host: EngineHost, plan: ShufflePlan, partitioner: Partitioner, name: string, options: EngineOptions) {
@@ -57,18 +62,21 @@ export class MapOutput {
   }
 
   add(key: unknown, value: unknown): void {
+    if (this.#failure !== undefined) throw this.#failure.error;
     this.#buffer.add(key, value);
     if (this.#buffer.isFull) this.#spill();
   }
 
   /** Like `add` for each word of `bytes[from, to)`. Returns the word count, or undefined if it did not add them. */
   addWords(bytes: Uint8Array, from: number, to: number, value: unknown): number | undefined {
+    if (this.#failure !== undefined) throw this.#failure.error;
     const count = this.#buffer.addWords?.(bytes, from, to, value);
     if (this.#buffer.isFull) this.#spill();
     return count;
   }
 
   finish(): readonly Run[] {
+    if (this.#failure !== undefined) throw this.#failure.error;
     if (!this.#buffer.isEmpty) this.#spill();
     this.#buffer.close();
     const { blockBytes } = this.#options;
@@ -85,11 +93,16 @@ export class MapOutput {
   }
 
   #spill(): void {
-    const writer = new RunWriter(this.#host, `${this.#name}/run-${this.#runs.length}`, this.#options.blockBytes);
-    const records = this.#buffer.sorted();
-    if (this.#buffer.isCombined) writeAll(records, writer);
-    else writeCombined(records, this.#plan, writer);
-    this.#runs.push(writer.finish());
+    try {
+      const writer = new RunWriter(this.#host, `${this.#name}/run-${this.#runs.length}`, this.#options.blockBytes);
+      const records = this.#buffer.sorted();
+      if (this.#buffer.isCombined) writeAll(records, writer);
+      else writeCombined(records, this.#plan, writer);
+      this.#runs.push(writer.finish());
+    } catch (error) {
+      this.#failure = { error };
+      throw error;
+    }
     const isWasteful = this.#buffer instanceof NumberTable && this.#buffer.isWasteful;
     if (isWasteful) {
       this.#buffer.close();
