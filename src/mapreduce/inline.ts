@@ -68,15 +68,16 @@ export function* inlineSteps<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOp
     ...job.output,
     isCopy: false, // each record passes here
     isTabbed: false,
-    write(_out, key, value) {
+    write(out, key, value) {
+      job.output.write(out, key, value);
       keep(key, value);
-      job.output.write(text, key, value);
     },
     ...(job.output.loadEncoder && { loadEncoder: () => observedEncoder(job.output, keep) }),
   };
   // The engine passes records on as unknown
   const run = new InlineRun({ ...job, output } as unknown as AnyJob, options);
-  const counters = yield* run.run(options.inputs ?? [options.input ?? []]);
+  const target: ByteTarget = { append: (bytes) => text.append(bytes, 0, bytes.length) };
+  const counters = yield* run.run(options.inputs ?? [options.input ?? []], target);
   const outputs = Object.fromEntries([...run.outputs].map(([name, written]) => [name, textIn(written)]));
   return { records, text: textIn(text), outputs, counters, badRecords: run.badRecords };
 }
@@ -88,8 +89,8 @@ async function observedEncoder(format: OutputFormat, keep: FileEncoder["write"])
     const encoder = open?.(() => undefined);
     return {
       write(key, value) {
-        keep(key, value);
         encoder?.write(key, value);
+        keep(key, value);
       },
       finish: () => encoder?.finish(),
     };
@@ -124,16 +125,15 @@ class InlineRun {
     this.#params = params;
   }
 
-  *run(inputs: readonly InlineInput<unknown>[]): TaskSteps<Counters> {
-    const nowhere: ByteTarget = { append: () => undefined };
-    if (this.#job.reduce === undefined) return (yield* this.#map({ type: "output", target: nowhere }, inputs)).counters;
+  *run(inputs: readonly InlineInput<unknown>[], target: ByteTarget): TaskSteps<Counters> {
+    if (this.#job.reduce === undefined) return (yield* this.#map({ type: "output", target }, inputs)).counters;
     const plan = shufflePlan(this.#job);
     const partitioner = yield* this.#partitioner(plan, inputs);
     const { runs, counters } = yield* this.#map({ type: "shuffle", plan, partitioner }, inputs);
     const all = [counters];
     for (let partition = 0; partition < partitioner.count; partition++) {
       const identity = this.#identity(`reduce-${partition}`);
-      const steps = reduceTask(this.#job, this.#host, plan, { runs, partition }, nowhere, identity, this.#options);
+      const steps = reduceTask(this.#job, this.#host, plan, { runs, partition }, target, identity, this.#options);
       all.push(yield* steps);
     }
     return addCounters(all);

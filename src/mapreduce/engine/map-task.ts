@@ -252,10 +252,10 @@ export class MapTask {
   }
 
   #emit(key: unknown, value: unknown): void {
-    this.#emitCount++;
     if (this.#shuffle !== undefined) this.#shuffle.add(key, value);
     else if (this.#output !== undefined) this.#output.write(key, value);
     else this.#onRecord?.(key, value);
+    this.#emitCount++;
   }
 
   #guard<T>(doing: string, action: () => T): T {

@@ -108,6 +108,8 @@ export class OutputWriter {
   readonly #target: ByteTarget;
   readonly #arena = new Arena();
   #encoder: FileEncoder | undefined;
+  /** A failed append may have written some bytes, so it is final even if user code catches the error. */
+  #failure: { readonly error: unknown } | undefined;
   recordCount = 0;
 
   constructor(format: OutputFormat, target: ByteTarget) {
@@ -116,8 +118,15 @@ export class OutputWriter {
   }
 
   write(key: unknown, value: unknown): void {
-    if (this.#format.loadEncoder === undefined) this.#format.write(this.#arena, key, value);
-    else this.#openEncoder().write(key, value);
+    if (this.#failure !== undefined) throw this.#failure.error;
+    const { length } = this.#arena;
+    try {
+      if (this.#format.loadEncoder === undefined) this.#format.write(this.#arena, key, value);
+      else this.#openEncoder().write(key, value);
+    } catch (error) {
+      this.#arena.length = length; // drop the partial record
+      throw error;
+    }
     this.recordCount++;
     if (this.#arena.length >= FLUSH_BYTES) this.#flush();
   }
@@ -138,19 +147,29 @@ export class OutputWriter {
   }
 
   finish(): void {
+    if (this.#failure !== undefined) throw this.#failure.error;
     if (this.#format.loadEncoder !== undefined) this.#openEncoder().finish();
     this.#flush();
   }
 
   #openEncoder(): FileEncoder {
-    this.#encoder ??= encoders.get(this.#format)?.((bytes) => this.#target.append(bytes));
+    this.#encoder ??= encoders.get(this.#format)?.((bytes) => this.#append(bytes));
     assert(this.#encoder !== undefined, "a task loads its encoders before it writes");
     return this.#encoder;
   }
 
   #flush(): void {
-    if (this.#arena.length > 0) this.#target.append(this.#arena.bytes.subarray(0, this.#arena.length));
+    if (this.#arena.length > 0) this.#append(this.#arena.bytes.subarray(0, this.#arena.length));
     this.#arena.length = 0;
+  }
+
+  #append(bytes: Uint8Array): void {
+    try {
+      this.#target.append(bytes);
+    } catch (error) {
+      this.#failure = { error };
+      throw error;
+    }
   }
 }
 
