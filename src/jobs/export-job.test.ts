@@ -66,6 +66,33 @@ test("an exported job prints only its records to stdout, and all of them if stde
   expect(await Promise.all([text(child.stdout), once(child, "exit")])).toEqual(["é\t1\n", [0, null]]);
 });
 
+test("an exported map that catches errors prints no part of a rejected record, and fails if a write failed", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "althing-export-test-"));
+  onTestFinished(() => rm(directory, { recursive: true, force: true }));
+  const [file, output] = [join(directory, "job.mjs"), join(directory, "out.mjs")];
+  const source = `import fs from "node:fs";
+    import { syncBuiltinESMExports } from "node:module";
+    import { identityReduce, job, lines, str } from "althing/mapreduce";
+    const original = fs.writeSync;
+    const use = (call) => { fs.writeSync = call; syncBuiltinESMExports(); };
+    const fail = () => { use(original); throw new Error("the disk is full"); };
+    export default job({
+      input: lines(),
+      value: str,
+      map(line, emit) {
+        if (line.length > 1) use(fail);
+        try { emit(line, line === "b" ? 7 : "!"); } catch {}
+      },
+      reduce: identityReduce,
+    });`;
+  await writeFile(file, source);
+  await exportJob(file, output);
+  const map = (input: string) => spawnSync(process.execPath, [output, "map"], { input, encoding: "utf8" });
+  expect.soft(map("a\nb\nc\n")).toMatchObject({ stdout: "a\t21\nc\t21\n", status: 0 });
+  const { stderr, status } = map(`${"a".repeat(300_000)}\nc\n`);
+  expect({ stderr, status }).toEqual({ stderr: expect.stringContaining("the disk is full"), status: 1 });
+});
+
 test("an export does not contain the runtime behind run(), even if the job's file uses that function", async () => {
   const directory = await mkdtemp(join(tmpdir(), "althing-export-test-"));
   const [file, output] = [join(directory, "job.mjs"), join(directory, "out.mjs")];

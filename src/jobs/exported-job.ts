@@ -154,32 +154,41 @@ const isPlain = (text: string): boolean => !/[\t\n\r]/.test(text);
 class LineWriter {
   readonly #arena = new Arena();
   #text = "";
+  /** A failed write may have printed some lines, so it is final even if user code catches the error. */
+  #failure: { readonly error: unknown } | undefined;
 
   write(plan: ShufflePlan, key: unknown, value: unknown): void {
     this.writeState(plan, key, plan.start === undefined ? value : plan.start(value));
   }
 
   writeState(plan: ShufflePlan, key: unknown, state: unknown): void {
-    if (plan.key === str) {
-      if (!isPlain(key as string))
-        throw invalid(`Cannot print the key ${JSON.stringify(key)}: it contains a TAB or a line break`);
-      this.#text += `${key as string}\t`; // `str` keys are strings
-    } else {
-      const digits = this.#hex((arena) => plan.key.write(arena, key, true));
-      if (plan.groupBy === undefined) this.#text += `${digits}\t`;
-      else {
-        const at = 2 * prefixEnd(plan.key, plan.groupBy, new ArenaCursor(this.#arena.bytes, 0, this.#arena.length));
-        this.#text += `${digits.slice(0, at)}\t${digits.slice(at)}\t`;
-      }
-    }
-    this.#text +=
-      plan.value === f64 ? `${String(state)}\n` : `${this.#hex((arena) => plan.value.write(arena, state, true))}\n`;
+    if (this.#failure !== undefined) throw this.#failure.error;
+    const keyText = this.#keyText(plan, key);
+    const valueText = plan.value === f64 ? String(state) : this.#hex((arena) => plan.value.write(arena, state, true));
+    this.#text += `${keyText}\t${valueText}\n`;
     if (this.#text.length > PAGE_BYTES) this.flush();
   }
 
   flush(): void {
-    writeAll(1, utf8(this.#text));
+    if (this.#failure !== undefined) throw this.#failure.error;
+    try {
+      writeAll(1, utf8(this.#text));
+    } catch (error) {
+      this.#failure = { error };
+      throw error;
+    }
     this.#text = "";
+  }
+
+  #keyText(plan: ShufflePlan, key: unknown): string {
+    if (plan.key === str) {
+      if (isPlain(key as string)) return key as string; // `str` keys are strings
+      throw invalid(`Cannot print the key ${JSON.stringify(key)}: it contains a TAB or a line break`);
+    }
+    const digits = this.#hex((arena) => plan.key.write(arena, key, true));
+    if (plan.groupBy === undefined) return digits;
+    const at = 2 * prefixEnd(plan.key, plan.groupBy, new ArenaCursor(this.#arena.bytes, 0, this.#arena.length));
+    return `${digits.slice(0, at)}\t${digits.slice(at)}`;
   }
 
   #hex(write: (arena: Arena) => void): string {
