@@ -3,6 +3,7 @@
  *
  * spill-files/removed. No file outlives its transaction, however its statement ends.
  */
+import { assert } from "../../base/assert.ts";
 import { isCoreError } from "../../base/errors.ts";
 import { transactionFailed } from "../sql-error.ts";
 import { storageError } from "./storage-errors.ts";
@@ -13,6 +14,8 @@ export interface TemporaryDirectory {
 }
 
 interface AppendedFile {
+  /** The offset of the next append. A failed append may have advanced it. */
+  readonly length: number;
   append(bytes: Uint8Array): Promise<void>;
   read(at: number, length: number): Promise<Uint8Array>;
   remove(): Promise<void>;
@@ -55,8 +58,8 @@ export class SpillFiles {
 export class SpillFile {
   readonly #directory: TemporaryDirectory;
   readonly #onRemoved: () => void;
-  /** The end offset of each chunk. */
-  readonly #ends: number[] = [];
+  /** A failed append may leave a gap between two chunks. */
+  readonly #chunks: { readonly at: number; readonly length: number }[] = [];
   #file: AppendedFile | undefined;
   #last: Promise<unknown> = Promise.resolve();
   #isRemoved = false;
@@ -67,20 +70,24 @@ export class SpillFile {
   }
 
   get count(): number {
-    return this.#ends.length;
+    return this.#chunks.length;
   }
 
   /** Returns the number of the chunk. The caller must not change its bytes. */
   append(chunk: Uint8Array): Promise<number> {
     return this.#inOrder(async (file) => {
+      const extent = { at: file.length, length: chunk.length };
       await file.append(chunk);
-      return this.#ends.push((this.#ends.at(-1) ?? 0) + chunk.length) - 1;
+      return this.#chunks.push(extent) - 1;
     });
   }
 
   read(chunk: number): Promise<Uint8Array> {
-    const at = this.#ends[chunk - 1] ?? 0;
-    return this.#inOrder((file) => file.read(at, (this.#ends[chunk] ?? at) - at));
+    return this.#inOrder((file) => {
+      const extent = this.#chunks[chunk];
+      assert(extent !== undefined, "a chunk is read after it was appended", { chunk });
+      return file.read(extent.at, extent.length);
+    });
   }
 
   /** Does not wait. A file that cannot be removed now is removed at the next start. */
@@ -109,6 +116,9 @@ function inMemory(hold: (bytes: number) => void): TemporaryDirectory {
   const chunks = new Map<number, Uint8Array>();
   let length = 0;
   const file: AppendedFile = {
+    get length() {
+      return length;
+    },
     append: async (bytes) => {
       hold(bytes.length);
       chunks.set(length, bytes.slice());
