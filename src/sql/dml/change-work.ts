@@ -80,7 +80,7 @@ export class ChangeWork {
   targets: number[] | undefined;
   /** Those that it reads. */
   reads: readonly number[] | undefined;
-  /** Set by ON CONFLICT DO UPDATE. */
+  /** Set if the statement has ON CONFLICT DO UPDATE. `TableWriter` adds the keys of new and moved rows. */
   affected: AffectedRows | undefined;
   /** Set if the statement updates or deletes in a table twice. */
   changedRows: ChangedRows | undefined;

@@ -263,6 +263,17 @@ test.each([1, 3])("changed-rows/once: a statement changes a table twice, in batc
     [`with a as (delete from t where id % 3 = 0) ${upsert("true")}`, "INSERT 0 25"],
     [`with a as (${upsert("i % 4 = 0")}) delete from t`, "DELETE 15"],
     [`with a as (update t set n = n where id < 10) ${upsert("i > 8")}`, "21000"],
+    ...[
+      "insert into t select generate_series(21, 40)",
+      "insert into t select generate_series(1, 40) on conflict do nothing",
+      "update t set id = id + 20",
+    ].flatMap((first): (readonly [string, string])[] => [
+      [`with a as (${first} returning id) insert into t (id) table a on conflict (id) do update set n = 7`, "21000"],
+      [
+        `with a as (${first} returning id) insert into t select id + 20 from a on conflict (id) do update set n = 7`,
+        "INSERT 0 20",
+      ],
+    ]),
   ] as const;
   for (const { session } of [small, large])
     await session.run("create table t (id int primary key, u int unique, n int)");

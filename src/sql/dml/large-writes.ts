@@ -36,6 +36,7 @@ async function bound(execution: ChangeExecution, method: "spill" | "flush" | und
   await work.changedRows?.spillIfFull();
   if (method !== undefined) await rejectDuplicate(statement.writes[method](), execution);
   if (method === "flush") await work.forgetKeys(statement.large);
+  else if (method === "spill") await work.affected?.spill(statement.large);
 }
 
 /** Ends the statement's writes. Fails with 23505 or 21000. */

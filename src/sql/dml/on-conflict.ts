@@ -78,9 +78,7 @@ export function planConflict(
       const { row, site } = proposed;
       const found = await lockExisting(proposed, strength, execution);
       if (found === undefined) {
-        const key = await writer.insert(row, execution);
-        affected.written(key);
-        written.push([...row, 0, key]);
+        written.push([...row, 0, await writer.insert(row, execution)]);
         continue;
       }
       const { key, stored } = found;

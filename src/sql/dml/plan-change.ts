@@ -12,6 +12,7 @@ import { SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { MoreRows, ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
+import { AffectedRows } from "./affected-rows.ts";
 import { changing } from "./change-execution.ts";
 import { ChangedRows } from "./changed-rows.ts";
 import { planDelete } from "./plan-delete.ts";
@@ -123,10 +124,11 @@ export function changesInWith(text: string): ChangePlanner {
       return {
         columns,
         run: (execution, emit) => {
-          // changed-rows/once. The list is complete only after planning.
+          // changed-rows/once. The binding is complete only after planning.
+          const { work, statement } = changing(execution);
+          if (change.binding.hasUpsert) work.affected ??= new AffectedRows();
           const roots = new Set(updatedTables.map((oid) => rootOf(catalog, oid)));
           if (roots.size === updatedTables.length) return run(execution, emit);
-          const { work, statement } = changing(execution);
           return (work.changedRows ??= new ChangedRows(statement.large)).record(() => run(execution, emit));
         },
       };

@@ -328,6 +328,7 @@ export class TableWriter {
     const { writes, work } = execution;
     const key = this.keyOf(values, execution);
     work.lastKey = key;
+    work.affected?.written(key);
     if (this.table.rows.key.length === 0) writes.add(key, bytes);
     else {
       this.#recordUnique(key, this.#primary, values, execution);
@@ -413,6 +414,7 @@ export class TableWriter {
     work.lastKey = newKey;
     work.changedRows?.add(key);
     if (isMoved) {
+      work.affected?.written(newKey);
       this.#recordUnique(newKey, this.#primary, after, execution);
       if (!isWritten) writes.remove(key, true);
       writes.remove(moveMarkerOf(key), true);

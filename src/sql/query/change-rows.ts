@@ -478,6 +478,7 @@ export class ChangeBinding {
     const { binding } = this;
     const { scope, row } = this.#rowScope(relation, true);
     binding.updatedTables.push(table.oid);
+    binding.hasUpsert = true;
     const before = this.scope.tables;
     this.scope.tables = scope.tables;
     const update = this.rowUpdate(table, targetList, [...row, this.#keyOf(scope)], whereClause);

@@ -92,6 +92,8 @@ export class Binding {
   locksRows = false;
   /** The target of each UPDATE, DELETE and ON CONFLICT DO UPDATE in the statement. */
   readonly updatedTables: Oid[] = [];
+  /** The statement has ON CONFLICT DO UPDATE. */
+  hasUpsert = false;
   /** False if a constant depends on settings or the current time, so the plan is valid for one execution only. */
   isReusable = true;
   readonly trace: BindTrace | undefined;
