@@ -333,6 +333,24 @@ describe("target-stream/recheck", () => {
     expect(await b.run("select count(*), max(n) from t")).toEqual([left]);
   });
 
+  const withTrigger = (body: string): string =>
+    `create function f() returns trigger language plpgsql as $$ begin ${body}; return new; end $$;
+    create trigger f before update on t for each row execute function f()`;
+
+  test.each([
+    ["update t set n = 5 where id = 7", "UPDATE 11", "12|21"],
+    ["select from t where id = 7 for update", "UPDATE 11", "12|16"],
+  ])("lock-order/no-later-locks: a skipped row is locked in key order: %s", async (lock, tag, totals) => {
+    const { server, a, b } = await setUp();
+    await b.run(withTrigger("if old.id = 7 and new.n <> 5 then return null; end if"));
+    await b.run(`begin; ${lock}`);
+    const result = a.start("update t set n = n + 1");
+    await server.cluster.pass(30);
+    expect(await b.run("update t set n = 5 where id = 12; commit")).toEqual(["UPDATE 1", "COMMIT"]);
+    expect(await server.until(result)).toEqual([tag]);
+    expect(await b.run("select count(*), sum(n) from t")).toEqual([totals]);
+  });
+
   test.each([
     "update t set n = n + 1 + 0 * nextval('calls'), k = -k where n < 9",
     "update t set n = n + m - 99 + 0 * nextval('calls'), k = -k from o where o.id = t.id and n < 9",

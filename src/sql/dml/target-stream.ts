@@ -21,6 +21,7 @@
 import { ByteWriter, compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { IngestWriter, rowRule } from "../../txn/ingest-writer.ts";
 import { keyName } from "../../txn/key-name.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { Table } from "../catalog/relation.ts";
 import { type QueryRows, rowChanged, type TargetRows } from "../query/query-plan.ts";
 import { RowFormat } from "../query/run/row-file.ts";
@@ -64,6 +65,8 @@ class Batch {
   /** The stored row before each change, and for UPDATE after it. */
   readonly before = new SortBuffer();
   readonly after = new SortBuffer();
+  /** target-stream/skipped-row: the names of the keys that are only locked. */
+  readonly skipped = new Set<string>();
   keptBytes = 0;
   lastKey: Uint8Array = EMPTY_BYTES;
 
@@ -80,14 +83,14 @@ export class TargetStream {
   readonly #isRowAlone: boolean;
   /** Subscribers, AFTER ROW triggers or transition tables need each row. */
   readonly #isWatched: boolean;
+  /** The lock of a row whose keys do not change, or whose change is unknown. */
+  readonly #weakestStrength: "update" | "no-key-update";
   #batch: Batch | undefined;
   /** The batch in flight. The next one is computed meanwhile. */
   #sent: { readonly batch: Batch; readonly changed: Promise<readonly Uint8Array[]> } | undefined;
   #recheck: ReturnType<TargetRows["planRecheck"]> | undefined;
   /** target-stream/moved-row */
   #mustRestart = false;
-  /** target-stream/skipped-row: keys that are not locked yet. */
-  readonly #skipped: Uint8Array[] = [];
   #count = 0;
   #work = 0;
 
@@ -96,6 +99,7 @@ export class TargetStream {
     this.#plan = plan;
     this.#execution = execution;
     this.#emit = emit;
+    this.#weakestStrength = plan.assign === undefined ? "update" : "no-key-update";
     this.#isWatched =
       plan.writer.capture !== undefined ||
       plan.writer.triggers?.watches(plan.assign === undefined ? "DELETE" : "UPDATE") === true;
@@ -118,8 +122,7 @@ export class TargetStream {
           const key = keyOfTarget(row);
           const isInOrder: boolean = last !== undefined && compareBytes(last, key) < 0;
           if (isLargeRow(storedOfTarget(row)) || (!isInOrder && isLongRow(row))) {
-            const change = await changeOf(this.#plan, row, this.#execution);
-            await (change === undefined ? this.#skip(row) : this.#changeAlone(change));
+            await this.#changeAlone(key, await changeOf(this.#plan, row, this.#execution));
             continue;
           }
           last = isInOrder ? key : undefined;
@@ -135,7 +138,6 @@ export class TargetStream {
       for (const records = await scattered.sorted(); await records.next(); ) {
         for (const row of format.readRows(records.value, 1).rows) await this.#add(row);
       }
-      await this.#lockSkipped();
       await this.#send();
       await this.#send(); // completes the last batch
       if (session.changeCountOf(table) !== changeCount) throw nestedChange(table);
@@ -154,44 +156,31 @@ export class TargetStream {
 
   /** The row cannot move while the statement runs again. */
   #lock(key: Uint8Array): Promise<void> | undefined {
-    const { kernels, batchSizes } = this.#execution.statement.large;
-    const batch = (this.#batch ??= new Batch(new IngestWriter(kernels)));
+    const batch = this.#batchFor(key);
     batch.segment.lock(key, 0, key.length, RULES.lock);
-    batch.lastKey = key;
-    return batch.segment.bytes >= batchSizes.segmentBytes ? this.#send() : this.#pause();
+    return this.#sendIfFull(batch);
   }
 
-  #skip(row: SqlRow): Promise<void> | undefined {
-    const count = this.#skipped.push(keyOfTarget(row).slice());
-    return count >= this.#execution.session.batchSizes.keys ? this.#lockSkipped() : this.#pause();
-  }
-
-  /** target-stream/skipped-row */
-  async #lockSkipped(): Promise<void> {
-    const keys = this.#skipped.splice(0);
-    if (keys.length === 0) return;
-    const strength = this.#plan.assign === undefined ? "update" : "no-key-update";
-    const states = await this.#execution.session.lockRows(this.#plan.targets.table, keys, strength);
-    const changed = keys.filter((_, i) => states[i] === "changed");
-    if (changed.length > 0) this.#mustRestart ||= await this.#hasMoved(changed);
-    if (changed.length > 0 && !this.#mustRestart) await this.#evaluateAgain(changed);
-    await this.#pause();
+  /** target-stream/skipped-row. The lock is part of the batch, to keep lock-order/no-later-locks. */
+  #skip(key: Uint8Array): Promise<void> | undefined {
+    const batch = this.#batchFor(key);
+    batch.segment.lock(key, 0, key.length, RULES[this.#weakestStrength]);
+    batch.skipped.add(keyName(key));
+    return this.#sendIfFull(batch);
   }
 
   #push(row: SqlRow, change: RowChange | undefined): Promise<void> | undefined {
-    if (change === undefined) return this.#skip(row);
+    const key = keyOfTarget(row);
+    if (change === undefined) return this.#skip(key);
     const { before, after } = change;
     const { writer, targets } = this.#plan;
     const value = after === undefined ? EMPTY_BYTES : writer.encoder.encode(after, this.#execution);
-    if (value === undefined) return this.#changeAlone(change);
-    const { kernels, limits, batchSizes } = this.#execution.statement.large;
-    const batch = (this.#batch ??= new Batch(new IngestWriter(kernels)));
-    const key = keyOfTarget(row);
+    if (value === undefined) return this.#changeAlone(key, change);
+    const batch = this.#batchFor(key);
     const strength = after && writer.strengthOf(key, before, after);
-    checkWrite(key.length, value.length, limits);
+    checkWrite(key.length, value.length, this.#execution.statement.large.limits);
     if (strength === undefined) batch.segment.delete(key, 0, key.length, RULES.update);
     else batch.segment.put(key, 0, key.length, value, 0, value.length, RULES[strength]);
-    batch.lastKey = key;
     if (targets.returning !== undefined) {
       batch.changes.push(change);
       batch.keptBytes += bytesOf(row) + value.length;
@@ -201,20 +190,39 @@ export class TargetStream {
       if (after !== undefined) batch.after.add(0, key, 0, 0, value, 0, value.length);
       batch.keptBytes = batch.before.length + batch.after.length;
     }
-    const isFull = Math.max(batch.segment.bytes, batch.keptBytes / MEMORY_FACTOR) >= batchSizes.segmentBytes;
-    return isFull || batch.segment.rows >= batchSizes.segmentRows ? this.#send() : this.#pause();
+    return this.#sendIfFull(batch);
   }
 
-  async #changeAlone(change: RowChange): Promise<void> {
-    const { writer, targets } = this.#plan;
-    const key = keyOfTarget(change.row);
-    const strength = (change.after && writer.strengthOf(key, change.before, change.after)) ?? "update";
-    const [state] = await this.#execution.session.lockRows(targets.table, [key], strength);
-    if (state === "changed") this.#mustRestart ||= await this.#hasMoved([key]);
-    if (this.#mustRestart) return;
-    if (state === "changed") return await this.#evaluateAgain([key]);
+  #batchFor(key: Uint8Array): Batch {
+    const batch = (this.#batch ??= new Batch(new IngestWriter(this.#execution.statement.large.kernels)));
+    batch.lastKey = key;
+    return batch;
+  }
+
+  #sendIfFull({ segment, keptBytes }: Batch): Promise<void> | undefined {
+    const { batchSizes } = this.#execution.statement.large;
+    const isFull = Math.max(segment.bytes, keptBytes / MEMORY_FACTOR) >= batchSizes.segmentBytes;
+    return isFull || segment.rows >= batchSizes.segmentRows ? this.#send() : this.#pause();
+  }
+
+  /** Without `change`, a trigger has skipped the row. */
+  async #changeAlone(key: Uint8Array, change: RowChange | undefined): Promise<void> {
+    const strength =
+      change?.after === undefined
+        ? this.#weakestStrength
+        : (this.#plan.writer.strengthOf(key, change.before, change.after) ?? "update");
+    if (!(await this.#lockOrRecheck(key, strength)) || change === undefined) return;
     await this.#apply([change], false);
     this.#count++;
+  }
+
+  /** Returns true if the caller may continue with the row's version in the snapshot. */
+  async #lockOrRecheck(key: Uint8Array, strength: LockStrength): Promise<boolean> {
+    const [state] = await this.#execution.session.lockRows(this.#plan.targets.table, [key], strength);
+    if (state === "changed") this.#mustRestart ||= await this.#hasMoved([key]);
+    if (this.#mustRestart) return false;
+    if (state === "changed") await this.#evaluateAgain([key]);
+    return state !== "changed";
   }
 
   #pause(): Promise<void> | undefined {
@@ -233,7 +241,7 @@ export class TargetStream {
     const changed = await previous?.changed;
     if (batch !== undefined) {
       environment.budget.checkCapacity(2 * (batch.segment.bytes + batch.keptBytes));
-      this.#count += batch.segment.rows;
+      this.#count += batch.segment.rows - batch.skipped.size;
       this.#sent = { batch, changed: statement.writes.writeUnchanged(batch.segment.finish(), batch.lastKey) };
       this.#sent.changed.catch(() => undefined); // the next call sees the failure, unless the statement has failed
     }
@@ -241,7 +249,7 @@ export class TargetStream {
     this.#mustRestart ||= await this.#hasMoved(changed);
     if (this.#mustRestart) return;
     await this.#apply(this.#writtenIn(previous.batch, new Set(changed.map(keyName))), true);
-    this.#count -= changed.length;
+    this.#count -= changed.filter((key) => !previous.batch.skipped.has(keyName(key))).length;
     const { keys } = session.batchSizes;
     for (let at = 0; at < changed.length; at += keys) await this.#evaluateAgain(changed.slice(at, at + keys));
   }
