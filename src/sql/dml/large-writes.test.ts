@@ -352,6 +352,24 @@ describe("target-stream/recheck", () => {
   });
 
   test.each([
+    ["update t set n = 5 where id = 7; commit", /^UPDATE 12$/, "4"],
+    ["update t set n = 5, id = 70 where id = 7; commit", /^UPDATE 12$/, "4"],
+    ["delete from t where id = 7; commit", /^UPDATE 11$/, "0"],
+    ["update t set k = 70 where id = 7; commit", /^P0001/, "11"],
+    ["update t set n = 5 where id = 7; rollback", /^P0001/, "11"],
+  ])("target-stream/failed-row: %s", async (concurrent, outcome, sum) => {
+    const { server, a, b } = await setUp();
+    await b.run(`update t set n = 1 where id <> 7; ${withTrigger("if new.n < 0 then raise 'overdrawn'; end if")}`);
+    const [change = "", end = ""] = concurrent.split(";");
+    await b.run(`begin; ${change}`);
+    const result = a.start("update t set n = n - 1");
+    await server.cluster.pass(30);
+    await b.run(end);
+    expect((await server.until(result)).join()).toMatch(outcome);
+    expect(await b.run("select sum(n) from t")).toEqual([sum]);
+  });
+
+  test.each([
     "update t set n = n + 1 + 0 * nextval('calls'), k = -k where n < 9",
     "update t set n = n + m - 99 + 0 * nextval('calls'), k = -k from o where o.id = t.id and n < 9",
     "with x as (select 1 as m) update t set n = n + m + 0 * nextval('calls'), k = -k from x where n < 9 returning (table x)",

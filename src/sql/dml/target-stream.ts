@@ -7,6 +7,8 @@
  * target-stream/recheck. At READ COMMITTED, a row that has changed since the snapshot is evaluated again in its newest
  *     version, under its lock. Everything else that the statement reads stays at the snapshot.
  * target-stream/skipped-row. A row that a BEFORE trigger skips is locked too, and rechecked if it has changed.
+ * target-stream/failed-row. If a BEFORE trigger or a constraint rejects a row, the row is locked. The error stands only
+ *     if the row has not changed. Otherwise the row is rechecked.
  * target-stream/moved-row. If another transaction has changed the primary key of a target row, the statement locks its
  *     remaining rows and restarts. A deleted row is only skipped. To tell them apart, a change of a primary key also
  *     deletes a marker key. That key never has a value, so garbage collection removes the marker.
@@ -26,7 +28,7 @@ import type { Table } from "../catalog/relation.ts";
 import { type QueryRows, rowChanged, type TargetRows } from "../query/query-plan.ts";
 import { RowFormat } from "../query/run/row-file.ts";
 import { bytesOf } from "../query/run/runtime.ts";
-import { SqlError } from "../sql-error.ts";
+import { isRaised, SqlError } from "../sql-error.ts";
 import { ExternalSort } from "../storage/external-sort.ts";
 import { newestChunks } from "../storage/large-values.ts";
 import { isChunkKey, moveMarkerOf } from "../storage/row-keys.ts";
@@ -122,7 +124,7 @@ export class TargetStream {
           const key = keyOfTarget(row);
           const isInOrder: boolean = last !== undefined && compareBytes(last, key) < 0;
           if (isLargeRow(storedOfTarget(row)) || (!isInOrder && isLongRow(row))) {
-            await this.#changeAlone(key, await changeOf(this.#plan, row, this.#execution));
+            await this.#evaluate(row, (change) => this.#changeAlone(key, change));
             continue;
           }
           last = isInOrder ? key : undefined;
@@ -149,9 +151,27 @@ export class TargetStream {
   }
 
   #add(row: SqlRow): Promise<void> | undefined {
-    if (this.#mustRestart) return this.#lock(keyOfTarget(row));
-    const change = changeOf(this.#plan, row, this.#execution);
-    return change instanceof Promise ? change.then((it) => this.#push(row, it)) : this.#push(row, change);
+    return this.#mustRestart ? this.#lock(keyOfTarget(row)) : this.#evaluate(row, (change) => this.#push(row, change));
+  }
+
+  /** Computes the change of a row that is not locked yet, and passes it to `write`. */
+  #evaluate(row: SqlRow, write: (change?: RowChange) => Promise<void> | undefined): Promise<void> | undefined {
+    let change: ReturnType<typeof changeOf>;
+    try {
+      change = changeOf(this.#plan, row, this.#execution);
+    } catch (error) {
+      return this.#failIfUnchanged(row, error);
+    }
+    if (!(change instanceof Promise)) return write(change);
+    return change.then(write, (error: unknown) => this.#failIfUnchanged(row, error));
+  }
+
+  /** target-stream/failed-row */
+  async #failIfUnchanged(row: SqlRow, error: unknown): Promise<void> {
+    if (!dependsOnRow(error)) throw error;
+    await this.#send();
+    await this.#send(); // lock-order/no-later-locks: the earlier rows are locked now
+    if (await this.#lockOrRecheck(keyOfTarget(row), this.#weakestStrength)) throw error;
   }
 
   /** The row cannot move while the statement runs again. */
@@ -310,6 +330,10 @@ export class TargetStream {
     if (results.length > 0) await this.#emit(results);
   }
 }
+
+/** RAISE, data exceptions, constraint violations and ASSERT, unlike a cancellation or a lack of resources. */
+const dependsOnRow = (error: unknown): boolean =>
+  isRaised(error) || (error instanceof SqlError && /^(?:22|23|P0)/.test(error.sqlState));
 
 /** trigger/row-unchanged. A statement with volatile functions is not streamed, but a stable one may call them. */
 const nestedChange = ({ name }: Table): SqlError =>
