@@ -84,6 +84,23 @@ describe("althing.start", () => {
     expect(await valueOf("select count(*)::int from althing.runs where namespace = 'bulk'")).toBe(250);
   });
 
+  test("a BEFORE trigger of a large UPDATE starts one run for a row that has changed meanwhile", async () => {
+    await db.query(`create table many (id int primary key, n int, run text);
+      insert into many select generate_series(1, 3000), 0;
+      create function assigned() returns trigger language plpgsql as $$ begin
+        new.run := althing.start('nobody', namespace => 'once'); return new; end $$;
+      create trigger assigned before update of run on many for each row when (new.id = 2999)
+        execute function assigned()`);
+    const other = await node.connectSql("boss");
+    await other.query("begin; update many set n = 1 where id = 2999");
+    const updated = db.query("update many set run = ''");
+    const waiting = "select count(*)::int from pg_stat_activity where wait_event_type = 'Lock'";
+    await expect.poll(() => valueOf(waiting, [], other), { timeout: 20_000 }).toBe(1);
+    await other.query("commit");
+    await updated;
+    expect(await valueOf("select count(*)::int from althing.runs where namespace = 'once'")).toBe(1);
+  });
+
   test("sql-sagas/retry-discards: a statement that restarts at READ COMMITTED starts its run once", async () => {
     await db.query(
       "create table hot (id int primary key, run text); insert into hot values (1); create sequence tries",

@@ -369,6 +369,20 @@ describe("target-stream/recheck", () => {
     expect(await b.run("select sum(n) from t")).toEqual([sum]);
   });
 
+  test("a trigger that calls a function with side effects fires once for a changed row", async () => {
+    const { server, a, b } = await setUp();
+    await b.run(
+      withTrigger("new.k := length(set_config('my.calls', current_setting('my.calls') || 1, false)) * 0 + old.k"),
+    );
+    await a.run("set my.calls = ''");
+    await b.run("set my.calls = ''; begin; update t set n = 5 where id = 7");
+    const result = a.start("update t set n = n + 1");
+    await server.cluster.pass(30);
+    await b.run("commit");
+    expect(await server.until(result)).toEqual(["UPDATE 12"]);
+    expect(await a.run("select length(current_setting('my.calls'))")).toEqual(["12"]);
+  });
+
   test.each([
     "update t set n = n + 1 + 0 * nextval('calls'), k = -k where n < 9",
     "update t set n = n + m - 99 + 0 * nextval('calls'), k = -k from o where o.id = t.id and n < 9",

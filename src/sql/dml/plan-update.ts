@@ -83,10 +83,10 @@ export const assignmentsRunSql = (
   { binding }: ChangeBinding,
   writer: TableWriter,
   defaults: ColumnDefaults,
-  { catalog }: PlanContext,
+  context: PlanContext,
 ): boolean =>
   binding.locksRows ||
-  [...defaults.volatileRoutines, ...writer.volatileRoutines].some((routine) => mayRunSql(catalog, { routine }));
+  [...defaults.volatileRoutines, ...writer.volatileRoutines].some((routine) => mayRunSql(context, { routine }));
 
 /** The defaults of the columns that are SET to DEFAULT. */
 export function defaultsOf(

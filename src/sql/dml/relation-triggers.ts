@@ -102,7 +102,7 @@ export class RelationTriggers {
     this.#nulls = relation.columns.map(() => null);
     this.hasStatementWork = capturers.length > 0 || planned.some(({ trigger }) => trigger.level === "STATEMENT");
     this.mayRunSql = planned.some(
-      ({ trigger }) => trigger.timing === "BEFORE" && trigger.level === "ROW" && mayRunSql(context.catalog, trigger),
+      ({ trigger }) => trigger.timing === "BEFORE" && trigger.level === "ROW" && mayRunSql(context, trigger),
     );
   }
 

@@ -3,11 +3,11 @@
  * Source  PostgreSQL 15, sections 9.28 and 12.4.3 of its documentation.
  */
 import { assert } from "../../base/assert.ts";
-import type { Catalog } from "../catalog/catalog.ts";
 import type { Table, View } from "../catalog/relation.ts";
 import { builtinTriggerFunctions, type Trigger } from "../catalog/trigger.ts";
 import { quotedName, quoteLiteral } from "../functions/quote.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { ALTHING_SCHEMA } from "../query/bind/althing-calls.ts";
 import type { Execution, PlanContext, TableExpression } from "../query/query-plan.ts";
 import type { TransitionTable } from "../query/routine-call.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
@@ -53,21 +53,28 @@ export function triggerFunction(
 }
 
 /**
- * False only if the function certainly reads and writes no table: its source has no keyword that begins a statement or
- * a query, and names no other user-defined routine.
+ * False only if the function certainly reads and writes no table, and may be called twice for a row. Its source has no
+ * keyword that begins a statement or a query, and names no other user-defined routine and no function with side
+ * effects. `nextval` is allowed, because a sequence may have gaps.
  */
 export function mayRunSql(
-  catalog: Catalog,
+  { catalog, sessionFunctions }: PlanContext,
   { routine: oid, condition }: Pick<Trigger, "routine" | "condition">,
 ): boolean {
   const routine = catalog.objectOf(oid);
   const source = `${routine?.kind === "routine" ? routine.source : ""} ${condition?.sql ?? ""}`.toLowerCase();
   const words = source.replaceAll(/'(insert|update|delete)'/g, "").match(/[\w$\u0080-\uffff]+/g) ?? [];
-  return source.includes('"') || words.some((word) => SQL_WORDS.has(word) || catalog.routines(word).length > 0);
+  const hasEffects = (word: string): boolean =>
+    word === ALTHING_SCHEMA ||
+    (word !== "nextval" && sessionFunctions?.get(word)?.some(({ hasSideEffects }) => hasSideEffects) === true);
+  return (
+    source.includes('"') ||
+    words.some((word) => SQL_WORDS.has(word) || catalog.routines(word).length > 0 || hasEffects(word))
+  );
 }
 
 const SQL_WORDS: ReadonlySet<string> = new Set(
-  "select insert update delete merge table values perform execute call do for open fetch truncate copy create alter drop refresh explain".split(
+  "select insert update delete merge table values perform execute call do for open fetch truncate copy create alter drop refresh explain notify".split(
     " ",
   ),
 );
