@@ -122,8 +122,14 @@ export class SqlBlock {
         await this.#end();
         this.#isUndone = true;
         if (this.#hasForeignStatement) this.fail(foreignStatementUndone(error)); // sql-block/no-silent-undo
-        await run("ROLLBACK TO SAVEPOINT inner_transaction");
-        await run("RELEASE SAVEPOINT inner_transaction"); // an enclosing savepoint has the same name
+        try {
+          await run("ROLLBACK TO SAVEPOINT inner_transaction");
+          await run("RELEASE SAVEPOINT inner_transaction");
+        } catch (failure) {
+          // An enclosing savepoint has the same name, so its rollback would go to this one.
+          if (failure instanceof Error) this.fail(failure);
+          throw failure;
+        }
         throw error;
       }
     } finally {
