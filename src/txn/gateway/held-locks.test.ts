@@ -103,3 +103,11 @@ test("lock-order/spare-locks: a statement that starts again keeps the upgrade of
   expect(locks.rollBackTo(position)).toEqual([table]);
   expect(locks.strengthOf(table)).toBe("table-share");
 });
+
+test("lock-order/spare-locks: a statement that starts again keeps a table lock that it has made exclusive", () => {
+  const [locks, table] = [new HeldLocks(), Uint8Array.of(1)];
+  locks.add(table, "key-share", { seen: timestamp(10), grant: 1 });
+  locks.add(table, "update", { seen: timestamp(10), grant: 1 });
+  expect(locks.abandon(0).map(({ strength }) => strength)).toEqual(["update"]);
+  expect(locks.strengthOf(table)).toBe("key-share");
+});

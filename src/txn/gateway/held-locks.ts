@@ -166,11 +166,14 @@ export class HeldLocks {
    * a table only once. Returns the locks as they were.
    */
   abandon(position: number): readonly SpareLock[] {
+    const changes = this.#changes.splice(this.#indexOf(position));
+    // A lock may have been upgraded to a row strength afterwards. Only that upgrade is undone.
+    const keptUpTo = new Map(changes.flatMap(({ lock, to }, i) => (to === "key-share" ? [[lock, i] as const] : [])));
     const undone: LockChange[] = [];
-    for (const change of this.#changes.splice(this.#indexOf(position)))
-      (change.lock.strength === "key-share" || isTableStrength(change.lock.strength) ? this.#changes : undone).push(
-        change,
-      );
+    for (const [i, change] of changes.entries()) {
+      const isKept = i <= (keptUpTo.get(change.lock) ?? -1) || isTableStrength(change.lock.strength);
+      (isKept ? this.#changes : undone).push(change);
+    }
     const held = undone.map(({ lock }) => ({ ...lock }));
     this.#undo(undone);
     return held;
