@@ -53,6 +53,19 @@ it.each(["GROUP_NO_LEADER", "CLOSED"] as const)("a commit that is ended in its f
   expect(await cluster.failureOf(gateway.begin({ level: "serializable" }).commit(writes))).toMatchObject({ code });
 });
 
+it("txn-calls/writes-first: a transaction cannot commit after a node with lower limits has rejected its writes", async () => {
+  const cluster = new MemoryCluster([], { transaction: { limits: { ...limits, valueBytesMax: 50 } } });
+  const db = remoteOf(cluster);
+  const committed = db.transaction(async (tx) => {
+    tx.put("a", 1);
+    tx.put("b", "x".repeat(100));
+    await tx.get("c").catch(() => undefined);
+    tx.put("c", 1);
+  });
+  expect(await cluster.failureOf(committed)).toMatchObject({ code: "REQUEST_INVALID" });
+  expect(await cluster.until(db.get("c"))).toBeUndefined();
+});
+
 it("a scan continues just after a key of the greatest length", async () => {
   const cluster = new MemoryCluster();
   const longest = "k".repeat(limits.keyBytesMax);

@@ -33,6 +33,7 @@ import type {
   TransactionService,
   TransactionStep,
 } from "../txn/transaction-service.ts";
+import { TOO_MANY_BYTES, TOO_MANY_LOCKS } from "../txn/txn-limits.ts";
 import { errorOf, type Failure, invalid, tooLarge } from "./database-errors.ts";
 import { LATE_CALLS_MAX, nextIteration } from "./running-statements.ts";
 
@@ -276,8 +277,13 @@ export class TransactionCalls {
     this.#checkOpen(action);
     const step = checked();
     if ((step.type === "read" || step.type === "scan") && step.lock !== undefined) this.#noteChange();
+    const carriesWrites = this.#writes.length > 0;
     const result = await this.#recordingFailure(this.#send(step));
-    if (result.type === "rejected") throw invalid(action, result.why);
+    if (result.type === "rejected") {
+      // txn-calls/writes-first. A node with lower limits than this client's has rejected the earlier writes too.
+      const hasLostWrites = carriesWrites && result.why !== TOO_MANY_BYTES && result.why !== TOO_MANY_LOCKS;
+      throw hasLostWrites ? this.#failed(invalid(action, result.why)) : invalid(action, result.why);
+    }
     if (result.type !== "failed") return result;
     const error = errorOf(result.outcome as Failure); // a step that failed has not committed
     if (!result.isRecoverable) throw this.#failed(error);
