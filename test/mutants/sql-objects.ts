@@ -108,7 +108,11 @@ export const sqlObjectMutants: readonly Mutant[] = [
     invariant: "routines/lazy-savepoint",
     test: retries,
     edits: [
-      { file: "src/sql/routines/subtransactions.ts", find: "yield* awaited(block.rollBackTo(NAME));", replace: "" },
+      {
+        file: "src/sql/routines/subtransactions.ts",
+        find: "yield* awaited(block.rollBackTo(savepoint));",
+        replace: "",
+      },
     ],
     why: "the writes of a failed block survive its EXCEPTION handler",
   },

@@ -71,10 +71,12 @@ function guarded(
     // if it calls a volatile one, so `isInFailedStatement` is checked too.
     if (!frame.options.isReadOnly) yield* frame.prepareCallers();
     const subtransaction = subtransactions.begin(frame.block);
-    let jump: Jump | undefined;
     try {
       const outcome = body(frame);
-      jump = outcome instanceof Promise ? yield* awaited(outcome) : outcome;
+      const jump = outcome instanceof Promise ? yield* awaited(outcome) : outcome;
+      frame.place = `line ${line} during statement block exit`;
+      yield* awaited(subtransactions.release(subtransaction)); // it sends the block's pending writes, which may fail
+      return jump;
     } catch (thrown) {
       const [error, { place }] = [limitErrorOf(thrown) ?? withoutHiddenRows(thrown, frame.stack.session), frame];
       try {
@@ -90,9 +92,6 @@ function guarded(
       frame.refresh();
       return yield* handle(frame, handler.body, { error, place });
     }
-    frame.place = `line ${line} during statement block exit`;
-    yield* awaited(subtransactions.release(subtransaction));
-    return jump;
   }
   function* handle(frame: Frame, handler: Step, handled: NonNullable<Frame["handled"]>): Coroutine<Jump | undefined> {
     const outer = frame.handled;

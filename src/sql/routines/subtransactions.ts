@@ -3,6 +3,8 @@
  *
  * routines/lazy-savepoint. A subtransaction gets its savepoint before the first statement that may write or lock, also
  *     if a function that it calls runs that statement. Most blocks that catch errors of casts need none.
+ * routines/own-savepoint. A subtransaction refers to its savepoint by number. If an inner one fails to end, its
+ *     savepoint remains until an outer one rolls back past it.
  */
 import type { SessionContext } from "../execution/session-context.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise } from "../maybe-promise.ts";
@@ -15,7 +17,8 @@ export interface Subtransaction {
   readonly portals: number;
   /** `set_config` changes it without a savepoint. */
   readonly isReadOnly: boolean;
-  hasSavepoint: boolean;
+  /** routines/own-savepoint */
+  savepoint: number | undefined;
 }
 
 /** No identifier is empty, so SQL cannot name it. */
@@ -39,7 +42,7 @@ export class Subtransactions {
       state: block.state,
       isReadOnly: block.isReadOnly,
       portals: portalsCreated(),
-      hasSavepoint: false,
+      savepoint: undefined,
     };
     this.#open.push(subtransaction);
     return subtransaction;
@@ -47,28 +50,24 @@ export class Subtransactions {
 
   /** routines/lazy-savepoint */
   *beforeWrite(): Coroutine<void> {
-    if (this.#open.at(-1)?.hasSavepoint !== false) return;
-    for (const each of this.#open) {
-      if (each.hasSavepoint) continue;
-      yield* awaited(each.block.savepoint(NAME));
-      each.hasSavepoint = true;
-    }
+    if (this.#open.at(-1)?.savepoint !== undefined) return;
+    for (const each of this.#open) each.savepoint ??= yield* awaited(each.block.savepoint(NAME));
   }
 
-  /** Ends the innermost subtransaction, and keeps its changes. */
-  release({ block, isReadOnly, hasSavepoint }: Subtransaction): MaybePromise<void> {
-    this.#open.pop();
-    return andThen(hasSavepoint ? block.release(NAME) : undefined, () => {
+  /** Ends the innermost subtransaction, and keeps its changes. After a failure it is still open, for `rollBack`. */
+  release({ block, isReadOnly, savepoint }: Subtransaction): MaybePromise<void> {
+    return andThen(savepoint === undefined ? undefined : block.release(savepoint), () => {
+      this.#open.pop();
       block.isReadOnly = isReadOnly;
     });
   }
 
   /** Ends the innermost subtransaction, and undoes its changes. Fails if the whole transaction has been aborted. */
-  *rollBack({ block, state, portals, isReadOnly, hasSavepoint }: Subtransaction): Coroutine<void> {
+  *rollBack({ block, state, portals, isReadOnly, savepoint }: Subtransaction): Coroutine<void> {
     this.#open.pop();
-    if (hasSavepoint) {
-      yield* awaited(block.rollBackTo(NAME));
-      yield* awaited(block.release(NAME));
+    if (savepoint !== undefined) {
+      yield* awaited(block.rollBackTo(savepoint));
+      yield* awaited(block.release(savepoint));
     }
     block.state = state;
     block.isReadOnly = isReadOnly;

@@ -196,7 +196,8 @@ export class TransactionBlock {
     return this.#savepoints.at(-1)?.state ?? this.#first;
   }
 
-  async savepoint(name: string): Promise<void> {
+  /** Returns a number that identifies the savepoint, whatever its name. */
+  async savepoint(name: string): Promise<number> {
     const { state, isReadOnly } = this;
     // A savepoint keeps its own copy of what has changed since the previous one.
     const previous = this.#savepoints.at(-1)?.state ?? this.#first;
@@ -207,10 +208,11 @@ export class TransactionBlock {
     this.transaction.hold(bytes);
     const number = await this.transaction.savepoint();
     this.#savepoints.push({ name, number, state, isReadOnly, portals: portalsCreated(), bytes });
+    return number;
   }
 
-  async release(name: string): Promise<void> {
-    const at = this.#indexOf(name);
+  async release(nameOrNumber: string | number): Promise<void> {
+    const at = this.#indexOf(nameOrNumber);
     const savepoint = this.#savepoints[at];
     assert(savepoint !== undefined, "the savepoint exists");
     await this.transaction.release(savepoint.number);
@@ -219,8 +221,8 @@ export class TransactionBlock {
   }
 
   /** Returns the portal count at the savepoint. The caller closes all portals opened later. */
-  async rollBackTo(name: string): Promise<number> {
-    const at = this.#indexOf(name);
+  async rollBackTo(nameOrNumber: string | number): Promise<number> {
+    const at = this.#indexOf(nameOrNumber);
     const savepoint = this.#savepoints[at];
     assert(savepoint !== undefined, "the savepoint exists");
     await this.transaction.rollBackTo(savepoint.number);
@@ -232,9 +234,9 @@ export class TransactionBlock {
   }
 
   /** If several savepoints have this name, the newest wins. */
-  #indexOf(name: string): number {
-    const at = this.#savepoints.findLastIndex((savepoint) => savepoint.name === name);
-    if (at < 0) throw new SqlError("3B001", `savepoint "${name}" does not exist`);
+  #indexOf(nameOrNumber: string | number): number {
+    const at = this.#savepoints.findLastIndex(({ name, number }) => name === nameOrNumber || number === nameOrNumber);
+    if (at < 0) throw new SqlError("3B001", `savepoint "${nameOrNumber}" does not exist`);
     return at;
   }
 }

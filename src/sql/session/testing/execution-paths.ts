@@ -45,7 +45,7 @@ export function transactionsOf(path: ExecutionPath | undefined, service: Transac
   return overriding(service, { readNow: undefined, begin });
 }
 
-function overriding<T extends object>(object: T, members: Partial<Record<keyof T, unknown>>): T {
+export function overriding<T extends object>(object: T, members: Partial<Record<keyof T, unknown>>): T {
   return new Proxy(object, {
     get: (target, name): unknown => {
       const member: unknown = Reflect.get(name in members ? members : target, name);
