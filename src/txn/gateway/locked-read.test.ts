@@ -225,6 +225,44 @@ describe("under a lease", () => {
     expect(await rig.run(transaction, leased("ab"), [put("b", "own")])).toBe("A,own");
   });
 
+  describe("locked-read/ends-with-lock", () => {
+    const lock = (key: string) => ({ type: "lock", keys: [utf8(key)], strength: "update", waitMs: 5_000 }) as const;
+
+    /** lock-order/spare-locks: a wait for another row releases them. */
+    async function abandonAndRelease(rig: Rig, transaction: PlainTransaction, position: number): Promise<void> {
+      transaction.abandonLocks?.(position);
+      const holder = rig.begin();
+      await rig.cluster.until(holder.run([], lock("z")));
+      const waiting = transaction.run([], lock("z"));
+      await rig.cluster.pass(20);
+      holder.abort();
+      await rig.cluster.until(waiting);
+    }
+
+    it.each(["none", "key-share"] as const)("a kept value is not used again (remaining lock: %s)", async (rest) => {
+      const rig = await Rig.filled();
+      const transaction = rig.begin();
+      await rig.run(transaction, leased("a"));
+      if (rest !== "none") await rig.cluster.until(transaction.run([], { ...lock("b"), strength: rest }));
+      const position = transaction.lockPosition?.() ?? 0;
+      expect(await rig.run(transaction, leased("b", { isClientVisible: true }))).toBe("B");
+      await abandonAndRelease(rig, transaction, position);
+      const write = { ...put("b", "new"), strength: "no-key-update" } as const;
+      expect((await rig.cluster.until(rig.begin().commit([write]))).type).toBe("committed");
+      await rig.cluster.until(transaction.run([], lock("b")));
+      expect(await rig.run(transaction, leased("b"))).toBe("new");
+    });
+
+    it("a witness is neither validated nor sent again", async () => {
+      const rig = await Rig.filled();
+      const transaction = rig.begin();
+      await rig.run(transaction, leased("a"));
+      await abandonAndRelease(rig, transaction, 0);
+      expect((await rig.cluster.until(transaction.run([], { type: "read", keys: [] }))).type).toBe("values");
+      expect(await rig.run(transaction, leased("b"))).toBe("B");
+    });
+  });
+
   it("is declined for a busy row without a wait, and under `key-share` for a row with a writer", async () => {
     const rig = await Rig.filled();
     const lock = (strength: "key-share" | "no-key-update") => ({ lock: { shared: utf8("h"), strength } });

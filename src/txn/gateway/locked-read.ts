@@ -16,6 +16,8 @@
  *     the commit could check.
  * locked-read/kept-value. The value that a query has read under a lock serves a later change of that row, which the
  *     client does not see. The row's lock then becomes a witness, because it may have been lost in between.
+ * locked-read/ends-with-lock. A statement that restarts discards what it has read, and abandons its locks. Their
+ *     witnesses and kept values end too: another transaction may change the row before it is locked again.
  * locked-read/precondition. The caller's precondition is checked: the guard by the tablet, or the lease by the commit.
  *     Values that the client sees under a lease alone come with a new timestamp, at which the caller checks the lease.
  *

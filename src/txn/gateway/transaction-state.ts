@@ -3,6 +3,7 @@
  * validate. Its statements (`statement-run.ts`) and its commit (`transaction.ts`) share it.
  * Source  read and write sets: Kung & Robinson 1981, section 3; savepoints: Gray & Reuter 1993, section 4.9.
  */
+import { equalBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
@@ -66,6 +67,11 @@ export interface Savepoint {
   readonly sequence: number;
 }
 
+interface Witness {
+  readonly lock: GrantedLock;
+  isProved: boolean;
+}
+
 const NO_KEYS: readonly Uint8Array[] = [];
 const NO_SENDS: readonly SendEffect[] = [];
 
@@ -98,7 +104,7 @@ export class TransactionState {
   /** The newest snapshot so far: the next page of a READ COMMITTED scan goes back to that of its first page. */
   newestSnapshot: Timestamp = TIMESTAMP_ZERO;
   /** locked-read/one-leader: one per tablet. `isProved`: its leader has proved its leadership since its last read. */
-  readonly witnesses: { readonly lock: GrantedLock; isProved: boolean }[] = [];
+  witnesses: Witness[] = [];
   /** The lease that the commit checks, and the key that SERIALIZABLE has read under it. */
   #lease: Lease | undefined;
   #leasedRead: Uint8Array | undefined;
@@ -238,6 +244,7 @@ export class TransactionState {
   /** Undoes the locks and upgrades since `position`. The transaction continues. */
   dropLocks(position: number): readonly SendEffect[] {
     const dropped = this.locks.rollBackTo(position);
+    for (const key of dropped) this.#forgetLockedRead(key);
     // isolation/reads-validated: the client may have seen its value
     for (const key of dropped) this.noteRead(singleKeyRange(key));
     return this.restoreLocks(dropped.concat(this.#takeSpare()));
@@ -249,7 +256,16 @@ export class TransactionState {
       const before = this.#spare?.get(lock.name);
       if (before === undefined || strengthCovers(lock.strength, before.strength))
         (this.#spare ??= new Map()).set(lock.name, lock);
+      this.#forgetLockedRead(lock.key);
     }
+  }
+
+  /** locked-read/ends-with-lock. A lock or an upgrade of the key has been undone. */
+  #forgetLockedRead(key: Uint8Array): void {
+    const { locks, witnesses, keptValues } = this;
+    if (keptValues !== undefined && !locks.covers(key, "share")) keptValues.delete(keyName(key));
+    const isOfKey = ({ lock }: Witness): boolean => equalBytes(lock.key, key);
+    if (witnesses.some(isOfKey) && !locks.has(key)) this.witnesses = witnesses.filter((each) => !isOfKey(each));
   }
 
   /** lock-order/spare-locks: uses spare locks for the keys, up to the first one that needs a request. */
