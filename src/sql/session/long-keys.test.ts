@@ -41,6 +41,19 @@ test("a change of one row by a long key finds none", async () => {
     expect((await session.run(`INSERT INTO t ${rows}`)).join()).toMatch(/^54000 an index entry is too large/);
 });
 
+test.each([`INSERT INTO t VALUES (2, ${LONG})`, `UPDATE t SET v = ${LONG}`])(
+  "the statement that writes a long index entry fails, not a later one (%#)",
+  async (change) => {
+    const session = await new MemoryServer().connect();
+    await session.run("CREATE TABLE t (n int, v text); CREATE INDEX ON t (v); INSERT INTO t VALUES (1, 'a')");
+    expect(await session.run(`BEGIN; ${change}`)).toEqual(["BEGIN", expect.stringMatching(/^54000 an index entry/)]);
+    await session.run("ROLLBACK");
+    await session.run(`DO $$ BEGIN INSERT INTO t VALUES (3, 'b');
+      BEGIN ${change}; EXCEPTION WHEN program_limit_exceeded THEN INSERT INTO t VALUES (4, 'caught'); END; END $$`);
+    expect(await session.run("SELECT v FROM t ORDER BY n")).toEqual(["a\nb\ncaught"]);
+  },
+);
+
 test("a scan continues after a key of the greatest length", async () => {
   const session = await new MemoryServer().connect();
   await session.run("CREATE TABLE t (id text PRIMARY KEY)");

@@ -51,7 +51,6 @@ interface StatementContext extends WriteContext {
     readonly validatesReads: boolean;
   };
   readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
   readonly isReadCommitted: boolean;
   readonly plainRows: number;
 }
@@ -211,13 +210,12 @@ export class SqlStatement implements StatementWrites {
 
   /** The limit of the keyspace. */
   get valueBytesMax(): number {
-    return this.#context.valueBytesMax;
+    return this.#context.limits.valueBytesMax;
   }
 
   /** A longer row stores values out of line. */
   get rowBytesMax(): number {
-    const { batchSizes, valueBytesMax } = this.#context;
-    return Math.min(batchSizes.rowBytes, valueBytesMax);
+    return Math.min(this.#context.batchSizes.rowBytes, this.valueBytesMax);
   }
 
   /** The timestamp of the statement's snapshot, which is taken if there is none yet. */

@@ -200,7 +200,7 @@ export class SqlTransaction {
       locks: this,
       leases: this,
       keyBytesMax: defaultLimits.keyBytesMax, // rows may have been written under a higher limit than this node's
-      valueBytesMax: this.#service.limits.valueBytesMax,
+      limits: this.#service.limits,
       isLatest,
       isReadCommitted: this.#level === "read-committed",
       pause: this.#pause,

@@ -16,7 +16,7 @@ import type {
 } from "../../txn/transaction-service.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { concurrentUpdate } from "../sql-error.ts";
-import { type StreamContext, WriteKind, WriteStream } from "./write-stream.ts";
+import { checkWrite, type StreamContext, WriteKind, WriteStream } from "./write-stream.ts";
 
 /** The approximate memory of a buffered write and its lock, in addition to the key and the value. */
 const WRITE_BYTES = 500;
@@ -28,6 +28,7 @@ export type StepSuccess = Exclude<StepResult, { readonly type: "failed" | "rejec
 export interface WriteContext {
   readonly lockMs: number;
   readonly isLatest: boolean;
+  readonly limits: StreamContext["limits"];
   readonly batchSizes: StreamContext["batchSizes"];
   run(step: TransactionStep): MaybePromise<StepSuccess>;
   /** Adds writes that need no lock to the transaction's next call. */
@@ -107,10 +108,12 @@ export class WriteSet {
     this.#start = written;
   }
 
-  /** Returns true if the write has gone to the stream. */
+  /** Returns true if the write has gone to the stream. Fails with 54000, which a later call would report too late. */
   #streamed(kind: WriteKind, key: Uint8Array, value: Uint8Array): boolean {
-    if (this.#stream === undefined) this.#bytes += key.length + value.length;
-    else this.#stream.add(kind, key, key.length, value, value.length);
+    if (this.#stream === undefined) {
+      checkWrite(key.length, value.length, this.#context.limits);
+      this.#bytes += key.length + value.length;
+    } else this.#stream.add(kind, key, key.length, value, value.length);
     return this.#stream !== undefined;
   }
 
