@@ -4,8 +4,12 @@ import type { PlainTransaction, TransactionService, TransactionStep } from "../.
 import { overriding } from "../session/testing/execution-paths.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 
-/** Runs the statement while step number `ordinal` of this type fails with 54000. Returns its result and the log. */
-async function runFailing(type: TransactionStep["type"], ordinal: number, sql: string): Promise<readonly string[]> {
+/** Runs the statements while step number `ordinal` of this type fails with 54000. Returns their results and the log. */
+async function runFailing(
+  type: TransactionStep["type"],
+  ordinal: number,
+  ...texts: readonly string[]
+): Promise<readonly string[]> {
   const server = new MemoryServer();
   const gateway = server.cluster.newGateway();
   let remaining = 0;
@@ -20,7 +24,8 @@ async function runFailing(type: TransactionStep["type"], ordinal: number, sql: s
   const client = await server.connect(server.newServer(2, { transactions: overriding(gateway, { begin }) }));
   await client.run("create table log (what text)");
   remaining = ordinal;
-  const result = await client.run(sql);
+  const result: string[] = [];
+  for (const sql of texts) result.push(...(await client.run(sql)));
   expect(remaining).toBeLessThanOrEqual(0);
   return [...result, ...(await client.run("select string_agg(what, ', ' order by what) from log"))];
 }
@@ -67,4 +72,10 @@ describe("routines/own-savepoint", () => {
   ])("the SAVEPOINT of the innermost block fails, with a handler at level %i", async (catcher, expected) => {
     expect(await runFailing("savepoint", 3, nested(catcher))).toEqual(expected);
   });
+});
+
+test("ROLLBACK TO does not take an older savepoint for one of the same name that has failed", async () => {
+  const start = "begin; insert into log values ('0'); savepoint a; savepoint s; insert into log values ('1')";
+  const results = await runFailing("savepoint", 3, start, "savepoint s", "rollback to s", "rollback to a", "commit");
+  expect(results.slice(-4)).toEqual([expect.stringMatching(/^3B001/), "ROLLBACK", "COMMIT", "0"]);
 });
