@@ -111,23 +111,23 @@ export class SqlBlock {
 
   async #run<T>(run: (text: string) => Promise<unknown>, work: (block: SqlBlock) => Promise<T>): Promise<T> {
     this.#open.push(this); // statements run in the order of their calls, so every later one is inside
+    const name = `inner_transaction_${this.#open.length}`;
     try {
-      await run("SAVEPOINT inner_transaction");
+      await run(`SAVEPOINT ${name}`);
       try {
         const result = await savepointScope.within(this, () => work(this));
         await this.finish();
-        await run("RELEASE SAVEPOINT inner_transaction");
+        await run(`RELEASE SAVEPOINT ${name}`);
         return result;
       } catch (error) {
         await this.#end();
         this.#isUndone = true;
         if (this.#hasForeignStatement) this.fail(foreignStatementUndone(error)); // sql-block/no-silent-undo
         try {
-          await run("ROLLBACK TO SAVEPOINT inner_transaction");
-          await run("RELEASE SAVEPOINT inner_transaction");
+          await run(`ROLLBACK TO SAVEPOINT ${name}`);
+          await run(`RELEASE SAVEPOINT ${name}`);
         } catch (failure) {
-          // An enclosing savepoint has the same name, so its rollback would go to this one.
-          if (failure instanceof Error) this.fail(failure);
+          if (failure instanceof Error) this.fail(failure); // the savepoint's changes may remain
           throw failure;
         }
         throw error;

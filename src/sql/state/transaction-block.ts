@@ -127,8 +127,8 @@ export class TransactionBlock {
   /** The catalog version of this transaction's snapshot. Never set at READ COMMITTED, which uses the newest. */
   catalog: CatalogVersion | undefined;
   readonly #savepoints: NamedSavepoint[] = [];
-  /** The name in a SAVEPOINT that has failed. A driver that pipelines it blames the next statement. */
-  #unfinishedSavepoint: string | undefined;
+  /** A SAVEPOINT that has failed. A driver that pipelines it blames the next statement. */
+  #failedSavepoint: { readonly name: string; readonly error: unknown } | undefined;
 
   constructor(options: {
     readonly transaction: SqlTransaction;
@@ -207,12 +207,15 @@ export class TransactionBlock {
       SAVEPOINT_BYTES +
       (state.settings === previous.settings ? 0 : state.settings.bytes) +
       (state.channels === previous.channels ? 0 : CHANNEL_BYTES * (state.channels?.size ?? 0));
-    this.#unfinishedSavepoint = name;
-    this.transaction.hold(bytes);
-    const number = await this.transaction.savepoint();
-    this.#unfinishedSavepoint = undefined;
-    this.#savepoints.push({ name, number, state, isReadOnly, portals: portalsCreated(), bytes });
-    return number;
+    try {
+      this.transaction.hold(bytes);
+      const number = await this.transaction.savepoint();
+      this.#savepoints.push({ name, number, state, isReadOnly, portals: portalsCreated(), bytes });
+      return number;
+    } catch (error) {
+      this.#failedSavepoint = { name, error };
+      throw error;
+    }
   }
 
   async release(nameOrNumber: string | number): Promise<void> {
@@ -229,14 +232,16 @@ export class TransactionBlock {
     const at = this.#indexOf(nameOrNumber);
     const savepoint = this.#savepoints[at];
     assert(savepoint !== undefined, "the savepoint exists");
-    if (nameOrNumber === this.#unfinishedSavepoint) {
+    if (nameOrNumber === this.#failedSavepoint?.name) {
+      const { error } = this.#failedSavepoint;
+      if (error instanceof SqlError && error.sqlState.startsWith("40")) throw error; // the client should retry
       throw new SqlError("3B001", `savepoint "${nameOrNumber}" could not be established`, {
         detail: "A rollback to the older savepoint of this name would undo statements that have succeeded.",
         hint: "Roll back the transaction, or roll back to a savepoint of another name.",
       });
     }
     await this.transaction.rollBackTo(savepoint.number);
-    this.#unfinishedSavepoint = undefined;
+    this.#failedSavepoint = undefined;
     this.#savepoints.length = at + 1;
     this.state = savepoint.state;
     this.isReadOnly = savepoint.isReadOnly;

@@ -22,7 +22,7 @@ import { keyName } from "../key-name.ts";
 import { type FinalResponse, RetriedKeysRequest, type SendEffect } from "../retried-request.ts";
 import type { LockGrant, LockStrength, RequestedLock, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
 import type { Row, RowLockState, Statement, StatementResult, WriteStatement } from "../transaction-service.ts";
-import { MANY_LOCKS, TOO_MANY_BYTES, TOO_MANY_LOCKS } from "../txn-limits.ts";
+import { MANY_LOCKS, TOO_MANY_BYTES, TOO_MANY_LOCKS, TOO_MANY_OWN_LOCKS } from "../txn-limits.ts";
 import { LockCheck } from "./lock-check.ts";
 import { LockSequence } from "./lock-sequence.ts";
 import type { LockedRead } from "./locked-read.ts";
@@ -649,7 +649,7 @@ export class StatementRun {
     this.#rejectedAtMs = nowMs;
     const { count } = this.#state.locks;
     if (response.type !== "unavailable" || response.why !== TOO_MANY_LOCKS || count < MANY_LOCKS) return NOTHING;
-    const why = `it locks too many rows of one tablet; the transaction has ${count} locks`;
+    const why = `${TOO_MANY_OWN_LOCKS}; the transaction has ${count} locks`;
     return [...this.cancelLockRequests(), ...done({ type: "rejected", why })];
   }
 
