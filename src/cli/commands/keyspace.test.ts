@@ -258,6 +258,12 @@ describe("tablet", () => {
     });
   });
 
+  test("is split at a boundary that is not a key, in the form that the list prints", async () => {
+    expect((await run("tablet", "split", "4", "stored 0x0267")).code).toBe(0);
+    expect((await run("tablet", "split", "4", "stored 0x026")).code).toBe(2);
+    expect(keyspace.admin.changes).toEqual([["split", 4, Buffer.of(2, 0x67)]]);
+  });
+
   test("is moved to fewer nodes than hold it only with --force", async () => {
     keyspace.admin.tabletViews = [tabletView(4, undefined, undefined, { replicas: [1, 2, 3].map(nodeId) })];
     expect(await run("tablet", "move", "4", "3")).toMatchObject({

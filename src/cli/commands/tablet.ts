@@ -6,7 +6,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { parseKey, showKey } from "../keyspace/key-text.ts";
+import { parseBoundary, showKey } from "../keyspace/key-text.ts";
 import { anyResponse, splitResponse, type TabletJson, tabletsResponse } from "../keyspace/responses.ts";
 import { showBytes } from "../show.ts";
 import type { Style } from "../style.ts";
@@ -98,7 +98,7 @@ export async function split(
   arg: string | undefined,
   options: ClientOptions,
 ): Promise<void> {
-  const at = arg === undefined ? {} : { at: parseKey(arg) };
+  const at = arg === undefined ? {} : { at: parseBoundary(arg) };
   const client = await apiClient(context, options, CHANGE_MS);
   const { left, right } = await client.post(`tablets/${tablet}/split`, at, splitResponse);
   context.output.record({ left, right });

@@ -5,6 +5,8 @@
  *     ["user",7]        a tuple, in JSON
  *     0x00ff            bytes
  *     "0x00ff"          a string that looks like one of the other forms, in JSON
+ *     "a\nb"            a string that is empty, or has control characters or outer spaces, in JSON
+ *     stored 0x0261     a boundary of a tablet that is not a key; only `parseBoundary` accepts it
  */
 
 import type { KeyJson, PartJson } from "../../protocols/api/keys-json.ts";
@@ -13,12 +15,10 @@ import { parseJson } from "../json.ts";
 import { printable } from "../text-width.ts";
 
 const NOT_PLAIN_STRING = /^(?:["[]|0x)/;
+const STORED = "stored ";
 
 export function parseKey(text: string): KeyJson {
-  if (text.startsWith("0x")) {
-    if (/^0x(?:[0-9a-fA-F]{2})*$/.test(text)) return { base64: Buffer.from(text.slice(2), "hex").toString("base64") };
-    throw invalidKey(text, "0x must be followed by two hexadecimal digits per byte");
-  }
+  if (text.startsWith("0x")) return { base64: base64Of(text) };
   if (!NOT_PLAIN_STRING.test(text)) return { text };
   const parsed = parseJson(text);
   if (typeof parsed === "string") return { text: parsed };
@@ -26,12 +26,33 @@ export function parseKey(text: string): KeyJson {
   throw invalidKey(text, text.startsWith("[") ? "it is not a JSON array" : "it is not a JSON string");
 }
 
+/** A key, or the stored bytes of a tablet's boundary. */
+export function parseBoundary(text: string): KeyJson {
+  if (!text.startsWith(`${STORED}0x`)) return parseKey(text);
+  return { stored: base64Of(text.slice(STORED.length)) };
+}
+
+function base64Of(hex: string): string {
+  if (/^0x(?:[0-9a-fA-F]{2})*$/.test(hex)) return Buffer.from(hex.slice(2), "hex").toString("base64");
+  throw invalidKey(hex, "0x must be followed by two hexadecimal digits per byte");
+}
+
 /** One line, whatever the key contains. */
 export function showKey(key: KeyJson): string {
-  if ("text" in key) return NOT_PLAIN_STRING.test(key.text) ? JSON.stringify(key.text) : printable(key.text);
-  if ("tuple" in key) return printable(JSON.stringify(key.tuple));
+  if ("text" in key) return isPlain(key.text) ? key.text : printableJson(key.text);
+  if ("tuple" in key) return printableJson(key.tuple);
   const isKey = "base64" in key;
-  return `${isKey ? "" : "stored "}0x${Buffer.from(isKey ? key.base64 : key.stored, "base64").toString("hex")}`;
+  return `${isKey ? "" : STORED}0x${Buffer.from(isKey ? key.base64 : key.stored, "base64").toString("hex")}`;
+}
+
+function isPlain(text: string): boolean {
+  const isVisible = text !== "" && text === printable(text).trim();
+  return isVisible && !NOT_PLAIN_STRING.test(text) && !text.startsWith(`${STORED}0x`);
+}
+
+/** `JSON.stringify` leaves some control characters unescaped, and JSON lacks the `\x7f` that `printable` writes. */
+function printableJson(value: string | readonly PartJson[]): string {
+  return JSON.stringify(value).replace(/[^ -~]/g, (character) => printable(character).replace("\\x", "\\u00"));
 }
 
 const invalidKey = (text: string, reason: string): CliFailure =>
