@@ -130,6 +130,14 @@ test("row-output/receipt a job leaves the rows of another one alone", async () =
   expect(rows.seen).toEqual(["1 null", "1 null"]);
 });
 
+test("row-output/cleanup a job that could not clean up does not suggest deleting the rows of another one", async () => {
+  const unreachable: Transact = () => Promise.reject(lost);
+  const exists = new AlthingError("ALREADY_EXISTS", "Cannot write");
+  expect(await withdrawRows(exists, plain, unreachable)).toBe("Cannot write. None of its rows is there");
+  const quoted = await withdrawRows(lost, { ...plain, prefix: `["it's"]` }, unreachable);
+  expect(quoted).toContain(`--prefix '["it'\\''s"]'`);
+});
+
 test("row-output/cleanup a job that fails removes its rows, or says that it could not", async () => {
   const rows = new Rows();
   rows.failsAt = 3;

@@ -16,7 +16,8 @@
  */
 
 import { concatBytes, fromUtf8, fromValidUtf8 } from "../base/bytes.ts";
-import { AlthingError, messageOf } from "../base/errors.ts";
+import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
+import { shellWord } from "../base/shell-word.ts";
 import { defaultLimits } from "../config/limits.ts";
 import { encodeKey, type Key } from "../database/database-key.ts";
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
@@ -118,6 +119,7 @@ async function putBatch(tx: DatabaseTransaction<string>, target: RowTarget, batc
 export async function withdrawRows(error: unknown, target: RowTarget, transact: Transact): Promise<string | undefined> {
   const { prefix } = target;
   const reason = messageOf(error);
+  const none = `${reason}. None of its rows is there`;
   const removeSome = async (tx: DatabaseTransaction<string>): Promise<string> => {
     const receipt = await tx.get(receiptOf(target));
     if (receipt === DONE) return DONE;
@@ -130,9 +132,12 @@ export async function withdrawRows(error: unknown, target: RowTarget, transact: 
   try {
     let receipt = WRITING;
     while (receipt === WRITING) receipt = await transact(removeSome);
-    return receipt === DONE ? undefined : `${reason}. None of its rows is there`;
+    return receipt === DONE ? undefined : none;
   } catch (second) {
-    const left = `Rows may be left (${messageOf(second)}), which althing db delete --prefix '${prefix}' removes`;
+    // row-output/receipt: the job had written nothing, and the rows are not its own.
+    if (hasCode(error, "ALREADY_EXISTS")) return none;
+    const command = `althing db delete --prefix ${shellWord(prefix)}`;
+    const left = `Rows may be left (${messageOf(second)}); if no one else has written there, ${command} removes them`;
     return unknownOutcome(`keyspace:${prefix}`, `${reason}. ${left}`);
   }
 }
