@@ -3,6 +3,7 @@
 import type { Authorizer } from "../../access/authorizer.ts";
 import { CLUSTER, isUser, type Principal, type Resource } from "../../access/principal.ts";
 import type { RoleChange } from "../../access/sql-roles.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import type { SqlAction, SqlPermissions } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
@@ -78,9 +79,11 @@ export class SessionPermissions implements SqlPermissions {
     if (this.allows(action, database)) return;
     const { user } = this.#principal;
     this.#access.denial(this.#principal, "run the statement", [action, { type: "database", name: database }]);
+    const grant = `althing user grant ${shellWord(user)} ${action} ${shellWord(`database:${database}`)}`;
     throw new SqlError("42501", `permission denied for database "${database}"`, {
       detail: `User "${user}" does not have the permission ${action}.`,
-      hint: `An administrator can run: althing user grant ${user} ${action} database:${database}`,
+      // The client has chosen the name, and in a permission * means every database.
+      hint: database === "*" ? undefined : `An administrator can run: ${grant}`,
     });
   }
 

@@ -1,0 +1,17 @@
+import { expect, test } from "vitest";
+import type { Authorizer } from "../../access/authorizer.ts";
+import type { Principal } from "../../access/principal.ts";
+import { SessionPermissions } from "./sql-permissions.ts";
+
+const denyAll = { allow: () => false, denial: () => undefined } as unknown as Authorizer; // nothing else is called
+const anna = { user: "anna", credential: { type: "password" } } as Principal;
+
+test.each([
+  ["shop", "An administrator can run: althing user grant anna connect database:shop"],
+  ["$(id)", "An administrator can run: althing user grant anna connect 'database:$(id)'"],
+  ["*", undefined],
+])("the hint for the database %s grants only that database", (database, hint) => {
+  expect(() => new SessionPermissions(denyAll, anna, database)).toThrow(
+    expect.objectContaining({ code: "42501", hint }),
+  );
+});
