@@ -131,3 +131,22 @@ test("invalid options create no directory", async () => {
   await expect(open({ namespace: "a b" })).rejects.toMatchObject({ code: "REQUEST_INVALID" });
   expect(existsSync(dir)).toBe(false);
 });
+
+test("the commands in errors and warnings name the manager's namespace", async () => {
+  const { state, resource } = ledger();
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  const odd: Resource = {
+    ...resource,
+    prepare: () => Promise.reject<never>(new Error("no")),
+    rollback: () => "committed",
+  };
+  const options = { log: { db: memoryDatabase() }, namespace: "shop", shutdownTimeoutMs: 0 };
+  await using tm = await openTransactionManager({ ...options, resources: { ledger: resource, odd } });
+  const heuristic = tm.run((tx) => Promise.all([tx.use("ledger"), tx.use("odd")]));
+  await expect(heuristic).rejects.toThrow(/tx forget \S+ --namespace shop$/);
+  const why = /tx why \S+ --namespace shop$/;
+  await vi.waitFor(() => expect(warn).toHaveBeenCalledWith(expect.stringMatching(why), "AlthingTransaction"));
+  state.isDown = true;
+  await expect(tm.run((tx) => tx.use("ledger"), { timeoutMs: 1_000 })).rejects.toThrow(why);
+});

@@ -20,6 +20,7 @@
 import { hostname } from "node:os";
 import { AlthingError } from "./base/errors.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
+import { inNamespace } from "./base/namespace-name.ts";
 import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
 import { NodeClock } from "./host/node-clock.ts";
@@ -31,6 +32,7 @@ import { type HttpResource, type HttpResourceOptions, ParticipantClient } from "
 import { Manager } from "./tm/manager.ts";
 import type { ManagerEvent, TransactionManager } from "./tm/manager-api.ts";
 import { checkSettings, type ManagerSettings, settingNames } from "./tm/manager-settings.ts";
+import { DEFAULT_NAMESPACE } from "./tm/namespace.ts";
 import type { Resources } from "./tm/resource.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
@@ -113,7 +115,7 @@ async function open<R extends Resources>(
 ): Promise<TransactionManager<R>> {
   const { db, release } = await openLog(options, signal);
   const onEvent = (event: ManagerEvent): void => {
-    warn(event);
+    warn(event, options.namespace ?? DEFAULT_NAMESPACE);
     options.onEvent?.(event);
   };
   const settings = { ...options, name: options.name ?? `${hostname().slice(0, 100)}:${process.pid}`, onEvent };
@@ -138,10 +140,12 @@ async function openLog(
 }
 
 /** Events that need an operator must be visible, even if the application did not subscribe to events. */
-function warn(event: ManagerEvent): void {
+function warn(event: ManagerEvent, namespace: string): void {
   const type = "AlthingTransaction";
-  if (event.type === "heuristic")
-    process.emitWarning(`A resource has ended its branch against the decision; see althing tx why ${event.txId}`, type);
+  if (event.type === "heuristic") {
+    const next = inNamespace(`see althing tx why ${event.txId}`, namespace);
+    process.emitWarning(`A resource has ended its branch against the decision; ${next}`, type);
+  }
   if (event.type === "orphan-found") {
     const state = `The branch ${event.xid} holds locks in ${event.resource}, and the log lacks its decision`;
     process.emitWarning(`${state}; see althing tx ls --in-doubt`, type);

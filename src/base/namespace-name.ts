@@ -4,6 +4,10 @@ import { AlthingError } from "./errors.ts";
 export const isNamespace = (name: unknown): name is string =>
   typeof name === "string" && /^[a-z0-9][\w-]{0,62}$/i.test(name);
 
+/** Adds the flag for the namespace to a command. */
+export const inNamespace = (words: string, namespace: string): string =>
+  namespace === "default" ? words : `${words} --namespace ${namespace}`;
+
 export function invalidNamespace(
   name: unknown,
   rule = "it must have 1 to 63 letters, digits, _ or -, and begin with a letter or a digit",

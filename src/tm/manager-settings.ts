@@ -40,6 +40,7 @@ export interface ManagerContext extends RunPorts {
   readonly rows: LogRows;
   readonly lifetime: Lifetime;
   readonly name: string;
+  readonly namespace: string;
   readonly retentionMs: number;
   readonly keyRetentionMs: number;
   readonly emit: (event: ManagerEvent) => void;

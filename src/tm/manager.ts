@@ -73,6 +73,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
       lifetime,
       rows: new LogRows(db, namespace),
       name: settings.name ?? "manager",
+      namespace,
       retentionMs: settings.retentionMs ?? RETENTION_MS,
       keyRetentionMs: settings.keyRetentionMs ?? KEY_RETENTION_MS,
       // In a microtask, so that a listener that throws cannot interrupt the protocol
@@ -283,18 +284,18 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
 
   /** tm/once-per-key: the result of the transaction that owns the key. */
   async #replay<T>(record: KeyRecord, ack: "decided" | "applied", deadline: Deadline): Promise<RunResult<T>> {
-    const { rows, lifetime } = this.#context;
+    const { rows, lifetime, namespace } = this.#context;
     const { txId } = record;
     if (txId === undefined) throw new TransactionAborted(undefined, "key-settled");
     for (; !lifetime.isStopped; await lifetime.sleep(POLL_MS)) {
       const { decision, heuristic } = await deadline.race(rows.facts(rows.db, txId)).catch((cause: unknown) => {
-        throw new TransactionInDoubt(txId, true, cause);
+        throw new TransactionInDoubt(txId, true, cause, namespace);
       });
-      if (heuristic !== undefined) throw new TransactionHeuristic(txId, heuristic);
+      if (heuristic !== undefined) throw new TransactionHeuristic(txId, heuristic, namespace);
       if (decision === undefined || ack === "decided")
         return { txId, value: decodeResult(record) as T, replayed: true };
     }
-    throw new TransactionInDoubt(txId, true);
+    throw new TransactionInDoubt(txId, true, undefined, namespace);
   }
 
   /** A transaction that begins without a valid session would probably be fenced. */

@@ -116,8 +116,7 @@ export class RunningTransaction {
   interrupt(reason: AbortReason, cause?: unknown): void {
     this.abort(reason, { cause });
     if (reason === "closed" || this.#machine.isDeciding) this.#detach();
-    if (this.#decision !== "abort")
-      this.#reply.reject(new TransactionInDoubt(this.#plan.txId, this.#decision === "commit", this.#lastError));
+    if (this.#decision !== "abort") this.#reply.reject(this.#inDoubt(this.#decision === "commit", this.#lastError));
   }
 
   async #work<R extends Resources>(work: (tx: Transaction<R>) => unknown): Promise<void> {
@@ -267,7 +266,8 @@ export class RunningTransaction {
         // tm/heuristic-kept
         const branches = [{ branch: managed.branch, resource: managed.name, state }];
         const heuristic = await recordEnds(this.#context, { txId, decision: "abort", branches, complete: true });
-        if (heuristic !== undefined) this.#reply.reject(new TransactionHeuristic(txId, heuristic));
+        if (heuristic !== undefined)
+          this.#reply.reject(new TransactionHeuristic(txId, heuristic, this.#context.namespace));
         return "unknown";
       }
       if (epoch.session.isValid) return "abort";
@@ -347,14 +347,14 @@ export class RunningTransaction {
     const { txId, epoch } = this.#plan;
     if (decision === "unknown") {
       this.#detach();
-      return this.#reply.reject(new TransactionInDoubt(txId, false, this.#lastError));
+      return this.#reply.reject(this.#inDoubt(false, this.#lastError));
     }
     this.#isFinished = true;
     this.#replyTimer?.cancel();
     const ends = [...this.#machine.ends.values()];
     if (this.#isReleased) {
       this.#detach();
-      this.#reply.reject(new TransactionInDoubt(txId, true, this.#lastError));
+      this.#reply.reject(this.#inDoubt(true, this.#lastError));
     }
     // An operator may have forgotten a heuristic outcome that was reported before
     if (ends.slice(this.#isReleased ? this.#reportedCount : 0).some((state) => contradicts(decision, state))) {
@@ -362,10 +362,11 @@ export class RunningTransaction {
       const record = async () => ({ heuristic: await recordEnds(this.#context, report) });
       const recorded = await this.#context.lifetime.persist(record, (error) => {
         this.#logFailed(error);
-        this.#reply.reject(new TransactionInDoubt(txId, decision === "commit", error));
+        this.#reply.reject(this.#inDoubt(decision === "commit", error));
       });
-      if (recorded === undefined) return this.#reply.reject(new TransactionInDoubt(txId, decision === "commit"));
-      if (recorded.heuristic !== undefined) this.#reply.reject(new TransactionHeuristic(txId, recorded.heuristic));
+      if (recorded === undefined) return this.#reply.reject(this.#inDoubt(decision === "commit"));
+      if (recorded.heuristic !== undefined)
+        this.#reply.reject(new TransactionHeuristic(txId, recorded.heuristic, this.#context.namespace));
     }
     this.#sendReply();
     await epoch.writer.end(txId, decision, this.#logged !== undefined);
@@ -413,5 +414,9 @@ export class RunningTransaction {
 
   #xid(branch: number): Xid {
     return formatXid(this.#plan.txId, branch);
+  }
+
+  #inDoubt(committed: boolean, cause?: unknown): TransactionInDoubt {
+    return new TransactionInDoubt(this.#plan.txId, committed, cause, this.#context.namespace);
   }
 }

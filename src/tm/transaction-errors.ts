@@ -1,6 +1,9 @@
 /** The errors of `tm.run`. An error of the application's function is rethrown unchanged, after the rollback. */
+
 import { AlthingError, type ErrorCode, isCoreError, messageOf } from "../base/errors.ts";
+import { inNamespace } from "../base/namespace-name.ts";
 import type { HeuristicRecord } from "./log/records.ts";
+import { DEFAULT_NAMESPACE } from "./namespace.ts";
 
 /** Why the manager has aborted a transaction. */
 export type AbortReason =
@@ -81,12 +84,13 @@ export class TransactionInDoubt extends AlthingError {
   /** True: the decision is commit, but a resource has not applied it yet. False: the outcome is unknown. */
   readonly committed: boolean;
 
-  constructor(txId: string, committed: boolean, cause?: unknown) {
+  constructor(txId: string, committed: boolean, cause?: unknown, namespace: string = DEFAULT_NAMESPACE) {
     const state = committed
       ? "it is committed, but not every resource has applied it yet. Do not run it again"
       : "it may or may not commit. Ask tm.outcome() before you run it again";
     const detail = cause === undefined ? "" : ` (${messageOf(cause)})`;
-    super("OUTCOME_UNKNOWN", `Cannot confirm the transaction ${txId}${detail}: ${state}; see althing tx why ${txId}`, {
+    const next = inNamespace(`see althing tx why ${txId}`, namespace);
+    super("OUTCOME_UNKNOWN", `Cannot confirm the transaction ${txId}${detail}: ${state}; ${next}`, {
       cause,
       details: { txId, reason: "in-doubt", committed },
     });
@@ -101,9 +105,9 @@ export class TransactionHeuristic extends AlthingError {
   readonly txId: string;
   readonly heuristic: HeuristicRecord;
 
-  constructor(txId: string, heuristic: HeuristicRecord) {
+  constructor(txId: string, heuristic: HeuristicRecord, namespace: string = DEFAULT_NAMESPACE) {
     const states = heuristic.branches.map(({ resource, state }) => `${resource}: ${state}`).join(", ");
-    const next = `repair the data, then run althing tx forget ${txId}`;
+    const next = inNamespace(`repair the data, then run althing tx forget ${txId}`, namespace);
     const why = `the decision is ${heuristic.decision}, but its branches ended as follows (${states})`;
     super("OUTCOME_UNKNOWN", `Cannot finish the transaction ${txId} atomically: ${why}; ${next}`, {
       details: { txId, reason: "heuristic" },

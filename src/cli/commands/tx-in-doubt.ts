@@ -1,6 +1,7 @@
 /** `althing tx` for the transactions of `althing/two-phase-commit`, and for the prepared transactions of SQL. */
 import { AlthingError } from "../../base/errors.ts";
-import { inDoubtAdvice, inNamespace, nextSafeAction } from "../../client/health/in-doubt-advice.ts";
+import { inNamespace } from "../../base/namespace-name.ts";
+import { inDoubtAdvice, nextSafeAction } from "../../client/health/in-doubt-advice.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
 import type { InDoubtJson } from "../../protocols/api/two-phase-commit-routes.ts";
 import type { ScanResult, TransactionReport } from "../../tm/log/operator-reports.ts";

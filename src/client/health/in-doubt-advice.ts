@@ -2,6 +2,7 @@
  * What an operator should do about transactions in doubt. Both the command line and the console use it, so it must not
  * depend on Node.js. The texts contain names that applications have chosen.
  */
+import { inNamespace } from "../../base/namespace-name.ts";
 import type { InDoubtJson } from "../../protocols/api/two-phase-commit-routes.ts";
 import type { LogReport, TransactionReport } from "../../tm/log/operator-reports.ts";
 import type { Advice } from "./diagnose-cluster.ts";
@@ -12,10 +13,6 @@ const IN_DOUBT_MS = 30_000;
 const PREPARED_MS = 300_000;
 
 const count = (n: number, noun: string): string => `${n} ${noun}${n === 1 ? "" : "s"}`;
-
-/** Adds the flag for the namespace to a command. */
-export const inNamespace = (words: string, namespace: string): string =>
-  namespace === "default" ? words : `${words} --namespace ${namespace}`;
 
 /** The problems that do not pass without an operator, or should have passed. */
 export function inDoubtAdvice(report: InDoubtJson, command: Command): readonly Advice[] {
