@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { ClusterDirectory } from "../certs/cluster-directory.ts";
 import type { CommandContext } from "../context.ts";
-import { renew, rotateCa } from "./cert.ts";
+import { issue, renew, rotateCa } from "./cert.ts";
 
 test("renewal keeps a key under the same CA, and replaces it under a new one", async () => {
   const dir = mkdtempSync(join(tmpdir(), "althing-cert-"));
@@ -25,4 +25,15 @@ test("renewal keeps a key under the same CA, and replaces it under a new one", a
   expect(key()).not.toBe(stolen);
   await rotateCa(context, { dir, finish: true });
   expect(directory.trusted()).toHaveLength(1);
+});
+
+test("the hint for an existing certificate renews only that one, in the same directory", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "althing-cert-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const directory = new ClusterDirectory(dir);
+  directory.addAuthority([]);
+  directory.issue({ type: "user", name: "anna" });
+  await expect(issue({ env: {} } as CommandContext, { dir, user: "anna" })).rejects.toMatchObject({
+    next: expect.stringContaining(`cert renew --user anna --dir ${dir} `),
+  });
 });

@@ -60,7 +60,8 @@ export async function issue(
         };
   const files = directory.filesOf(subject);
   if (existsSync(files.certFile) && options.force !== true) {
-    const next = `${hint("cert renew")} renews it, and --force replaces it`;
+    const selector = node === undefined ? `--user ${user}` : `--id ${node}`;
+    const next = `${hint(`cert renew ${selector} --dir ${shellWord(directory.path)}`)} renews it, and --force replaces it`;
     throw new CliFailure("conflict", `Cannot issue a certificate: ${files.certFile} exists`, { next });
   }
   directory.issue(subject, { days: options.days });
@@ -85,7 +86,7 @@ export async function renew(
   const selected = directory.issued().map(read).filter(isSelected);
   if (selected.length === 0)
     throw new CliFailure("notFound", `Cannot renew: ${directory.path} has no such certificate`, {
-      next: hint("cert list"),
+      next: hint(`cert list --dir ${shellWord(directory.path)}`),
     });
   // A new CA never certifies an old key. It may be stolen, and a node shows its new certificate to every client.
   const authorities = [directory.authority().certificate];

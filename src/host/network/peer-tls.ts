@@ -18,7 +18,7 @@ import { UnauthenticatedConnections } from "./unauthenticated-connections.ts";
 import { wrongPortResponse } from "./wrong-port.ts";
 
 export const HANDSHAKE_MS = 2_000;
-export const NOT_A_NODE = "its certificate names no node; issue one with `althing cert issue --id ID`";
+export const NOT_A_NODE = "its certificate names no node; issue one with `althing cert issue --id ID --alt-names HOST`";
 /** The type of a TLS handshake record. */
 const HANDSHAKE_RECORD = 0x16;
 

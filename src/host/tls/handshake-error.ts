@@ -21,7 +21,7 @@ export function certificateProblem(code: unknown): string | undefined {
     case "INVALID_PURPOSE":
       return "its certificate was issued for another purpose; issue one with `althing cert issue`";
     case "ERR_TLS_CERT_ALTNAME_INVALID":
-      return "its certificate does not name this host; use one of its names, or add it with `althing cert issue --alt-names`";
+      return "its certificate does not name this host; use one of its names, or add it with `althing cert issue --id ID --alt-names LIST --force`";
     default:
       return undefined;
   }

@@ -256,7 +256,7 @@ function readOwn(
   if (named?.nodeId !== node.nodeId || named.cluster !== node.cluster) {
     const actual =
       named === undefined ? "it names no node" : `it is that of node ${named.nodeId} of cluster ${named.cluster}`;
-    const next = `use a certificate with the URI ${nodeUri(node)}, as \`althing cert issue --id ${node.nodeId}\` writes it`;
+    const next = `use a certificate with the URI ${nodeUri(node)}, as \`althing cert issue --id ${node.nodeId} --alt-names HOST\` writes it`;
     throw fileError("certificate", certFile, `${actual}, and this is node ${node.nodeId} of ${node.cluster}`, next);
   }
   const anchor = anchorOf(own.chain, authorities);
