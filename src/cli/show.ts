@@ -31,6 +31,12 @@ export function showTime(ms: number): string {
   return year >= 0 && year <= 9_999 ? date.toISOString().slice(0, 19).replace("T", " ") : String(ms);
 }
 
+/** A timestamp with its milliseconds, in UTC. `--at` needs them to select a full backup, which covers one instant. */
+export function showTimestamp(microseconds: number): string {
+  const ms = Math.floor(microseconds / 1_000);
+  return `${showTime(ms)}.${String(ms % 1_000).padStart(3, "0")}`;
+}
+
 /** Formats a term. With Paxos it is a ballot, written as `era.round.node`. */
 export function showTerm(value: number, consensus: string): string {
   return consensus === "paxos" ? ballotText(term(value)) : String(value);

@@ -12,9 +12,11 @@
  * backup-collection/small-documents. The marker and a manifest have at most `DOCUMENT_BYTES_MAX`. No key authenticates
  *     the marker, and anyone who can write to the target can add manifests, of which many are read at a time.
  */
+
 import * as v from "valibot";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type AlthingError, hasCode } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { checkReadableVersion } from "../../config/cluster-version.ts";
 import { DATA_FORMAT } from "../../node/data-directory.ts";
@@ -178,10 +180,11 @@ export class BackupCollection {
       const subject = [id === undefined ? "a backup" : `backup ${id}`, ...(at === undefined ? [] : [timeText(at)])];
       const reason = newest === undefined ? "it has no backups" : `its backups cover ${coverageText(manifests)}`;
       const message = `Cannot find ${subject.join(" of ")} in ${url}: ${reason}`;
+      const target = `${shellWord(url)}${this.access.key === undefined ? "" : " --encryption-key-file FILE"}`;
       const next =
         id === undefined && at !== undefined && newest !== undefined && at > newest.to
-          ? `choose an earlier time, or save the changes since with \`althing backup create ${url} --incremental\``
-          : `list the backups with \`althing backup list ${url}\``;
+          ? `choose an earlier time, or save the changes since with \`althing backup create ${target} --incremental\``
+          : `list the backups with \`althing backup list ${target}\``;
       throw backupError("NOT_FOUND", message, next);
     }
     const ancestors: OpenBackup[] = [];

@@ -219,6 +219,19 @@ test("a member that is removed again is named in the error", async () => {
   ]);
 });
 
+test("the printed time of a full backup selects it, and the suggested commands name its key", async () => {
+  const target = at("one full");
+  const { stdout, stderr } = await run("backup", "create", target);
+  const [time = ""] = /\d{4}-\d\d-\d\d [\d:.]+/.exec(await succeed("backup", "list", target)) ?? [];
+  const restore = ["restore", "table", target, "t", "--new-name", "listed", "--at"];
+  const { stderr: notFound } = await run(...restore, "2020-01-01 00:00");
+  expect.soft(notFound).toContain(`backup list '${target}' --encryption-key-file FILE`);
+  expect.soft(stderr).toMatch(new RegExp(`backup verify '${target}' \\S+ --encryption-key-file ${at("key")}\n`));
+  expect(await succeed(...restore, time)).toContain(`as of ${time} UTC`);
+  expect(stdout).toContain(`full backup of ${time} UTC`);
+  await sql.query("drop table listed");
+});
+
 test("an increment to a target without backups fails, and does not initialize the target", async () => {
   const { code, stderr } = await run("backup", "create", at("unmounted"), "--incremental");
   expect(code).not.toBe(0);

@@ -10,8 +10,8 @@ import { awaitJob, followJob, progressText } from "../backup/follow-job.ts";
 import { type TargetOptions, targetFrom, withCollection } from "../backup/target-options.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { hint } from "../invocation.ts";
-import { plural, showBytes, showDuration, showTime } from "../show.ts";
+import { clusterHint, hint } from "../invocation.ts";
+import { plural, showBytes, showDuration, showTime, showTimestamp } from "../show.ts";
 import { printable } from "../text-width.ts";
 
 interface CreateOptions extends ClientOptions, TargetOptions {
@@ -41,7 +41,7 @@ export async function create(context: CommandContext, location: string, options:
   const target = await targetFrom(context, location, options);
   const api = await apiClient(context, options, TIMEOUT_MS);
   const job = await api.post("backups/jobs", { target, incremental, keepHistoryMs }, jobViewSchema);
-  if (options.detach !== true) return report(context, await followJob(context, api, job));
+  if (options.detach !== true) return report(context, await followJob(context, api, job), options);
   output.record({ ...job });
   output.line(job.id);
   output.note(`Follow it: ${hint(`backup show ${job.id} --wait`)}`);
@@ -63,7 +63,7 @@ export async function cancel(context: CommandContext, id: string, options: Clien
   report(context, await awaitJob(context, api, job));
 }
 
-function report({ output }: CommandContext, job: JobView): void {
+function report({ output }: CommandContext, job: JobView, { encryptionKeyFile }: TargetOptions = {}): void {
   const { id, kind, state, target, createdAtMs, finishedAtMs, error } = job;
   output.record({ ...job });
   const took = finishedAtMs === null ? "" : ` after ${showDuration(finishedAtMs - createdAtMs)}`;
@@ -74,11 +74,12 @@ function report({ output }: CommandContext, job: JobView): void {
   if (kind !== "backup" || state !== "succeeded") return;
   const backup = v.parse(resultSchema, job.result);
   const { from, to, rows, blobs, bytes, rawBytes, warning } = backup;
-  const covered = from === to ? showTime(to / 1_000) : `${showTime(from / 1_000)} to ${showTime(to / 1_000)}`;
+  const covered = from === to ? showTimestamp(to) : `${showTimestamp(from)} to ${showTimestamp(to)}`;
   const size = `${showBytes(bytes)} (${showBytes(rawBytes)} before compression)`;
   output.line(`${typeOf(backup)} backup of ${covered} UTC: ${plural(rows, "row")}, ${plural(blobs, "blob")}, ${size}`);
   if (warning !== null) output.note(`Old backups were not removed. ${printable(warning)}`);
-  output.note(`Check it: ${hint(`backup verify ${shellWord(target)} ${id}`)}`);
+  const keyFlag = encryptionKeyFile === undefined ? "" : ` --encryption-key-file ${shellWord(encryptionKeyFile)}`;
+  output.note(`Check it: ${hint(`backup verify ${shellWord(target)} ${id}${keyFlag}`)}`);
 }
 
 export async function list(
@@ -110,7 +111,7 @@ function listTarget(context: CommandContext, location: string, options: TargetOp
       if (isComplete) usable.add(id);
       else problems.push(`Backup ${id} cannot be restored, because an earlier backup of its chain is missing`);
       output.record({ ...manifest, isComplete });
-      const times = [showTime(from / 1_000), showTime(to / 1_000)];
+      const times = [showTimestamp(from), showTimestamp(to)];
       return [id, typeOf(manifest), ...times, showBytes(bytes), printable(schedule ?? "-")];
     });
     output.table(titles("ID", "TYPE", "FROM (UTC)", "TO (UTC)", "SIZE", "SCHEDULE"), rows);

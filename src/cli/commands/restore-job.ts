@@ -5,8 +5,8 @@ import { apiClient } from "../api-client.ts";
 import { followJob } from "../backup/follow-job.ts";
 import { type TargetOptions, targetFrom } from "../backup/target-options.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { hint } from "../invocation.ts";
-import { plural, showTime } from "../show.ts";
+import { clusterHint } from "../invocation.ts";
+import { plural, showTimestamp } from "../show.ts";
 import { printable } from "../text-width.ts";
 
 interface RestoreOptions extends ClientOptions, TargetOptions {
@@ -57,6 +57,6 @@ async function run(
   }
   const { at, name, count, warnings } = v.parse(resultSchema, job.result);
   const contents = plural(count, kind === "bucket" ? "object" : "row");
-  output.line(`restored ${kind} ${printable(name)} as of ${showTime(at / 1_000)} UTC: ${contents}`);
+  output.line(`restored ${kind} ${printable(name)} as of ${showTimestamp(at)} UTC: ${contents}`);
   for (const warning of warnings) output.note(printable(warning));
 }

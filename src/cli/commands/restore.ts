@@ -25,7 +25,7 @@ import { type ClusterPlan, dirFlag, HOST, planCluster, profileOf } from "../dev/
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
 import { writeProfile } from "../profile.ts";
-import { showBytes, showTime } from "../show.ts";
+import { showBytes, showTimestamp } from "../show.ts";
 
 interface RestoreOptions extends GlobalOptions, TargetOptions {
   readonly at?: number;
@@ -66,7 +66,7 @@ export async function restore(context: CommandContext, name: string, options: Re
   await withCollection(context, name, options, async (collection) => {
     const at = options.at === undefined ? undefined : timestamp(options.at * 1_000);
     const chain = await collection.chainFor({ at, id: options.backup });
-    output.note(`Reading backup ${chain.last.id} as of ${showTime(chain.at / 1_000)} UTC`);
+    output.note(`Reading backup ${chain.last.id} as of ${showTimestamp(chain.at)} UTC`);
     for (const warning of chain.warnings()) output.note(warning);
     const checked = await chainContent(chain, (bytes) => {
       context.signal.throwIfAborted();
