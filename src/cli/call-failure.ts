@@ -6,7 +6,7 @@ import { grpcCode } from "../coordination/grpc-code.ts";
 import { REMOVED_TEXT } from "../protocols/grpc/status-mapping.ts";
 import type { ExitName } from "./exit-codes.ts";
 import { CliFailure, toFailure, unreachableAdvice } from "./failure.ts";
-import { hint } from "./invocation.ts";
+import { clusterHint } from "./invocation.ts";
 
 /** The reason for a failed request, without the endpoint. */
 export function failureReason(error: unknown): string {
@@ -30,10 +30,10 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
   }
   if (error.code === grpcCode.deadlineExceeded || error.message.startsWith(etcdErrors.TIMEOUT.text)) {
     const message = `Request to ${endpoint} timed out: ${reason}${ofRead ? "" : "; a write may still happen"}`;
-    return failure("timeout", message, `${hint("status")}; --timeout 30s waits longer`);
+    return failure("timeout", message, `${clusterHint("status")}; --timeout 30s waits longer`);
   }
   if (progress === "lost" && ofRead) {
-    const next = `retry; ${hint("status")} shows which nodes are reachable`;
+    const next = `retry; ${clusterHint("status")} shows which nodes are reachable`;
     return failure("failure", `Cannot complete the request at ${endpoint}: ${error.message}`, next);
   }
   if (progress === "lost") {
@@ -55,7 +55,7 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
 function nextOf(text: string): string | undefined {
   switch (text) {
     case etcdErrors.NO_LEADER.text:
-      return hint("status");
+      return clusterHint("status");
     case REMOVED_TEXT:
       return "select another node with --endpoints; nothing was changed";
     case etcdErrors.COMPACTED.text:
@@ -63,18 +63,18 @@ function nextOf(text: string): string | undefined {
     case etcdErrors.FUTURE_REVISION.text:
       return "this revision does not exist yet; use an earlier one, or none";
     case etcdErrors.LEASE_NOT_FOUND.text:
-      return `it expired or was revoked; ${hint("kv lease list")} shows the existing leases`;
+      return `it expired or was revoked; ${clusterHint("kv lease list")} shows the existing leases`;
     case etcdErrors.LEASE_EXISTS.text:
       return "choose another --id, or omit it";
     case etcdErrors.LEASE_TTL_TOO_LARGE.text:
       return "use at most 9000000000 seconds";
     case etcdErrors.MEMBER_NOT_FOUND.text:
     case etcdErrors.PEER_URL_EXISTS.text:
-      return hint("member list");
+      return clusterHint("member list");
     case etcdErrors.MEMBER_NOT_LEARNER.text:
-      return `it is already a voter; ${hint("member list")} shows the learners`;
+      return `it is already a voter; ${clusterHint("member list")} shows the learners`;
     case etcdErrors.LEARNER_NOT_READY.text:
-      return `retry when the learner has caught up; ${hint("status")} shows the lag`;
+      return `retry when the learner has caught up; ${clusterHint("status")} shows the lag`;
     case etcdErrors.REQUEST_TOO_LARGE.text:
       return "send a smaller request, or raise limits.requestBytesMax on the nodes";
     case etcdErrors.NO_SPACE.text:

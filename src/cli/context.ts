@@ -4,6 +4,7 @@ import type { GrpcClient } from "../client/grpc/client.ts";
 import { server } from "./closed-pipe.ts";
 import { type ExitName, exitCodes } from "./exit-codes.ts";
 import { CliFailure, toFailure } from "./failure.ts";
+import { setConnectionFlags } from "./invocation.ts";
 import { Output } from "./output.ts";
 
 export interface GlobalOptions {
@@ -43,9 +44,10 @@ export const DEFAULT_TIMEOUT_MS = 5_000;
  */
 export async function runCommand(
   kind: "one-shot" | "server",
-  options: GlobalOptions,
+  options: ClientOptions,
   command: (context: CommandContext) => Promise<CommandResult>,
 ): Promise<void> {
+  setConnectionFlags(options);
   const output = createOutput(options);
   const stop = new AbortController();
   let opened: GrpcClient | undefined;
@@ -88,6 +90,7 @@ export async function runCommand(
   } finally {
     process.off("SIGINT", onSignal).off("SIGTERM", onSignal);
     opened?.close();
+    setConnectionFlags({});
   }
   process.exitCode = typeof exit === "string" ? exitCodes[exit] : exit.exitCode;
 }

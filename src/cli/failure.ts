@@ -7,7 +7,7 @@ import path from "node:path";
 import { type CoreError, type ErrorCode, isCoreError } from "../base/errors.ts";
 import { hasErrno, systemErrorText } from "../host/system-error.ts";
 import type { ExitName } from "./exit-codes.ts";
-import { hint } from "./invocation.ts";
+import { clusterHint, hint } from "./invocation.ts";
 
 export class CliFailure extends Error {
   readonly exit: ExitName;
@@ -81,8 +81,8 @@ export const unreachableAdvice = (): string =>
   `start the nodes, or select others with --endpoints HOST:PORT; ${hint("dev")} starts a local cluster`;
 
 const nextOfCode = (): Partial<Readonly<Record<ErrorCode, string>>> => ({
-  GROUP_NO_LEADER: hint("status"),
-  TXN_TIMEOUT: `${hint("tx list")} shows which transactions hold locks, ${hint("tablet list")} whether each tablet has a leader, ${hint("status")} whether a disk is full`,
+  GROUP_NO_LEADER: clusterHint("status"),
+  TXN_TIMEOUT: `${clusterHint("tx list")} shows which transactions hold locks, ${clusterHint("tablet list")} whether each tablet has a leader, ${clusterHint("status")} whether a disk is full`,
   GROUP_DAMAGED: `restore a backup, or check what remains with ${hint("recover DIR")}`,
   DATA_LOCKED: "stop the process that holds it, or choose another --dir",
   DATA_OLDER: "choose another --dir, or move the directory away",

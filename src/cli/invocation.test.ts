@@ -3,7 +3,7 @@ import os from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { shellWord } from "../base/shell-word.ts";
-import { cloneInvocation, installedInvocation } from "./invocation.ts";
+import { cloneInvocation, clusterHint, hint, installedInvocation, setConnectionFlags } from "./invocation.ts";
 
 describe("cloneInvocation()", () => {
   let directory = "";
@@ -48,4 +48,14 @@ test("shellWord() leaves plain words alone and quotes the rest", () => {
     "'it'\\''s'",
     "''",
   ]);
+});
+
+test("clusterHint() repeats the connection flags, without the secrets of a URL", () => {
+  setConnectionFlags({ tokenFile: "t", keyFile: "k", certFile: "c", caFile: "my ca", profile: "p", endpoints: "a,b" });
+  const flags = "--endpoints a,b --profile p --ca-file 'my ca' --cert-file c --key-file k --token-file t";
+  expect(clusterHint("status")).toBe(hint(`status ${flags}`));
+  setConnectionFlags({ endpoints: "postgres://anna:secret@db/shop?password=secret" });
+  expect(clusterHint("saga list")).toBe(hint("saga list --endpoints 'postgres://***@db/shop'"));
+  setConnectionFlags({});
+  expect(clusterHint("status")).toBe(hint("status"));
 });

@@ -2,9 +2,24 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
+import { redactedUrl } from "../base/redacted-url.ts";
 import { shellWord } from "../base/shell-word.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
+
+const connectionFlagNames = {
+  endpoints: "--endpoints",
+  profile: "--profile",
+  caFile: "--ca-file",
+  certFile: "--cert-file",
+  keyFile: "--key-file",
+  tokenFile: "--token-file",
+} as const;
+
+type ConnectionOptions = { readonly [Name in keyof typeof connectionFlagNames]?: string };
+
+/** Those of the running command. A process runs one command. */
+let connectionFlags: readonly string[] = [];
 
 /** `main.ts` in a clone, `main.js` in the built package. */
 export function mainFile(): string {
@@ -18,9 +33,25 @@ export function invocation(): string {
     : installedInvocation(process.argv[1], process.env);
 }
 
-/** A complete command line for a command and its flags. */
+/** A complete command line for a command that does not connect to the cluster of the running command. */
 export function hint(command: string): string {
   return `${invocation()} ${command}`;
+}
+
+/** A complete command line with the connection flags of the running command, so that it reaches the same cluster. */
+export function clusterHint(command: string): string {
+  return hint([command, ...connectionFlags].join(" "));
+}
+
+/** Sets the flags that `clusterHint` repeats. Only an endpoint can contain a secret, as a `postgres://` URL does. */
+export function setConnectionFlags(options: ConnectionOptions): void {
+  const { endpoints = "" } = options;
+  const shown = /[@?#]/.test(endpoints) ? { ...options, endpoints: redactedUrl(endpoints) } : options;
+  const values = new Map(Object.entries(shown));
+  connectionFlags = Object.entries(connectionFlagNames).flatMap(([name, flag]) => {
+    const value = values.get(name);
+    return value === undefined ? [] : [flag, shellWord(value)];
+  });
 }
 
 /** Shows how an application connects: a runnable example in a clone, otherwise the function call. */

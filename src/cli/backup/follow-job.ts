@@ -7,7 +7,7 @@ import { sleep } from "../../ports/clock.ts";
 import { retry } from "../../ports/retry.ts";
 import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { showBytes, showDuration } from "../show.ts";
 
 const POLL_MS = 200;
@@ -39,7 +39,7 @@ export async function awaitJob({ output, signal }: CommandContext, api: ApiClien
     }
     return job;
   } catch (error) {
-    output.note(`The job continues in the cluster. Follow it: ${hint(`backup show ${first.id} --wait`)}`);
+    output.note(`The job continues in the cluster. Follow it: ${clusterHint(`backup show ${first.id} --wait`)}`);
     throw error;
   } finally {
     output.progress("");

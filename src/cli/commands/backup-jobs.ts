@@ -44,7 +44,7 @@ export async function create(context: CommandContext, location: string, options:
   if (options.detach !== true) return report(context, await followJob(context, api, job), options);
   output.record({ ...job });
   output.line(job.id);
-  output.note(`Follow it: ${hint(`backup show ${job.id} --wait`)}`);
+  output.note(`Follow it: ${clusterHint(`backup show ${job.id} --wait`)}`);
 }
 
 export async function show(
@@ -156,7 +156,7 @@ export async function createSchedule(
   const schedule = await api.post("backups/schedules", request, scheduleViewSchema);
   output.record({ ...schedule });
   output.line(`schedule ${name} writes to ${printable(schedule.target)}; a backup starts now`);
-  output.note(`See its jobs: ${hint("backup list")}`);
+  output.note(`See its jobs: ${clusterHint("backup list")}`);
 }
 
 export async function listSchedules(context: CommandContext, options: ClientOptions): Promise<void> {

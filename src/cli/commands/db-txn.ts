@@ -16,7 +16,7 @@ import type { ValueForm } from "../choices.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { showBytesOf } from "../etcd/text.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { parseJsonString } from "../json.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { type ResultJson, resultsResponse } from "../keyspace/responses.ts";
@@ -61,7 +61,9 @@ export async function dbTxn(context: CommandContext, options: DbTxnOptions): Pro
   if (found.length > 0) output.table(rowColumns, found);
   output.note(`${plural(statements.length, "statement")} committed`);
   for (const line of lines.filter((_, i) => results[i]?.more === true)) {
-    output.note(`Warning: "${line}" may have more rows than fit into one response; ${hint("db scan")} reads them all`);
+    output.note(
+      `Warning: "${line}" may have more rows than fit into one response; ${clusterHint("db scan")} reads them all`,
+    );
   }
 }
 

@@ -11,7 +11,7 @@ import { withLease } from "../etcd/held-lease.ts";
 import { jsonBytes, showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { untilAborted } from "../stop-signal.ts";
 
 interface ElectOptions extends ClientOptions {
@@ -38,7 +38,7 @@ export async function elect(
   }
   if (value === undefined) {
     throw new CliFailure("usage", "Cannot campaign without a value to publish", {
-      next: `${hint(`kv elect ${shellWord(name)} VALUE`)}, or --observe`,
+      next: `${clusterHint(`kv elect ${shellWord(name)} VALUE`)}, or --observe`,
     });
   }
   return await campaign(context, client, name, value, options);

@@ -14,7 +14,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint, hint } from "../invocation.ts";
 import { ifMissing } from "../local-files.ts";
 import { encryptionResponse } from "../status/master-keys.ts";
 
@@ -33,7 +33,7 @@ export async function addKey({ output }: CommandContext, file: string, _: Global
   output.record({ file, key: id });
   output.line(`added the master key ${id} to ${file}`);
   output.note("Keep a copy of this file in a safe place: without it, encrypted objects and their backups are lost");
-  const then = isFirst ? "start them with --master-key-file" : `run ${hint("encryption rotate")}`;
+  const then = isFirst ? "start them with --master-key-file" : `run ${clusterHint("encryption rotate")}`;
   output.note(`Next: copy it to every node, and ${then}`);
   return "success";
 }
@@ -55,7 +55,7 @@ export async function rotate(
     after.masterKey === before.masterKey
       ? `The newest key is the master key already; nothing was changed. ${hint("encryption add-key FILE")} adds one`
       : "Next: take a full backup, and archive a copy of the key file, which older backups need. " +
-          `Then ${hint("encryption retire-keys FILE")} erases the old keys`,
+          `Then ${clusterHint("encryption retire-keys FILE")} erases the old keys`,
   );
   return "success";
 }

@@ -3,9 +3,12 @@
  * drain` against a real protocol server over tablets in memory.
  */
 import { once } from "node:events";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { groupId, nodeId } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
@@ -328,7 +331,9 @@ describe("tx", () => {
       `  k4 is held by ${transactionNumber(4)}: open, on node 1`,
       "",
       expect.stringMatching(
-        new RegExp(`^${first} is being committed by node 1; .* To resolve it now: .*tx resolve ${first}$`),
+        new RegExp(
+          `^${first} is being committed by node 1; .* To resolve it now: .*tx resolve ${first} --endpoints ${server.address}$`,
+        ),
       ),
       `${transactionNumber(4)} holds its locks until its client on node 1 commits, rolls back, or reaches the idle timeout.`,
       "",
@@ -387,6 +392,17 @@ describe("nodes that hold tablets", () => {
       stdout: expect.stringMatching(/ drained\n$/),
       stderr: expect.stringMatching(/may still be moving.*member remove 2/),
     });
+  });
+
+  test("a suggested command has the connection flags of the command that prints it", async () => {
+    keyspace.admin.nodeViews = [{ node: nodeId(2), name: "b", zone: "", weight: 1_000, drained: true, tablets: 0 }];
+    const directory = await mkdtemp(join(tmpdir(), "althing-hint-"));
+    onTestFinished(() => rm(directory, { recursive: true }));
+    const profile = join(directory, "cluster b.json");
+    await writeFile(profile, JSON.stringify({ endpoints: [server.address] }), { mode: 0o600 });
+    const { stderr } = await runInProcess(["ring", "list", "--profile", profile]);
+    expect(stderr).toContain(`member remove 2 --profile '${profile}' has succeeded`);
+    expect((await run("ring", "list")).stderr).toContain(`member remove 2 --endpoints ${server.address} has succeeded`);
   });
 });
 

@@ -24,7 +24,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { hint, hintDirectory } from "../invocation.ts";
+import { clusterHint, hint, hintDirectory } from "../invocation.ts";
 import { nodesResponse } from "../keyspace/responses.ts";
 import { encryptionResponse } from "../status/master-keys.ts";
 
@@ -83,7 +83,7 @@ export async function add(context: CommandContext, name: string, options: Member
     directory &&
     (await tokenFor(context, directory, { id, peer }, options).catch((error: unknown) => {
       const { exit, message, code } = toFailure(error);
-      const next = `the member was added; ${hint(`member token ${formatMemberId(id)}`)} creates its join token`;
+      const next = `the member was added; ${clusterHint(`member token ${formatMemberId(id)}`)} creates its join token`;
       throw new CliFailure(exit, message, { code, next, cause: error });
     }));
   output.record({ member: response.member === undefined ? undefined : memberJson(response.member), ...created });
@@ -151,7 +151,7 @@ export async function token(context: CommandContext, id: bigint, options: TokenO
   const peer = members.find((member) => member.id === id)?.peerUrls[0];
   if (directory === undefined || peer === undefined)
     throw new CliFailure("notFound", `Cannot create a token: there is no member ${formatMemberId(id)}`, {
-      next: hint("member list"),
+      next: clusterHint("member list"),
     });
   const created = await tokenFor(context, directory, { id, peer }, options);
   context.output.record(created);

@@ -1,7 +1,9 @@
 /** `althing mount`: serves a bucket to the kernel until it is unmounted, or until a signal. */
+
 import { once } from "node:events";
 import type { Server } from "node:http";
 import { hasCode, messageOf } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
 import { HttpInodes } from "../../client/http-inodes.ts";
 import { http } from "../../host/node-http.ts";
@@ -10,7 +12,7 @@ import { type Mount, mount } from "../../mount/mount.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { plural, showBytes, showTime } from "../show.ts";
 import { untilAborted } from "../stop-signal.ts";
 
@@ -113,8 +115,8 @@ function withHint(error: unknown, source: string, { snapshot }: MountFlags): unk
   if (!hasCode(error, "NOT_FOUND") || error.details["next"] !== undefined) return error;
   const next =
     snapshot === undefined
-      ? `${hint("fs ls")} lists the buckets; ${hint(`fs mkdir ${source}`)} creates it`
-      : `${hint("fs snapshot PATH")} lists the snapshots`;
+      ? `${clusterHint("fs ls")} lists the buckets; ${clusterHint(`fs mkdir ${shellWord(source)}`)} creates it`
+      : `${clusterHint("fs snapshot PATH")} lists the snapshots`;
   return new CliFailure("notFound", `Cannot mount ${source}: it does not exist`, {
     code: error.code,
     next,

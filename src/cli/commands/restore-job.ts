@@ -52,7 +52,7 @@ async function run(
   output.record({ ...job });
   if (options.detach === true) {
     output.line(job.id);
-    output.note(`Follow it: ${hint(`backup show ${job.id} --wait`)}`);
+    output.note(`Follow it: ${clusterHint(`backup show ${job.id} --wait`)}`);
     return;
   }
   const { at, name, count, warnings } = v.parse(resultSchema, job.result);

@@ -4,7 +4,7 @@ import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { anyResponse, nodesResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
 
@@ -42,7 +42,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
   );
   for (const { node } of nodes.filter(({ drained, tablets }) => drained && tablets === 0)) {
     const id = formatMemberId(node);
-    const next = `do not stop it until ${hint(`member remove ${id}`)} has succeeded`;
+    const next = `do not stop it until ${clusterHint(`member remove ${id}`)} has succeeded`;
     context.output.note(`Node ${id} has no assigned tablets, but its replicas and files may still be moving; ${next}`);
   }
 }
@@ -56,7 +56,7 @@ export async function drain(context: CommandContext, id: bigint, options: DrainO
   output.line(drained ? `draining ${formatMemberId(id)}` : `${formatMemberId(id)} can hold tablets again`);
   if (drained)
     output.note(
-      `Its tablets and files move to other nodes; ${hint("ring list")} and ${hint("fs doctor")} show what is left`,
+      `Its tablets and files move to other nodes; ${clusterHint("ring list")} and ${clusterHint("fs doctor")} show what is left`,
     );
 }
 

@@ -1,7 +1,7 @@
 /** `althing role create | list | show | delete | grant | revoke`: named sets of permissions. */
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
 import { permissionOf, showPermission } from "../users/permission-text.ts";
@@ -16,15 +16,15 @@ export async function create(context: CommandContext, name: string, options: Cli
   await (await apiClient(context, options)).post("roles", { name }, anyResponse);
   output.record({ name });
   output.line(`created the role ${name}`);
-  output.note(`Grant it permissions: ${hint(`role grant ${name} all database:althing`)}`);
-  output.note(`Grant it to a user: ${hint(`user grant USER role ${name}`)}`);
+  output.note(`Grant it permissions: ${clusterHint(`role grant ${name} all database:althing`)}`);
+  output.note(`Grant it to a user: ${clusterHint(`user grant USER role ${name}`)}`);
 }
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
   const { roles } = await (await apiClient(context, options)).get("roles", rolesResponse);
   output.record({ roles });
-  if (roles.length === 0) return output.note(`No roles yet: ${hint("role create NAME")}`);
+  if (roles.length === 0) return output.note(`No roles yet: ${clusterHint("role create NAME")}`);
   output.table(
     columns,
     roles.map(({ name, permissions }) => [name, permissions.map(showPermission).join("; ")]),

@@ -1,4 +1,5 @@
 /** `althing saga start | run | fork | export | replay`: starts runs, and checks saga code against exported journals. */
+
 import { Console } from "node:console";
 import { readFile } from "node:fs/promises";
 import { hasCode, messageOf } from "../../base/errors.ts";
@@ -13,6 +14,7 @@ import { saga as define } from "../../saga/saga.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
+import { clusterHint } from "../invocation.ts";
 import { parseJson } from "../json.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { sagasIn } from "../sagas/saga-file.ts";
@@ -29,6 +31,7 @@ interface SagaStartOptions extends ClientOptions {
 }
 
 interface SagaRunOptions extends SagaStartOptions {
+  readonly namespace?: string;
   readonly allowPrivate?: boolean;
 }
 
@@ -77,7 +80,8 @@ export async function run(
         output.line(JSON.stringify(result));
       } catch (error) {
         if (!hasCode(error, "SAGA_ABORTED") && !hasCode(error, "SAGA_PARKED")) throw error;
-        const next = `see althing saga show ${shellWord(started.id)}`;
+        const namespace = options.namespace === undefined ? "" : ` --namespace ${shellWord(options.namespace)}`;
+        const next = `see ${clusterHint(`saga show ${shellWord(started.id)}${namespace}`)}`;
         throw new CliFailure("failure", error.message, { code: error.code, next, cause: error });
       }
     },

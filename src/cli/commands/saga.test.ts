@@ -112,6 +112,11 @@ test("ends a run whose compensation a person has made by hand", async () => {
 
 const file = fileURLToPath(new URL("../testing/trip-saga.ts", import.meta.url));
 
+test("the command that shows a failed run names its namespace and its cluster", async () => {
+  const { stderr } = await run("run", file, "refuse", "--id", "r1", "--namespace", "hinted");
+  expect(stderr).toContain(`saga show r1 --namespace hinted --endpoints ${server.address}\n`);
+});
+
 test("executes a saga of a file, and starts one that others execute", async () => {
   expect(await run("run", file, "greet", "Ann", "--id", "g1")).toMatchObject({ code: 0, stdout: '"Hello Ann"\n' });
   expect(await run("run", file, "refuse")).toMatchObject({ code: 1, stderr: expect.stringContaining("not today") });

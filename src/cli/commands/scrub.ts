@@ -5,7 +5,7 @@ import * as v from "valibot";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { plural } from "../show.ts";
 
 const counts = {
@@ -38,7 +38,7 @@ export async function run(
   let current = await client.post("scrub/run", {}, statusResponse, { idempotent: true });
   if (options.wait !== true) {
     output.record(current);
-    output.line(`started; ${hint("scrub status")} shows the progress`);
+    output.line(`started; ${clusterHint("scrub status")} shows the progress`);
     return "success";
   }
   const startedAtMs = current.running?.startedAtMs;
@@ -62,7 +62,7 @@ function show({ output }: CommandContext, { running, last }: Status): ExitName {
     running && row("started", running.startedAtMs, running),
     last && row("finished", last.finishedAtMs, last),
   ];
-  if (running === null && last === null) output.line(`no scrub has run yet; ${hint("scrub run")} starts one`);
+  if (running === null && last === null) output.line(`no scrub has run yet; ${clusterHint("scrub run")} starts one`);
   else
     output.table(
       columns,

@@ -5,7 +5,7 @@ import type { SessionJson } from "../../protocols/api/cluster-sessions.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { noteSilentNodes, sessionResponse, showKeyName, showSession } from "../sessions/session-text.ts";
 import { plural, showDuration } from "../show.ts";
 import type { Column } from "../table.ts";
@@ -54,7 +54,7 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   return noteSilentNodes(output, result.silentNodes, "sessions") ? "unhealthy" : "success";
 }
 
-const terminateHint = (pid: number): string => hint(`session terminate ${pid}`);
+const terminateHint = (pid: number): string => clusterHint(`session terminate ${pid}`);
 
 function rowOf(session: SessionJson): readonly string[] {
   const { pid, node, user, database, client, state, stateMs, waitsFor, blockedBy, statement } = session;

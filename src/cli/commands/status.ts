@@ -4,8 +4,8 @@ import { replicationAdvice, replicationWarnings } from "../../client/health/repl
 import { showDay, tlsAdvice } from "../../client/health/tls-advice.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { hint } from "../invocation.ts";
-import { confinementAdvice, diagnose, hintFor } from "../status/advice.ts";
+import { clusterHint, hint } from "../invocation.ts";
+import { confinementAdvice, diagnose } from "../status/advice.ts";
 import { inDoubtWarnings } from "../status/in-doubt.ts";
 import { masterKeyAdvice } from "../status/master-keys.ts";
 import { nodeDetails } from "../status/node-details.ts";
@@ -32,19 +32,14 @@ export async function status(context: CommandContext, options: ClientOptions & {
     const tls = details[i]?.tls;
     return tls === undefined ? [] : tlsAdvice(member.name, tls, { nowMs: Date.now(), command: hint });
   });
-  const command = (words: string): string => hintFor(words, options.endpoints);
-  const ofData = replication === undefined ? (failure ?? []) : replicationAdvice(replication, command);
-  const advice = [
-    ...diagnose(reports, options.endpoints, replication),
-    ...[ofData].flat(),
-    ...ofTls.filter(({ isProblem }) => isProblem),
-  ];
+  const ofData = replication === undefined ? (failure ?? []) : replicationAdvice(replication, clusterHint);
+  const advice = [...diagnose(reports, replication), ...[ofData].flat(), ...ofTls.filter(({ isProblem }) => isProblem)];
   const warnings = [...ofTls.filter(({ isProblem }) => !isProblem), ...confinementAdvice(reports, details)];
-  if (replication !== undefined) warnings.push(...replicationWarnings(replication, command));
+  if (replication !== undefined) warnings.push(...replicationWarnings(replication, clusterHint));
   warnings.push(...upgradeAdvice(details));
   if (replication !== undefined && replication.tablets.total > 0 && replication.tablets.unavailable === 0) {
     const [inDoubt, ofKeys] = await Promise.all([
-      inDoubtWarnings(reports, limits, command),
+      inDoubtWarnings(reports, limits, clusterHint),
       masterKeyAdvice(client.endpoint, limits),
     ]);
     warnings.push(...inDoubt);

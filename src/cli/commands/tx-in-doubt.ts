@@ -1,4 +1,5 @@
 /** `althing tx` for the transactions of `althing/two-phase-commit`, and for the prepared transactions of SQL. */
+
 import { AlthingError } from "../../base/errors.ts";
 import { inNamespace } from "../../base/namespace-name.ts";
 import { inDoubtAdvice, nextSafeAction } from "../../client/health/in-doubt-advice.ts";
@@ -11,7 +12,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import {
   explanationResponse,
   inDoubtResponse,
@@ -21,7 +22,6 @@ import {
 import { anyResponse } from "../keyspace/responses.ts";
 import type { Output } from "../output.ts";
 import { plural, showDuration, showTime } from "../show.ts";
-import { hintFor } from "../status/advice.ts";
 import type { Column } from "../table.ts";
 import { printable } from "../text-width.ts";
 
@@ -66,7 +66,7 @@ export function readInDoubt(client: ApiClient, { namespace, limit }: TxOptions):
 export async function list(context: CommandContext, options: TxOptions): Promise<ExitName> {
   const { output } = context;
   const report = await readInDoubt(await apiClient(context, options, READ_TIMEOUT_MS), options);
-  const problems = inDoubtAdvice(report, (words) => hintFor(words, options.endpoints));
+  const problems = inDoubtAdvice(report, clusterHint);
   output.record({ ...report, problems });
   table(
     output,
@@ -77,12 +77,12 @@ export async function list(context: CommandContext, options: TxOptions): Promise
       }),
     ),
   );
-  printInDoubt(output, report, options);
+  printInDoubt(output, report);
   if (report.total + report.preparedTotal + problems.length === 0) output.note("No transaction is in doubt");
   return problems.length === 0 ? "success" : "unhealthy";
 }
 
-export function printInDoubt(output: Output, report: InDoubtJson, options: TxOptions): void {
+export function printInDoubt(output: Output, report: InDoubtJson): void {
   const { transactions, prepared, logs } = report;
   table(
     output,
@@ -108,7 +108,7 @@ export function printInDoubt(output: Output, report: InDoubtJson, options: TxOpt
       output.note(printable(`Warning: the resource ${resource} of the namespace ${namespace} ${since}: ${error}`));
     }
   }
-  for (const { problem, next } of inDoubtAdvice(report, (words) => hintFor(words, options.endpoints)))
+  for (const { problem, next } of inDoubtAdvice(report, clusterHint))
     output.note(`${output.noteStyle.bad("!")} ${printable(problem)}. Next: ${next}`);
 }
 
@@ -119,7 +119,7 @@ function explain(client: ApiClient, id: string, { namespace }: TxOptions): Promi
 
 export async function why(context: CommandContext, id: string, options: TxOptions): Promise<void> {
   const report = await explain(await apiClient(context, options, READ_TIMEOUT_MS), id, options);
-  const next = nextSafeAction(report, (words) => hintFor(words, options.endpoints));
+  const next = nextSafeAction(report, clusterHint);
   context.output.record({ ...report, next });
   printExplanation(context.output, report, next);
 }
@@ -161,7 +161,7 @@ export async function resolve(
   const { namespace, reason, by } = options;
   if (decision === undefined || reason === undefined) {
     throw new CliFailure("usage", `Cannot resolve the transaction ${id}: it needs commit or abort, and --reason`, {
-      next: hint(inNamespace(`tx why ${id}`, namespace ?? DEFAULT_NAMESPACE)),
+      next: clusterHint(inNamespace(`tx why ${id}`, namespace ?? DEFAULT_NAMESPACE)),
     });
   }
   const client = await apiClient(context, options, SCAN_TIMEOUT_MS);
@@ -177,9 +177,7 @@ export async function resolve(
   const isScanned = scanned !== undefined && scanned.managers > 0 && scanned.resources.every((it) => it.error === null);
   const report = await explain(client, id, options);
   const isApplied = isScanned && report.state === null;
-  const next = isApplied
-    ? "Nothing: the managers have found no further branch."
-    : nextSafeAction(report, (words) => hintFor(words, options.endpoints));
+  const next = isApplied ? "Nothing: the managers have found no further branch." : nextSafeAction(report, clusterHint);
   output.record({ ...report, isNew, isApplied, next });
   printExplanation(output, report, next);
   return isApplied ? "success" : "unhealthy";
@@ -190,7 +188,7 @@ export async function forget(context: CommandContext, arg: string, options: TxOp
   if (id === undefined) {
     const reason = "it is not the id of a transaction manager's transaction";
     throw new CliFailure("usage", `Cannot forget ${printable(arg.slice(0, 64))}: ${reason}`, {
-      next: hint("tx list --in-doubt"),
+      next: clusterHint("tx list --in-doubt"),
     });
   }
   const { namespace, force } = options;

@@ -13,7 +13,7 @@ import { apiClient } from "../api-client.ts";
 import type { CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { showKey } from "../keyspace/key-text.ts";
 import { resolveResponse, transactionResponse, transactionsResponse } from "../keyspace/responses.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
@@ -41,7 +41,7 @@ export async function list(context: CommandContext, options: TxOptions): Promise
   const { output } = context;
   const client = await apiClient(context, options);
   const { transactions, silentNodes } = await client.get("transactions", transactionsResponse);
-  const unavailable = await unavailableTablets(client, options.endpoints);
+  const unavailable = await unavailableTablets(client);
   if (unavailable !== undefined) {
     const more = "transactions that wait there are not shown";
     output.note(`${output.noteStyle.bad("!")} ${unavailable.problem}, and ${more}. Next: ${unavailable.next}`);
@@ -50,8 +50,8 @@ export async function list(context: CommandContext, options: TxOptions): Promise
   // The logs are rows, so reading them would wait for the same tablets.
   const inDoubt = isPartial ? undefined : await tryInDoubt(context, client, options);
   output.record({ transactions, silentNodes, inDoubt });
-  if (inDoubt !== undefined) managed.printInDoubt(output, inDoubt, options);
-  else output.note(`Transactions in doubt are not shown. Next: ${hint("tx list --in-doubt")}`);
+  if (inDoubt !== undefined) managed.printInDoubt(output, inDoubt);
+  else output.note(`Transactions in doubt are not shown. Next: ${clusterHint("tx list --in-doubt")}`);
   if (transactions.length > 0) printBlocked(output, transactions);
   else if (inDoubt?.total === 0 && inDoubt.preparedTotal === 0) output.note("No transaction is waiting or undecided");
   return inDoubt === undefined ? "unhealthy" : "success";
@@ -102,7 +102,7 @@ function printBlocked(output: Output, transactions: readonly TransactionJson[]):
     const awaited = session?.waitsFor ?? undefined;
     if (awaited !== undefined) output.line(`  waits for ${showKeyName(awaited)}`);
   }
-  output.note(`${hint("tx why ID")} shows what a transaction waits for`);
+  output.note(`${clusterHint("tx why ID")} shows what a transaction waits for`);
 }
 
 function keysOf({ keys, keyName }: TransactionJson): string {
@@ -234,14 +234,14 @@ function endOf({ transaction, view, session }: WaitStep): string {
     case "sealed":
     case "prepared":
     case "staging":
-      return `${transaction} is being committed by node ${node}; if that node has failed, the others resolve it within seconds. To resolve it now: ${hint(`tx resolve ${transaction}`)}`;
+      return `${transaction} is being committed by node ${node}; if that node has failed, the others resolve it within seconds. To resolve it now: ${clusterHint(`tx resolve ${transaction}`)}`;
     case "committed":
     case "aborted":
     case "forgotten":
       return `${transaction} is ${view.state}; the tablets are being notified, and its locks will be released shortly.`;
     default:
       if (session !== undefined)
-        return `${transaction} holds its locks until session ${session.pid} releases them. To end it: ${hint(`session terminate ${session.pid}`)}`;
+        return `${transaction} holds its locks until session ${session.pid} releases them. To end it: ${clusterHint(`session terminate ${session.pid}`)}`;
       return `${transaction} holds its locks until its client on node ${node} commits, rolls back, or reaches the idle timeout.`;
   }
 }
@@ -266,7 +266,7 @@ export async function resolve(
   if ((decision ?? options.reason ?? options.by) !== undefined) {
     const reason = "the cluster determines its outcome, so it takes no decision, --reason or --by";
     throw new CliFailure("usage", `Cannot resolve the transaction ${id}: ${reason}`, {
-      next: hint(`tx resolve ${id}`),
+      next: clusterHint(`tx resolve ${id}`),
     });
   }
   const { outcome } = await client.post(`transactions/${id}/resolve`, {}, resolveResponse, { idempotent: true });
@@ -283,6 +283,6 @@ function idOf(arg: string, { namespace }: TxOptions): string {
       ? "an id has 32 hexadecimal digits, or looks like 3fa85f64-00000007c1d2e3f4-000000002a"
       : "it belongs to the keyspace, which has no --namespace";
   throw new CliFailure("usage", `Cannot find the transaction ${printable(arg.slice(0, 64))}: ${reason}`, {
-    next: hint("tx list"),
+    next: clusterHint("tx list"),
   });
 }

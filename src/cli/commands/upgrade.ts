@@ -4,7 +4,7 @@ import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { showVersions } from "../../config/cluster-version.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import type { Column } from "../table.ts";
 
 const build = v.object({
@@ -56,7 +56,7 @@ function stateOf({ active, pending, target, blockers }: v.InferOutput<typeof sta
   if (target === active) return "no member that responds supports a newer one";
   return blockers.length > 0
     ? `a rollback is possible; version ${target} cannot be finalized yet`
-    : `a rollback is possible; ${hint("upgrade finalize")} activates version ${target}`;
+    : `a rollback is possible; ${clusterHint("upgrade finalize")} activates version ${target}`;
 }
 
 export async function finalize(context: CommandContext, options: ClientOptions): Promise<void> {

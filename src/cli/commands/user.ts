@@ -1,10 +1,11 @@
 /** `althing user create | list | show | delete | password | grant | revoke`: users and their permissions. */
 
+import { shellWord } from "../../base/shell-word.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint, hint } from "../invocation.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
 import { changeCredentials } from "../users/change-credentials.ts";
@@ -34,9 +35,9 @@ export async function create(context: CommandContext, name: string, options: Use
   await client.post("users", { name, admin, ...password }, anyResponse);
   output.record({ name, admin });
   output.line(`created ${name}`);
-  if (!admin) output.note(`Grant ${name} permissions: ${hint(`user grant ${name} all database:althing`)}`);
+  if (!admin) output.note(`Grant ${name} permissions: ${clusterHint(`user grant ${name} all database:althing`)}`);
   output.note(
-    `Create an access key for S3, or a token: ${hint(`key create ${name}`)}, ${hint(`token create ${name}`)}`,
+    `Create an access key for S3, or a token: ${clusterHint(`key create ${name}`)}, ${clusterHint(`token create ${name}`)}`,
   );
 }
 
@@ -45,7 +46,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
   const users = await allUsers(await apiClient(context, options));
   output.record({ users });
   if (users.length === 0) {
-    output.note(`No users yet: ${hint("user create NAME")}`);
+    output.note(`No users yet: ${clusterHint("user create NAME")}`);
     return;
   }
   output.table(
@@ -111,7 +112,7 @@ export async function changePermissions(
     const missing = actions === "role" ? "the role's name" : "a resource";
     const reason = resource === undefined ? `${missing} is required` : "an administrator has access to all resources";
     throw new CliFailure("usage", `Cannot ${change} this: ${reason}`, {
-      next: `${hint(`user ${change} ${name} read,list BUCKET/PREFIX`)}; ${hint(`user ${change} --help`)} lists the resources`,
+      next: `${clusterHint(`user ${change} ${shellWord(name)} read,list BUCKET/PREFIX`)}; ${hint(`user ${change} --help`)} lists the resources`,
     });
   }
   const request =

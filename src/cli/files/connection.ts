@@ -10,7 +10,7 @@ import { NodeRandom } from "../../host/node-random.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 
 export interface FilesConnection {
   readonly files: Files;
@@ -57,15 +57,15 @@ function withHint(error: unknown): unknown {
 function nextStep({ details }: AlthingError): string | undefined {
   switch (details["reason"]) {
     case "no-such-bucket":
-      return `${hint("fs ls")} lists the buckets; ${hint("fs mkdir BUCKET")} creates one`;
+      return `${clusterHint("fs ls")} lists the buckets; ${clusterHint("fs mkdir BUCKET")} creates one`;
     case "no-such-object":
-      return `${hint("fs ls BUCKET")} lists the files; folder names end in /`;
+      return `${clusterHint("fs ls BUCKET")} lists the files; folder names end in /`;
     case "bucket-not-empty":
-      return `list it with ${hint("fs ls BUCKET")}, or remove it recursively: ${hint("fs rm -r BUCKET")}`;
+      return `list it with ${clusterHint("fs ls BUCKET")}, or remove it recursively: ${clusterHint("fs rm -r BUCKET")}`;
     case "quota-exceeded":
-      return `remove something, or raise the limit: ${hint("fs quota PATH")} with --bytes SIZE or --files COUNT`;
+      return `remove something, or raise the limit: ${clusterHint("fs quota PATH")} with --bytes SIZE or --files COUNT`;
     case "space-pending":
-      return `${hint("fs quota BUCKET")} shows what is being freed; --bytes SIZE raises the limit`;
+      return `${clusterHint("fs quota BUCKET")} shows what is being freed; --bytes SIZE raises the limit`;
     default:
       return undefined;
   }

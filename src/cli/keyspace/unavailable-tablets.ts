@@ -2,16 +2,13 @@
 
 import type { Advice } from "../../client/health/diagnose-cluster.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
-import { hintFor } from "../status/advice.ts";
+import { clusterHint } from "../invocation.ts";
 import { tabletsResponse } from "./responses.ts";
 
 const LISTED_MAX = 5;
 
 /** Undefined: every tablet has a leader. */
-export async function unavailableTablets(
-  client: ApiClient,
-  endpoints: string | undefined,
-): Promise<Advice | undefined> {
+export async function unavailableTablets(client: ApiClient): Promise<Advice | undefined> {
   const { tablets } = await client.get("tablets", tabletsResponse);
   const unavailable = tablets.filter(({ leader }) => leader === null).map(({ tablet }) => tablet);
   if (unavailable.length === 0) return undefined;
@@ -20,5 +17,5 @@ export async function unavailableTablets(
     unavailable.length === 1
       ? `tablet ${named} has`
       : `${unavailable.length} of ${tablets.length} tablets (${named}) have`;
-  return { problem: `${subject} no leader`, next: `${hintFor("tablet list", endpoints)} shows their nodes` };
+  return { problem: `${subject} no leader`, next: `${clusterHint("tablet list")} shows their nodes` };
 }

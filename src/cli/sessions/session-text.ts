@@ -4,7 +4,7 @@ import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { ResponseSchema } from "../../client/http/api-client.ts";
 import type { SessionJson } from "../../protocols/api/cluster-sessions.ts";
 import type { KeyName } from "../../sql/contract/activity.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import type { Output } from "../output.ts";
 import { showDuration } from "../show.ts";
 import { printable } from "../text-width.ts";
@@ -41,7 +41,7 @@ export function showSession({ pid, user, database, client, application, state, s
 export function noteSilentNodes(output: Output, nodes: readonly number[], missing: string): boolean {
   for (const node of nodes) {
     const problem = `node ${formatMemberId(node)} did not respond, so ${missing} may be missing`;
-    output.note(`${output.noteStyle.bad("!")} ${problem}. Next: ${hint("status")}`);
+    output.note(`${output.noteStyle.bad("!")} ${problem}. Next: ${clusterHint("status")}`);
   }
   return nodes.length > 0;
 }

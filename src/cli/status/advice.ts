@@ -1,24 +1,14 @@
 /** The problems of a cluster, each with a command that the user can run next. */
 
-import { shellWord } from "../../base/shell-word.ts";
 import { type Advice, diagnoseCluster } from "../../client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint, hint } from "../invocation.ts";
 import type { NodeDetails } from "./node-details.ts";
 
-/** A hint that targets the same cluster. */
-export function hintFor(words: string, endpoints: string | undefined): string {
-  return hint(endpoints === undefined ? words : `${words} --endpoints ${shellWord(endpoints)}`);
-}
-
-/** The most important problem first. `endpoints` is the text of the flag; the suggested commands repeat it. */
-export function diagnose(
-  reports: readonly MemberReport[],
-  endpoints?: string,
-  replication?: ReplicationReport,
-): readonly Advice[] {
-  return diagnoseCluster(reports, { local: hint, remote: (words) => hintFor(words, endpoints) }, replication);
+/** The most important problem first. */
+export function diagnose(reports: readonly MemberReport[], replication?: ReplicationReport): readonly Advice[] {
+  return diagnoseCluster(reports, { local: hint, remote: clusterHint }, replication);
 }
 
 /** One warning for each reason why nodes cannot confine jobs. `details` is in the order of `reports`. */

@@ -1,7 +1,8 @@
 /** How `althing status` judges the responses. The calls themselves: `test/e2e/cli-*.test.ts`. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import { type Member, StatusResponse } from "../../coordination/messages.ts";
+import { setConnectionFlags } from "../invocation.ts";
 import { diagnose } from "./advice.ts";
 import { appliedBy, reportJson, reportRow, statusColumns } from "./view.ts";
 
@@ -108,7 +109,9 @@ describe("judge() advises by what a member reports", () => {
     ["a-future-code", "something new", "check that node's log"],
     ["other", "no secret and no leader: the wording does not matter", "check that node's log"],
   ])("%s: %s", (code, error, next) => {
-    const [advice, ...more] = diagnose(reporting(error, code), "a:1");
+    setConnectionFlags({ endpoints: "a:1" });
+    onTestFinished(() => setConnectionFlags({}));
+    const [advice, ...more] = diagnose(reporting(error, code));
     expect(more).toEqual([]);
     expect(advice?.problem).toBe(`node-2 reports ${error.trim()}`);
     expect(advice?.next).toContain(next);

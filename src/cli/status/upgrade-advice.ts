@@ -1,12 +1,12 @@
 /** The warning of `althing status` about an upgrade that is under way. */
 import type { Advice } from "../../client/health/diagnose-cluster.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import type { NodeDetails } from "./node-details.ts";
 
 export function upgradeAdvice(details: readonly (NodeDetails | undefined)[]): readonly Advice[] {
   const known = details.filter((one) => one !== undefined);
   const builds = new Set(known.map(({ version, build }) => `${version} (${build?.commit ?? "unknown"})`));
-  const next = hint("upgrade status");
+  const next = clusterHint("upgrade status");
   if (builds.size > 1) return [{ problem: `The members run different builds: ${[...builds].join(", ")}`, next }];
   const active = Math.max(0, ...known.map(({ clusterVersion = 0 }) => clusterVersion));
   const newest = Math.max(0, ...known.map(({ build }) => build?.clusterVersions.max ?? 0));

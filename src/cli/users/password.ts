@@ -4,7 +4,7 @@
  */
 import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { clusterHint } from "../invocation.ts";
 import { readStdinText } from "../stdin.ts";
 
 /** `what` ends the question "Password …: ", for example "of anna". An existing secret is asked for once. */
@@ -83,4 +83,4 @@ export class HiddenLine {
 
 /** The next step after a failed login. It is the same for an unknown user, as the node's response is. */
 export const afterWrongPassword = (): string =>
-  `check the name and the password; an administrator sets a new one with ${hint("user password NAME")}`;
+  `check the name and the password; an administrator sets a new one with ${clusterHint("user password NAME")}`;

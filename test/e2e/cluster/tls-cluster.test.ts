@@ -161,7 +161,10 @@ test("a wrong password and an unknown user get the same line, with the next step
   const [known, unknown, sql] = await Promise.all([logIn("admin"), logIn("nobody"), query]);
   expect(unknown.stderr).toBe(known.stderr);
   for (const { code, stderr } of [known, sql])
-    expect([code, stderr]).toEqual([6, expect.stringMatching(/^error: .*Next: .*user password NAME\n$/)]);
+    expect([code, stderr]).toEqual([
+      6,
+      expect.stringMatching(/^error: .*Next: .*user password NAME --endpoints \S+ --ca-file \S+\n$/),
+    ]);
 });
 
 const programs = ["psql", "etcdctl", "curl"].map((name) => ({

@@ -95,7 +95,9 @@ test("a cluster under load is upgraded, rolled back, upgraded and finalized, and
     stderr: expect.stringMatching(/node 3 \(.*\) supports only .*; nothing was changed/),
   });
   await restart(third, current);
-  expect((await upgrade("status")).stdout).toContain(`upgrade finalize activates version ${supportedVersions.max}`);
+  expect((await upgrade("status")).stdout).toContain(
+    `upgrade finalize --endpoints ${cluster.endpoints.join(",")} activates version ${supportedVersions.max}`,
+  );
   for (const node of cluster.nodes) await restart(node, earlier);
   for (const node of cluster.nodes.toReversed()) await restart(node, current);
   expect(await upgrade("finalize")).toMatchObject({ code: 0, stdout: expect.stringMatching(/version \d+ is active/) });
