@@ -15,7 +15,7 @@ import type { Reply, Request } from "./fuse/channel.ts";
 import { errnoOf, SyscallError } from "./fuse/errno.ts";
 import { lockReply, readLock, readLockOwner } from "./fuse/protocol.ts";
 import type { InodeCache } from "./inode-cache.ts";
-import { type Handle, type OpenFile, type OpenFiles, throwWriteError, usable } from "./open-files.ts";
+import { drainWrites, type Handle, type OpenFile, type OpenFiles, throwWriteError, usable } from "./open-files.ts";
 
 type LockRange = Omit<FileLock, "type" | "pid">;
 
@@ -80,9 +80,9 @@ export class FileLocks {
   /** Each `close` of a descriptor. mount/close-to-open */
   async flush(request: Request): Promise<Reply> {
     const handle = this.#files.handleOf(request);
-    if (handle.isWritable) await handle.file.drain();
+    const error = handle.isWritable ? await drainWrites(handle) : undefined;
     await this.#unlockAll(handle.file, { kind: "posix", owner: readLockOwner(request.body, 16) });
-    if (handle.isWritable) throwWriteError(handle);
+    if (handle.isWritable) throwWriteError(handle, error);
     return [];
   }
 

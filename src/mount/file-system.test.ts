@@ -22,6 +22,7 @@ const [FILE, HANDLE] = [2, 1];
 const WRITE_LOCK = 1;
 /** Bits of `fuse_setattr_in.valid`. */
 const sets = { size: 8, modified: 32, handle: 64 };
+const quotaExceeded = new AlthingError("QUOTA_EXCEEDED", "Cannot write: the quota is exhausted");
 
 /** A message with 32-bit words at these offsets. */
 function message(length: number, words: Readonly<Record<number, number>>): Buffer {
@@ -109,6 +110,17 @@ class Rig {
   /** As the kernel writes back a mapping. */
   writePage(): Promise<unknown> {
     return this.send("write", message(41, { 0: HANDLE, 16: 1, 20: 1 }));
+  }
+
+  /** Writes a page whose write-back, which `drain` starts, fails with EDQUOT. */
+  async losePage(drain: () => Promise<unknown>): Promise<void> {
+    const write = this.hold("write");
+    await this.writePage();
+    const drained = drain();
+    await turn();
+    write.reject(quotaExceeded);
+    await drained;
+    this.#held.delete("write");
   }
 
   lock(operation: "setlk" | "setlkw" = "setlk"): ReturnType<Rig["send"]> {
@@ -311,7 +323,7 @@ describe("the mount's file system", () => {
     await rig.write(0, 1);
     const renamed = rig.send("rename", body, ROOT_ID);
     await turn();
-    write.reject(new AlthingError("QUOTA_EXCEEDED", "Cannot write: the quota is exhausted"));
+    write.reject(quotaExceeded);
     await expect(renamed).rejects.toThrow("EDQUOT");
     expect(rig.completed).not.toContain("rename");
     await expect(rig.withHandle("fsync")).rejects.toThrow("EDQUOT");
@@ -469,10 +481,35 @@ describe("the mount's file system", () => {
     await rig.writePage();
     const drained = rig.fileSystem.drain();
     await turn();
-    write.reject(new AlthingError("QUOTA_EXCEEDED", "Cannot write: the quota is exhausted"));
+    write.reject(quotaExceeded);
     await drained;
     expect(() => rig.writePage()).toThrow("EDQUOT");
     expect(rig.fileSystem.unreportedFiles).toBe(1);
+  });
+
+  it.each(["write", "fsync", "flush"] as const)(
+    "mount/errors-reach-writers: a %s fails although a concurrent sync reports the lack of space first",
+    async (operation) => {
+      const rig = await Rig.withOpenFile();
+      const write = rig.hold("write");
+      const requests = [rig.write(0, 1, constants.O_DSYNC)];
+      requests.push(operation === "write" ? rig.write(1, 1, constants.O_DSYNC) : rig.withHandle(operation));
+      await turn();
+      write.reject(quotaExceeded);
+      const failed = { reason: { errno: "EDQUOT" } };
+      expect(await Promise.allSettled(requests)).toMatchObject([failed, failed]);
+      await rig.withHandle("fsync");
+    },
+  );
+
+  it("mount/errors-reach-writers: two concurrent fsyncs after a failed write-back both fail", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.losePage(() => rig.fileSystem.drain());
+    const failed = { reason: { errno: "EDQUOT" } };
+    expect(await Promise.allSettled([rig.withHandle("fsync"), rig.withHandle("fsync")])).toMatchObject([
+      failed,
+      failed,
+    ]);
   });
 
   it("clamps a time that the cluster would reject, together with the buffered writes", async () => {

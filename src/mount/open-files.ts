@@ -52,10 +52,10 @@ export class OpenFile implements OpenState {
   opens = 0;
   /** The failure of a write-back that no application has been informed of. */
   unreportedError: ErrnoName | undefined;
+  /** The last failed write-back. Each failure is a new object. After one, the file is not reported as complete. */
+  lastFailure: { readonly errno: ErrnoName } | undefined;
   /** The ETag when it was opened or last reported to subscribers. Undefined: it is new. */
   reportedEtag: string | undefined;
-  /** A write-back has failed, so it is not reported as complete. */
-  hasLostWrites = false;
   /** The kernel has written back pages of a mapping since `storeMappings` last reset this. */
   hasMappedWrites = false;
   readonly #changes = new Set<Promise<unknown>>();
@@ -328,7 +328,7 @@ export class OpenFiles {
         const file = this.#files.get(inode);
         if (file === undefined) return;
         file.unreportedError = errnoOf(error);
-        file.hasLostWrites = true;
+        file.lastFailure = { errno: errnoOf(error) };
         for (const handle of file.handles) handle.writeError ??= errnoOf(error);
       },
     };
@@ -338,7 +338,8 @@ export class OpenFiles {
   async #reportClose(file: OpenFile): Promise<void> {
     const { inode, handles } = file;
     const isChanged = file.reportedEtag !== inode.attributes.etag;
-    if (!isChanged || file.isKept || file.hasLostWrites || [...handles].some(({ isWritable }) => isWritable)) return;
+    const hasLostWrites = file.lastFailure !== undefined;
+    if (!isChanged || file.isKept || hasLostWrites || [...handles].some(({ isWritable }) => isWritable)) return;
     file.reportedEtag = inode.attributes.etag;
     const { cluster, warn } = this.#options;
     await this.#cache
@@ -389,10 +390,20 @@ function admitPages({ file, isFenced, writeError }: Handle): void {
   throw new SyscallError(error);
 }
 
+/**
+ * Stores the buffered writes, and returns the error that the caller must report. A concurrent `sync` may clear the
+ * handle's error first: if two O_DSYNC writes are in flight and the first one fails, the second one is discarded.
+ */
+export async function drainWrites({ file, writeError }: Handle): Promise<ErrnoName | undefined> {
+  const { lastFailure } = file;
+  await file.drain();
+  return writeError ?? (file.lastFailure === lastFailure ? undefined : file.lastFailure?.errno);
+}
+
 async function sync(handle: Handle): Promise<void> {
-  await handle.file.drain();
+  const error = await drainWrites(handle);
   try {
-    throwWriteError(handle);
+    throwWriteError(handle, error);
   } finally {
     if (handle.writeError === "ENOSPC" || handle.writeError === "EDQUOT") handle.writeError = undefined;
   }
@@ -403,8 +414,9 @@ export function usable(handle: Handle): Handle {
   return handle;
 }
 
-export function throwWriteError(handle: Handle): void {
-  const { writeError } = usable(handle);
+/** Throws the handle's error, or else `otherError`. */
+export function throwWriteError(handle: Handle, otherError?: ErrnoName): void {
+  const writeError = usable(handle).writeError ?? otherError;
   if (writeError === undefined) return;
   handle.file.unreportedError = undefined;
   throw new SyscallError(writeError);
