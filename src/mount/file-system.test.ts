@@ -47,6 +47,7 @@ class Rig {
   readonly released: unknown[] = [];
   readonly invalidatedNames: string[] = [];
   readonly #held = new Map<string, Deferred<void>>();
+  readonly cluster: Cluster;
   readonly fileSystem: FileSystem;
 
   constructor() {
@@ -71,9 +72,10 @@ class Rig {
       write: () => this.#respond("write"),
     } as unknown as InodeService;
     const statistics = new Statistics();
+    this.cluster = new Cluster(service, { bucket: "b", client: "test" }, statistics);
     this.fileSystem = new FileSystem({
       ...{ cacheMs: 60_000, inodesMax: 100, isSnapshot: false, statistics, warn: () => undefined },
-      cluster: new Cluster(service, { bucket: "b", client: "test" }, statistics),
+      cluster: this.cluster,
       kernel: {
         invalidateAttributes: () => undefined,
         invalidateData: () => Promise.resolve(void this.invalidations++),
@@ -127,8 +129,8 @@ class Rig {
     return this.send(operation, message(48, { 0: HANDLE, 32: WRITE_LOCK }));
   }
 
-  withHandle(operation: "fsync" | "flush"): Promise<unknown> {
-    return this.send(operation, message(24, { 0: HANDLE }));
+  withHandle(operation: "fsync" | "flush" | "release", handle: number = HANDLE): Promise<unknown> {
+    return this.send(operation, message(24, { 0: handle }));
   }
 
   async #respond(call: string, name = "a"): Promise<object> {
@@ -510,6 +512,24 @@ describe("the mount's file system", () => {
       failed,
       failed,
     ]);
+  });
+
+  it("mount/errors-reach-writers: fsync reports an unreported error once to a later opener", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.losePage(() => rig.fileSystem.drain());
+    await rig.send("open", message(8, { 0: constants.O_RDWR }));
+    await expect(rig.withHandle("fsync", HANDLE + 1)).rejects.toThrow("EDQUOT");
+    await rig.withHandle("fsync", HANDLE + 1);
+    await expect(rig.withHandle("fsync")).rejects.toThrow("EDQUOT");
+  });
+
+  it("mount/fenced: the error of a fenced handle counts as the report of its lost writes", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.lock();
+    await rig.write(0, 1);
+    rig.cluster.onSessionLost?.();
+    await expect(rig.withHandle("fsync")).rejects.toThrow("EIO");
+    expect(rig.fileSystem.unreportedFiles).toBe(0);
   });
 
   it("clamps a time that the cluster would reject, together with the buffered writes", async () => {

@@ -8,7 +8,8 @@
  *     Otherwise a write to a log that has just been rotated would truncate the rotated file.
  * mount/errors-reach-writers. After a failed write-back, `write`, `fsync` and `close` fail on every handle that was
  *     open. Only a lack of space is forgotten, once `fsync` has reported it, so that a database can roll back.
- *     Until one of them has failed, a rename of the file over another one fails too.
+ *     Until one of them has failed, a rename of the file over another one fails too, and so does `fsync` on a
+ *     handle that was opened later, as in Linux since 4.17.
  * mount/denied-at-open. `open` for writing fails if the user may not write the file. Writes are buffered, and many
  *     programs, such as shells, ignore the result of `close`.
  * mount/mappings-stored. Before the connection ends, the kernel writes back the dirty pages of shared mappings. A file
@@ -403,7 +404,7 @@ export async function drainWrites({ file, writeError }: Handle): Promise<ErrnoNa
 async function sync(handle: Handle): Promise<void> {
   const error = await drainWrites(handle);
   try {
-    throwWriteError(handle, error);
+    throwWriteError(handle, error ?? handle.file.unreportedError);
   } finally {
     if (handle.writeError === "ENOSPC" || handle.writeError === "EDQUOT") handle.writeError = undefined;
   }
@@ -416,7 +417,7 @@ export function usable(handle: Handle): Handle {
 
 /** Throws the handle's error, or else `otherError`. */
 export function throwWriteError(handle: Handle, otherError?: ErrnoName): void {
-  const writeError = usable(handle).writeError ?? otherError;
+  const writeError = handle.isFenced ? "EIO" : (handle.writeError ?? otherError);
   if (writeError === undefined) return;
   handle.file.unreportedError = undefined;
   throw new SyscallError(writeError);
