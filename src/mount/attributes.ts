@@ -74,6 +74,7 @@ export class Attributes {
       await this.#changeData(inode, handle, (session, file) =>
         session.change("setattr", { file, modified: now, ...change, size }),
       );
+      if (size === 0) this.#files.clearUnreportedError(inode); // mount/errors-outlive-handles
     } else if (inode.isDeleted && inode.attributes.type !== "file") {
       // A removed directory or FIFO that is still open exists only here.
       inode.attributes = { ...inode.attributes, ...change, changed: now };

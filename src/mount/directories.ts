@@ -121,7 +121,7 @@ export class Directories {
     // Programs replace a file by a rename without fsync, and expect the new name to have the new contents.
     await moved?.open?.drain();
     await exchanged?.open?.drain();
-    const lost = moved && replaced && this.#files.fileOf(moved)?.unreportedError;
+    const lost = moved && replaced && this.#files.unreportedErrorOf(moved);
     if (lost !== undefined) throw new SyscallError(lost); // mount/errors-reach-writers
     await this.#removing("mode" in flags ? undefined : replaced, (keep) =>
       this.#changing([source, target], () => {
@@ -220,6 +220,7 @@ export class Directories {
       const left = removed.isDeleted || kept !== undefined ? 0 : Math.max(1, links - 1);
       removed.attributes = { ...removed.attributes, links: left, changed: currentTime() };
       removed.expire();
+      if (left === 0) this.#files.clearUnreportedError(removed); // mount/errors-outlive-handles
       if (kept !== undefined) await this.#files.keep(removed, kept);
     })();
     const ended = removal.catch(() => undefined);

@@ -15,6 +15,7 @@ import { Cluster } from "./cluster.ts";
 import { FileSystem } from "./file-system.ts";
 import type { Reply, Request } from "./fuse/channel.ts";
 import { type Operation, opcodes, ROOT_ID, readU64, TRANSFER_BYTES_MAX } from "./fuse/protocol.ts";
+import { CLOSED_ERRORS_MAX } from "./open-files.ts";
 import { Statistics } from "./statistics.ts";
 
 /** The kernel's id of the first name that is looked up, and its first handle. */
@@ -530,6 +531,73 @@ describe("the mount's file system", () => {
     rig.cluster.onSessionLost?.();
     await expect(rig.withHandle("fsync")).rejects.toThrow("EIO");
     expect(rig.fileSystem.unreportedFiles).toBe(0);
+  });
+
+  describe("mount/errors-outlive-handles", () => {
+    const rename = (names: string): Buffer => Buffer.concat([message(8, { 0: ROOT_ID }), Buffer.from(names)]);
+
+    /** The file "a" has lost a page that arrived after `close`. */
+    async function afterFailedRelease(): Promise<Rig> {
+      const rig = await Rig.withOpenFile();
+      await rig.send("lookup", Buffer.from("b\0"), ROOT_ID);
+      await rig.withHandle("flush");
+      await rig.losePage(() => rig.withHandle("release"));
+      return rig;
+    }
+
+    it.for([false, true])("fails a rename until fsync has reported it (inode evicted: %s)", async (isEvicted) => {
+      const rig = await afterFailedRelease();
+      if (isEvicted) await rig.send("forget", message(8, { 0: 1 }));
+      await rig.send("lookup", Buffer.from("a\0"), ROOT_ID);
+      const open = (): Promise<unknown> =>
+        rig.send("open", message(8, { 0: constants.O_RDWR }), isEvicted ? FILE + 2 : FILE);
+      await open();
+      await rig.withHandle("release", HANDLE + 1); // without fsync, it reports nothing
+      await expect(rig.send("rename", rename("a\0b\0"), ROOT_ID)).rejects.toThrow("EDQUOT");
+      expect(rig.fileSystem.unreportedFiles).toBe(1);
+      await open();
+      await expect(rig.withHandle("fsync", HANDLE + 2)).rejects.toThrow("EDQUOT");
+      await rig.withHandle("release", HANDLE + 2);
+      await rig.send("rename", rename("a\0b\0"), ROOT_ID);
+      expect(rig.fileSystem.unreportedFiles).toBe(0);
+    });
+
+    it.each([
+      ["an unlink", 0, "unlink", Buffer.from("a\0"), ROOT_ID],
+      ["a replacement", 0, "rename", rename("b\0a\0"), ROOT_ID],
+      ["a rename to a new name", 1, "rename", rename("a\0c\0"), ROOT_ID],
+      ["a truncation to 0", 0, "setattr", message(88, { 0: sets.size }), FILE],
+      ["a truncation to 1", 1, "setattr", message(88, { 0: sets.size, 16: 1 }), FILE],
+    ] as const)("after %s, counts %i files", async (_, count, operation, body, nodeId) => {
+      for (const isOpen of [false, true]) {
+        const rig = await afterFailedRelease();
+        if (isOpen) await rig.send("open", message(8, { 0: constants.O_RDWR }));
+        await rig.send(operation, body, nodeId);
+        expect(rig.fileSystem.unreportedFiles).toBe(count);
+      }
+    });
+
+    it("does not keep the error of an unlinked file", async () => {
+      const rig = await Rig.withOpenFile();
+      await rig.send("unlink", Buffer.from("a\0"), ROOT_ID);
+      await rig.losePage(() => rig.withHandle("release"));
+      expect(rig.fileSystem.unreportedFiles).toBe(0);
+    });
+
+    it("only counts the oldest error above the limit", async () => {
+      const rig = await afterFailedRelease();
+      for (let i = 1; i <= CLOSED_ERRORS_MAX; i++) {
+        rig.numbers.set(`f${i}`, String(1_000 + i));
+        await rig.send("lookup", Buffer.from(`f${i}\0`), ROOT_ID);
+        await rig.send("open", message(8, { 0: constants.O_RDWR }), FILE + 1 + i);
+        await rig.fileSystem.storeMappings(() => Promise.resolve(false));
+        await rig.withHandle("release", HANDLE + i);
+        if (i > 1) await rig.send("forget", message(8, { 0: 1 }), FILE + 1 + i);
+      }
+      expect(rig.fileSystem.unreportedFiles).toBe(CLOSED_ERRORS_MAX + 1);
+      await expect(rig.send("rename", rename("f1\0b\0"), ROOT_ID)).rejects.toThrow("EIO");
+      await rig.send("rename", rename("a\0b\0"), ROOT_ID);
+    });
   });
 
   it("clamps a time that the cluster would reject, together with the buffered writes", async () => {

@@ -32,7 +32,7 @@ export interface Mount {
   readonly ended: Promise<void>;
   /** In the Prometheus text format. */
   metrics(): string;
-  /** Unmounts, even if the mount is in use. Counts the open files that have lost writes without reporting that. */
+  /** Unmounts, even if the mount is in use. Counts the files that have lost writes without reporting that. */
   close(): Promise<{ readonly unreportedFiles: number }>;
 }
 

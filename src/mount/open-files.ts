@@ -10,6 +10,8 @@
  *     open. Only a lack of space is forgotten, once `fsync` has reported it, so that a database can roll back.
  *     Until one of them has failed, a rename of the file over another one fails too, and so does `fsync` on a
  *     handle that was opened later, as in Linux since 4.17.
+ * mount/errors-outlive-handles. An unreported error is kept after the last handle is released, because the pages of a
+ *     mapping arrive after `close`. It ends when it is reported, or when the file is deleted or truncated to 0.
  * mount/denied-at-open. `open` for writing fails if the user may not write the file. Writes are buffered, and many
  *     programs, such as shells, ignore the result of `close`.
  * mount/mappings-stored. Before the connection ends, the kernel writes back the dirty pages of shared mappings. A file
@@ -38,6 +40,8 @@ const PRIME_BYTES = 128 * 1024;
 const WRITE_FROM_CACHE = 1;
 /** How long an unmount waits for programs to stop changing their mappings. */
 const MAPPINGS_WAIT_MS = 3_000;
+/** The most unreported errors of closed files that are kept. Older ones are only counted. */
+export const CLOSED_ERRORS_MAX = 10_000;
 
 export class OpenFile implements OpenState {
   readonly inode: Inode;
@@ -115,6 +119,9 @@ export class OpenFiles {
   readonly #cache: InodeCache;
   readonly #files = new Map<Inode, OpenFile>();
   readonly #handles = new Map<number, Handle>();
+  /** The unreported errors of closed files, oldest first. By inode number, because the kernel may forget an inode. */
+  readonly #closedErrors = new Map<string, ErrnoName>();
+  #evictedErrors = 0;
   #lastHandle = 0;
 
   constructor(options: OpenFilesOptions) {
@@ -129,7 +136,19 @@ export class OpenFiles {
 
   /** The number of files with a failed write-back that no application has been informed of. */
   get unreportedFiles(): number {
-    return [...this.#files.values()].filter((file) => file.unreportedError !== undefined).length;
+    const open = [...this.#files.values()].filter((file) => file.unreportedError !== undefined);
+    return open.length + this.#closedErrors.size + this.#evictedErrors;
+  }
+
+  unreportedErrorOf(inode: Inode): ErrnoName | undefined {
+    return this.#files.get(inode)?.unreportedError ?? this.#closedErrors.get(inode.attributes.inode);
+  }
+
+  /** The file's contents are gone, so its lost writes no longer matter. Handles keep their own errors. */
+  clearUnreportedError(inode: Inode): void {
+    this.#closedErrors.delete(inode.attributes.inode);
+    const file = this.#files.get(inode);
+    if (file !== undefined) file.unreportedError = undefined;
   }
 
   fileOf(inode: Inode): OpenFile | undefined {
@@ -184,6 +203,8 @@ export class OpenFiles {
     let file = this.#files.get(inode);
     if (file === undefined) {
       file = new OpenFile(inode, new WriteBack(inode, this.#cache, this.writeMemory, this.#targetOf(inode)));
+      file.unreportedError = this.#closedErrors.get(inode.attributes.inode);
+      this.#closedErrors.delete(inode.attributes.inode);
       this.#files.set(inode, file);
       inode.open = file;
     }
@@ -261,6 +282,7 @@ export class OpenFiles {
     if (handle.isWritable && file.inode.attributes.isWatched === true) await this.#reportClose(file);
     if (--file.users > 0) return;
     this.#files.delete(file.inode);
+    this.#retainError(file);
     file.inode.open = file.inode.xattrs = undefined;
     if (file.isKept) await this.#release(file.inode);
   }
@@ -333,6 +355,17 @@ export class OpenFiles {
         for (const handle of file.handles) handle.writeError ??= errnoOf(error);
       },
     };
+  }
+
+  /** mount/errors-outlive-handles */
+  #retainError({ inode, isKept, unreportedError }: OpenFile): void {
+    if (unreportedError === undefined || isKept || inode.attributes.links === 0) return;
+    this.#closedErrors.set(inode.attributes.inode, unreportedError);
+    for (const oldest of this.#closedErrors.keys()) {
+      if (this.#closedErrors.size <= CLOSED_ERRORS_MAX) break;
+      this.#closedErrors.delete(oldest);
+      this.#evictedErrors++;
+    }
   }
 
   /** Notifies the bucket's subscribers that the last writer has closed a changed file. */

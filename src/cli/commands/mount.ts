@@ -89,7 +89,7 @@ export async function mountCommand(
     output.line(`Unmounted ${point.path}: read ${showBytes(readBytes)}, wrote ${showBytes(writtenBytes)}.`);
     if (failedWriteBacks > 0) output.note(`${plural(failedWriteBacks, "write-back")} failed; see the messages above.`);
     if (unreportedFiles > 0) {
-      const message = `Cannot store the buffered writes to ${plural(unreportedFiles, "open file")}`;
+      const message = `Cannot store the buffered writes to ${plural(unreportedFiles, "file")}`;
       throw new CliFailure("failure", message, { next: "write the data since the last fsync again" });
     }
   } finally {

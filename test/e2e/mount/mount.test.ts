@@ -307,7 +307,7 @@ describeWithNeeds("althing mount", needs, () => {
       ${terminate(full)}`);
     expect(await full.ended()).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining("Cannot store the buffered writes to 1 open file"),
+      stderr: expect.stringContaining("Cannot store the buffered writes to 1 file"),
     });
   });
 
