@@ -7,6 +7,7 @@ import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { Budget } from "../budget/budget.ts";
 import { MemoryPool } from "../budget/memory-pool.ts";
+import { overriding } from "../session/testing/execution-paths.ts";
 import { storageRange } from "./row-keys.ts";
 import type { SqlStatement } from "./sql-statement.ts";
 import { SqlTransaction } from "./sql-transaction.ts";
@@ -346,23 +347,29 @@ describe("SqlTransaction", () => {
     await cluster.until(work());
   });
 
-  test("does not commit when a call that no caller awaits has lost writes (sql-txn/atomic-statement)", async () => {
-    const { cluster, begin, put } = setUp();
-    cluster.link.readsNow = false; // so that the cursor's call carries the writes
-    const rows = Object.fromEntries(Array.from({ length: 700 }, (_, i) => [`a${i}`, "1"]));
-    const work = async (): Promise<void> => {
-      await put(rows);
-      const transaction = begin();
-      const pages = transaction.statement().scan(all);
-      await pages.next();
-      const updating = transaction.statement();
-      updating.update(key("a".repeat(10_000)), utf8("1"));
-      await updating.finish();
-      await pages.next(); // requests the page after this one
-      await transaction.commit();
-    };
-    await expect(cluster.until(work())).rejects.toThrow("too large");
-  });
+  test.each(["commit", "savepoint"] as const)(
+    "%s fails if a call that no caller awaits has lost writes (sql-txn/atomic-statement)",
+    async (call) => {
+      const { cluster, put } = setUp();
+      const { gateway } = cluster;
+      // The gateway has a lower limit than the SQL layer, and so rejects the write.
+      const service = overriding(gateway, { limits: { ...gateway.limits, keyBytesMax: 20_000 } });
+      cluster.link.readsNow = false; // so that the cursor's call carries the writes
+      const rows = Object.fromEntries(Array.from({ length: 700 }, (_, i) => [`a${i}`, "1"]));
+      const work = async (): Promise<void> => {
+        await put(rows);
+        const transaction = new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: 0 });
+        const pages = transaction.statement().scan(all);
+        await pages.next();
+        const updating = transaction.statement();
+        updating.update(key("a".repeat(10_000)), utf8("1"));
+        await updating.finish();
+        await pages.next(); // requests the page after this one
+        await expect(transaction[call]()).rejects.toThrow("too large");
+      };
+      await cluster.until(work());
+    },
+  );
 });
 
 test("indexes have ranges of their own", () => {

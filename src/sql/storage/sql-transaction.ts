@@ -272,6 +272,7 @@ export class SqlTransaction {
 
   /** Returns the number of the new savepoint. Later savepoints have higher numbers. */
   async savepoint(): Promise<number> {
+    if (this.#carrier !== undefined) await this.#carrier; // a rollback to this savepoint must not hide its failure
     const number = this.#savepoints.push({ heldBytes: this.#heldBytes });
     await this.#run({ type: "savepoint", number });
     return number;
