@@ -14,12 +14,13 @@ import { as } from "../../syntax/node-tag.ts";
 import type { CompositeField, CompositeType } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { Jsonb, SqlArray, type SqlValue } from "../../values/sql-value.ts";
-import type { Computed, Expression } from "../bound/bound-tree.ts";
+import type { Computed, Expression, Subscript } from "../bound/bound-tree.ts";
 import { constantOf, variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, recordOf } from "./coercion.ts";
 import { asBaseType } from "./domain-checks.ts";
 import { expandRow } from "./expressions.ts";
+import { evaluatedOnce } from "./operations.ts";
 import type { NameScope } from "./scope.ts";
 import {
   arraySubscripts,
@@ -88,17 +89,38 @@ export function withPart(
     if (path.some((step) => "A_Star" in step))
       throw binding.error("0A000", 'row expansion via "*" is not supported here', part.location);
     const end = path.findIndex((step) => !("A_Indices" in step));
-    const subscripts = end < 0 ? path : path.slice(0, end);
-    const item =
-      end < 0 ? part : withPart(binding, scope, bindSubscripts(binding, scope, old, subscripts), path.slice(end), part);
-    return (type.name === "jsonb" ? withMember : withItem)(binding, scope, old, subscripts, item);
+    if (end < 0) return (type.name === "jsonb" ? withMember : withItem)(binding, scope, old, path, part);
+    return evaluatedOnce(binding, old, (array) => {
+      const element = bindSubscripts(binding, scope, array, path.slice(0, end));
+      const changed = (item: Expression): Expression => withPart(binding, scope, item, path.slice(end), part);
+      if (element.type !== "subscript") return changed(element); // fails, because only array elements have fields
+      const from = (known: readonly Subscript[]): Expression => {
+        const next = element.subscripts[known.length];
+        if (next === undefined) return withItemAt(binding, array, known, changed({ ...element, subscripts: known }));
+        if (next.upper === undefined) return from([...known, next]);
+        return evaluatedOnce(binding, next.upper, (upper) => from([...known, { ...next, upper }]));
+      };
+      return from([]);
+    });
   }
   if (type.representation !== "record") {
     const message = `cannot assign to field "${name}" because its type ${type.sqlName} is not a composite type`;
     throw binding.error("42804", message, part.location);
   }
+  return evaluatedOnce(binding, old, (row) => withField(binding, scope, row, name, path.slice(1), part));
+}
+
+/** `path`: the steps after the field. */
+function withField(
+  binding: Binding,
+  scope: NameScope,
+  old: Expression,
+  name: string,
+  path: readonly Node[],
+  part: Expression,
+): Expression {
   const field = fieldOf(binding, old, name);
-  const assigned = path.length === 1 ? part : withPart(binding, scope, field, path.slice(1), part);
+  const assigned = path.length === 0 ? part : withPart(binding, scope, field, path, part);
   const value = coerce(binding, assigned, field.dataType, { typmod: field.typmod, context: "assignment" });
   if (value === undefined) {
     const message = `subfield "${name}" is of type ${field.dataType.sqlName} but expression is of type ${assigned.dataType.sqlName}`;
@@ -106,7 +128,7 @@ export function withPart(
   }
   const fields = fieldsOf(binding, old);
   const args = fields.map((it) => (it.name === name ? value : it.expression));
-  return { type: "row", args, names: fields.map((it) => it.name), dataType: type, typmod: -1 };
+  return { type: "row", args, names: fields.map((it) => it.name), dataType: old.dataType, typmod: -1 };
 }
 
 /** `SET a[1] = DEFAULT` */
@@ -157,8 +179,12 @@ function withItem(
 ): Expression {
   const keyed = keyedAccess(binding, scope, array, subscripts, (type) => assignedPart(binding, item, type));
   if (keyed !== undefined) return keyed;
+  elementTypeOf(binding, array); // its error comes before those of the subscripts
+  return withItemAt(binding, array, arraySubscripts(binding, scope, subscripts), item);
+}
+
+function withItemAt(binding: Binding, array: Expression, bound: readonly Subscript[], item: Expression): Expression {
   const element = elementTypeOf(binding, array);
-  const bound = arraySubscripts(binding, scope, subscripts);
   if (bound.every(({ isSlice }) => !isSlice)) {
     const args = [array, assignedPart(binding, item, element), ...bound.flatMap(({ upper }) => upper ?? [])];
     return changeOf("array_set", array, args, (_environment, old: SqlArray | null, next: SqlValue, ...at) =>

@@ -378,7 +378,7 @@ export function compareRows(
 type Operands = readonly [Expression, Expression];
 
 /** `use` may repeat its argument. A stable one stays in place, where it can bound an index scan. */
-function evaluatedOnce(binding: Binding, value: Expression, use: (value: Expression) => Expression): Expression {
+export function evaluatedOnce(binding: Binding, value: Expression, use: (value: Expression) => Expression): Expression {
   if (!differsPerCall(value)) return use(value);
   const variable = binding.variable("field", value.dataType, value.typmod);
   const body = use(variableOf(variable));
