@@ -290,13 +290,19 @@ function isIn(
     const array =
       type === undefined || type.element !== undefined ? undefined : binding.catalog.types.byOid(type.arrayOid);
     const args = type === undefined || array === undefined ? [] : constants.map((item) => coerce(binding, item, type));
-    if (constants.length < items.length) converted = new Map(constants.map((item, i) => [item, args[i]]));
+    const hasOthers = constants.length < items.length;
+    // As in PostgreSQL, a volatile operand is evaluated once for all the constants.
+    if (hasOthers && !differsPerCall(left)) converted = new Map(constants.map((item, i) => [item, args[i]]));
     else if (array !== undefined && args.every((arg) => arg !== undefined)) {
       // as a constant, a list of thousands of items is a single node in every tree traversal
       const list: Expression = args.every((arg) => arg.type === "constant")
         ? constantOf(new SqlArray(args.map(({ value }) => value)), array)
         : { type: "array", args, isNested: false, dataType: array, typmod: -1, location };
-      return quantified(binding, name, left, list, isNegated, location);
+      const test = quantified(binding, name, left, list, isNegated, location);
+      if (!hasOthers) return test;
+      const rest = items.filter((item) => !isConstant(item));
+      const others = isIn(binding, left, rest, isNegated, location);
+      return junction(binding, isNegated ? "and" : "or", [test, others], location);
     }
   }
   // A whole row or a cast one has names. It is compared as a composite value, in which nulls are equal.
