@@ -1,7 +1,16 @@
 /** Plans GROUP BY and window functions. Their operators buffer rows and evaluate only synchronous closures. */
 
 import type { AggregateCall, Expression, FrameBound, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunction, conjunctsOf, constantOf, isVolatile, nullTest, variableOf } from "../bound/expression.ts";
+import {
+  conjunction,
+  conjunctsOf,
+  constantOf,
+  differsPerCall,
+  isVolatile,
+  keyOf,
+  nullTest,
+  variableOf,
+} from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import { typedAggregate } from "../loops/typed-aggregate.ts";
 import { isPure } from "../loops/typed-operators.ts";
@@ -87,9 +96,18 @@ function countOfGroups(
   };
 }
 
+/** `array_agg(random() ORDER BY random())` sorts by its argument. `prepareInput` evaluates a shared object once. */
+function withSharedKeys(call: AggregateCall): AggregateCall {
+  const order = call.order.map((key) => {
+    if (call.args.includes(key.expression) || !differsPerCall(key.expression)) return key;
+    return { ...key, expression: call.args.find((arg) => keyOf(arg) === keyOf(key.expression)) ?? key.expression };
+  });
+  return { ...call, order };
+}
+
 export function planAggregate(planner: Planning, node: Aggregate, required: RequiredProperties): Operator {
   const { needed, frame } = required;
-  const aggregates = node.aggregates.filter(({ variable }) => needed.has(variable.id));
+  const aggregates = node.aggregates.filter(({ variable }) => needed.has(variable.id)).map(withSharedKeys);
   const ends = planMinMax(planner, node, aggregates, frame);
   if (ends !== undefined) return ends;
   const groupBy = node.keys.map(({ expression }) => expression);
@@ -113,7 +131,10 @@ export function planAggregate(planner: Planning, node: Aggregate, required: Requ
     planner.plan(node.input, { needed: read, frame, grouping: isTable(node.input) ? grouping : undefined }).operator;
   // A spilled row is grouped again, and WITHIN GROUP reads its key both for sorting and as the argument.
   const sortKeys = aggregates.flatMap(({ order }) => order.map(({ expression }) => expression));
-  const input = prepareInput(planner, below, expressions, aggregates, frame, new Set([...groupBy, ...sortKeys]));
+  // Each grouping set reads the arguments and the FILTER.
+  const perSet = node.sets.length > 1 ? aggregates.flatMap(({ args, filter }) => args.concat(filter ?? [])) : [];
+  const reread = new Set([...groupBy, ...sortKeys, ...perSet]);
+  const input = prepareInput(planner, below, expressions, aggregates, frame, reread);
   const keys = node.keys.map(({ expression }) => input.compile(expression));
   const isPlain = node.keys.length === 0;
   const groups = Math.min(planner.cardinality.rowsOf(node), input.operator.info.rows);
@@ -180,10 +201,13 @@ function prepareInput(
     const branches = [{ when: plain(filter), result: e }];
     return { type: "case", branches, otherwise: constantOf(null, dataType), dataType, typmod };
   };
+  const needsColumn = (e: Expression): boolean => isAsync(e) || (reread.has(e) && isVolatile(e));
+  // The guard of a precomputed argument and the operator both read its FILTER.
+  const guards = new Set([...filters].flatMap(([e, filter]) => (filter !== undefined && needsColumn(e) ? filter : [])));
   let operator = below;
   for (const stage of [calls.map(({ filter }) => filter), expressions]) {
     const precomputed = [...new Set(stage)].flatMap((e) =>
-      e !== undefined && !columns.has(e) && (isAsync(e) || (reread.has(e) && isVolatile(e))) ? [e] : [],
+      e !== undefined && !columns.has(e) && (needsColumn(e) || (guards.has(e) && isVolatile(e))) ? [e] : [],
     );
     if (precomputed.length === 0) continue;
     const layout = planner.layoutOf(operator, frame);
