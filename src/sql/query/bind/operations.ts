@@ -113,7 +113,8 @@ function nullIf(binding: Binding, left: Expression, right: Expression, location:
   const [first, other] = convertArguments(binding, equal, [left, right], location) as [Expression, Expression];
   const value = withCollation(first, mergedCollation(binding, [left, right]));
   const { dataType, typmod } = value;
-  const variable = isVolatile(value) ? binding.variable("nullif", dataType, typmod) : undefined;
+  const variable =
+    isVolatile(value) || differsPerCall(value) ? binding.variable("nullif", dataType, typmod) : undefined;
   const otherwise = variable === undefined ? value : variableOf(variable);
   const branches = [{ when: callOf(binding, equal, [otherwise, other], location), result: constantOf(null, dataType) }];
   const body: Expression = { type: "case", isNullIf: true, branches, otherwise, dataType, typmod, location };

@@ -240,25 +240,28 @@ const hasVolatileSet = (node: QueryNode): boolean =>
     ({ call }) => call.volatility === "volatile",
   ) || inputsOf(node).some(hasVolatileSet);
 
-/** Whether a subquery calls a volatile function in FROM, or one that returns a set. `isVolatile` ignores these. */
-export const callsVolatileSet = (e: Expression): boolean =>
-  some(e, (at) => at.type === "subquery" && (hasVolatileSet(at.query) || someExpression(at.query, callsVolatileSet)));
-
-/** Like `isVolatile`, without the session calls that are stable within a statement. */
+/**
+ * Whether two evaluations may differ, so that the expression must not be copied. Unlike `isVolatile`, this ignores
+ * session calls that are stable within a statement, and includes volatile functions in FROM or with a set result.
+ * `isVolatile` ignores those, so that `id IN (SELECT f())` can use an index, as in PostgreSQL.
+ */
 export function differsPerCall(e: Expression): boolean {
   return some(e, (at) => {
-    if (at.type === "subquery") return someExpression(at.query, differsPerCall);
+    if (at.type === "subquery") return differsPerRun(at.query);
     return at.type === "call"
       ? at.call.volatility === "volatile"
       : at.type === "session-call" && at.call.hasSideEffects === true;
   });
 }
 
+/** `differsPerCall` for a query. */
+export const differsPerRun = (node: QueryNode): boolean => hasVolatileSet(node) || someExpression(node, differsPerCall);
+
 /** Whether users can observe for how many rows it is evaluated. */
 export function hasSideEffects(e: Expression): boolean {
   return some(e, (at) => {
     if (at.type !== "subquery") return at.type === "session-call" && at.call.hasSideEffects === true;
-    return hasLocks(at.query) || someExpression(at.query, hasSideEffects);
+    return hasLocks(at.query) || hasVolatileSet(at.query) || someExpression(at.query, hasSideEffects);
   });
 }
 

@@ -1,6 +1,6 @@
 /** Inlines CTEs that have a single reference, so that predicates can be pushed into them. */
 import type { Cte, Expression, QueryNode } from "../bound/bound-tree.ts";
-import { hasVolatile, mapChildren, mapSubqueries, variableOf } from "../bound/expression.ts";
+import { differsPerRun, hasVolatile, mapChildren, mapSubqueries, variableOf } from "../bound/expression.ts";
 import { hasLocks, inputsOf, mapExpressions, mapInputs } from "../bound/query-node.ts";
 
 export function inlineCtes(node: QueryNode): QueryNode {
@@ -40,5 +40,5 @@ function inline(node: QueryNode, counts: ReadonlyMap<Cte, number>): QueryNode {
 function isInlined(cte: Cte, counts: ReadonlyMap<Cte, number>): boolean {
   if (cte.isMaterialized || cte.isRecursive || cte.query === undefined || (counts.get(cte) ?? 0) !== 1) return false;
   if (hasLocks(cte.query)) return false; // its rows are locked once, whatever is joined with them
-  return !hasVolatile(cte.query);
+  return !hasVolatile(cte.query) && !differsPerRun(cte.query);
 }

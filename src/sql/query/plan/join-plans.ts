@@ -8,6 +8,7 @@ import { widened } from "../bound/cross-type.ts";
 import {
   conjunction,
   conjunctsOf,
+  differsPerRun,
   hasSideEffects,
   hasVolatile,
   isVolatile,
@@ -268,7 +269,7 @@ function joined(
 
 /** Whether it is unobservable when and how far the node's rows are computed. */
 export const hasNoEffects = (node: QueryNode): boolean =>
-  !hasVolatile(node) && !hasLocks(node) && !someExpression(node, hasSideEffects);
+  !hasVolatile(node) && !differsPerRun(node) && !hasLocks(node) && !someExpression(node, hasSideEffects);
 
 /** A nested loop that re-executes the right side for each left row. */
 function lateral(

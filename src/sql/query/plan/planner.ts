@@ -18,7 +18,14 @@ import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { bindStored } from "../bind/stored-expressions.ts";
 import type { Cte, Expression, QueryNode, SetColumn, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunctsOf, hasSideEffects, isVolatile, variableOf, variablesInAll } from "../bound/expression.ts";
+import {
+  conjunctsOf,
+  differsPerCall,
+  hasSideEffects,
+  isVolatile,
+  variableOf,
+  variablesInAll,
+} from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { hasLocks, idsOf, inputsOf, variablesOf } from "../bound/query-node.ts";
 import { typedFilter, typedProjection } from "../loops/typed-operators.ts";
@@ -366,7 +373,8 @@ export class Planner implements Planning {
 
   #project(node: QueryNode & { readonly type: "project" }, required: RequiredProperties): Planned {
     const outputs = node.outputs.filter(
-      ({ variable, expression }) => required.needed.has(variable.id) || isVolatile(expression),
+      ({ variable, expression }) =>
+        required.needed.has(variable.id) || isVolatile(expression) || differsPerCall(expression),
     );
     const computed = new Map(outputs.map(({ variable, expression }) => [variable.id, expression]));
     // translates an order on output columns into an order on their source expressions

@@ -12,6 +12,7 @@ import type { Expression, JoinKind, QueryNode, Variable } from "../bound/bound-t
 import {
   childrenOf,
   conjunction,
+  differsPerCall,
   isNullFor,
   isVolatile,
   keyOf,
@@ -46,7 +47,7 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
       const canMove = (condition: Expression): boolean =>
         [...variablesIn(condition)].every((id) => {
           const e = computed.get(id);
-          return e === undefined || !isVolatile(e);
+          return e === undefined || mayCopy(e);
         });
       const [below, above] = split(conditions, canMove);
       const input = pushDown(node.input, substituteAll(below, computed));
@@ -57,7 +58,7 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
     case "aggregate": {
       const keys = new Map(
         node.keys.flatMap(({ variable, expression }, number) =>
-          node.sets.length > 0 && node.sets.every((set) => set.includes(number)) && !isVolatile(expression)
+          node.sets.length > 0 && node.sets.every((set) => set.includes(number)) && mayCopy(expression)
             ? [[variable.id, expression] as const]
             : [],
         ),
@@ -107,7 +108,8 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
         right: side("right", below.filter(suitsRight)),
       });
       // EXCEPT and INTERSECT remove rows, so they guard the conditions above them.
-      return node.operation === "union" ? over(conditions) : partly(conditions, (e) => !mayFail(e), over);
+      if (node.operation !== "union") return partly(conditions, (e) => !mayFail(e), over);
+      return filtered(over(conditions.filter((e) => !differsPerCall(e))), conditions.filter(differsPerCall));
     }
     case "with":
       for (const cte of node.ctes) if (cte.query !== undefined) cte.query = pushDown(cte.query);
@@ -137,6 +139,8 @@ function distinguishesEqualKeys(e: Expression, keys: ReadonlyMap<number, Express
     (at.type === "relabel" && at.dataType.representation === at.argument.dataType.representation && isKey(at.argument));
   return childrenOf(e).some((child) => !(isComparison && isKey(child)) && distinguishesEqualKeys(child, keys));
 }
+
+const mayCopy = (e: Expression): boolean => !isVolatile(e) && !differsPerCall(e);
 
 const pushInside = (e: Expression): Expression => mapSubqueries(e, (query) => pushDown(query));
 

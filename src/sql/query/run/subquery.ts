@@ -12,7 +12,7 @@ import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import { sizeOf } from "../../values/value-size.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
 import { widened } from "../bound/cross-type.ts";
-import { callsVolatileSet, conjunctsOf, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";
+import { conjunctsOf, differsPerCall, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";
 import { idsOf } from "../bound/query-node.ts";
 import { arrayOfItems } from "./array-values.ts";
 import { outerRowsOf } from "./batched-reads.ts";
@@ -98,7 +98,7 @@ export function compileSubquery(e: Expression & SubqueryExpression, layout: RowL
   const isCacheable =
     frame.shared.size === 0 &&
     !isVolatile(e) &&
-    !callsVolatileSet(e) &&
+    !differsPerCall(e) &&
     reads.every(({ variable }) => variable.type.isComparable);
   return (row, runtime) => {
     fill(row, runtime);
