@@ -407,6 +407,22 @@ describe("target-stream/recheck", () => {
     expect(await a.run("select currval('calls')")).toEqual(["13"]);
   });
 
+  test.each([
+    "update t set n = (select nextval('calls'))",
+    "update t set (n) = (select random() * 1e9)",
+    "update t set n = m from nextval('calls') m",
+    "with x as (select nextval('calls') as m) update t set n = m from x",
+    "with x as (select nextval('calls') as m) update t set n = (table x) returning (table x)",
+  ])("a volatile query has one result for all rows: %s", async (sql) => {
+    const { server, a, b } = await setUp();
+    await b.run("begin; update t set k = 70 where id = 7");
+    const result = a.start(sql);
+    await server.cluster.pass(30);
+    await b.run("commit");
+    await server.until(result);
+    expect(await b.run("select count(distinct n), min(n) > 0, max(k) from t")).toEqual(["1|t|70"]);
+  });
+
   describe.each([
     "update t set id = 70 where id = 7",
     "update t set id = -7 where id = 7",

@@ -34,8 +34,18 @@ import { bindStored } from "./bind/stored-expressions.ts";
 import { mayNameSystemColumn } from "./bind/system-columns.ts";
 import { bindWith, referencesName } from "./bind/with.ts";
 import type { Computed, Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
-import { conjunctsOf, constantOf, keyOf, passThrough, some, variableOf, variablesInAll } from "./bound/expression.ts";
+import {
+  conjunctsOf,
+  constantOf,
+  differsPerRun,
+  keyOf,
+  passThrough,
+  some,
+  variableOf,
+  variablesInAll,
+} from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
+import { someExpression } from "./bound/query-node.ts";
 import { withCheckOptions } from "./check-options.ts";
 import { givenRowsTable, runOnGivenRows } from "./given-rows.ts";
 import { implies } from "./plan/implies.ts";
@@ -72,6 +82,7 @@ export class ChangeBinding {
   readonly #finish: (node: QueryNode) => QueryNode;
   /** A separate one-row plan for WITH, used if the CTEs must outlive the statement's source rows. */
   readonly #withPlan: Operator | undefined;
+  readonly #hasVolatileCte: boolean;
 
   /** Plans the statement again with given rows as its target. */
   readonly #planRecheck: TargetRows["planRecheck"];
@@ -96,6 +107,7 @@ export class ChangeBinding {
     if (returningClause?.options !== undefined) throw notSupported("RETURNING WITH");
     const isShared = withClause !== undefined && outlivesSource(statement);
     const wrap = withClause && bindWith(this.binding, this.scope, withClause, isShared);
+    this.#hasVolatileCte = wrap !== undefined && differsPerRun(wrap({ type: "one-row" }));
     this.#finish = wrap === undefined || isShared ? (node) => node : wrap;
     this.#withPlan = wrap !== undefined && isShared ? planNode(this.binding, wrap({ type: "one-row" }), []) : undefined;
   }
@@ -288,6 +300,11 @@ export class ChangeBinding {
     if (others !== undefined && this.instead === undefined)
       node = { type: "distinct", input: node, on: [variableOf(identity.key)] };
     const variables = outputs.map(({ variable }) => variable);
+    // target-stream/recheck would run these queries again, and give the changed rows other results.
+    const hasVolatileQuery =
+      this.#hasVolatileCte ||
+      (others !== undefined && differsPerRun(others)) ||
+      someExpression(node, (e) => some(e, (at) => at.type === "subquery" && differsPerRun(at.query)));
     const operator = planNode(binding, this.#finish(node), variables);
     const listed = returning && returningRows(binding, scope, returning, row);
     const returned = this.#operation === "DELETE" ? listed : withCheckOptions(binding, target, row, listed);
@@ -303,7 +320,8 @@ export class ChangeBinding {
       assigned: assignments.map(({ assigned }) => assigned),
       returning: returned,
       isByKey: operator.isByKey === true,
-      mayStream: !binding.locksRows && operator.isByKey !== true && table.partitioning === undefined,
+      mayStream:
+        !binding.locksRows && !hasVolatileQuery && operator.isByKey !== true && table.partitioning === undefined,
       types: variables.map(({ type }) => type),
       planRecheck: this.#planRecheck,
       operator,

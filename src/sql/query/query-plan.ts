@@ -301,7 +301,10 @@ export interface TargetRows {
   readonly returning: ReturningRows | undefined;
   /** The rows are read by key in one call, and no predicate filters them. */
   readonly isByKey: boolean;
-  /** Nothing else in the statement locks or changes rows, and their number is not known in advance. */
+  /**
+   * Nothing else in the statement locks or changes rows, and their number is not known in advance. No subquery, CTE or
+   * FROM item is volatile.
+   */
   readonly mayStream: boolean;
   /** The type of each value of a row. */
   readonly types: readonly SqlType[];
