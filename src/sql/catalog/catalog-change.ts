@@ -41,6 +41,8 @@ const BOOL = 16;
 /** A transaction's catalog changes so far. Immutable, so a savepoint can keep it. */
 export interface CatalogDraft {
   readonly catalog: CatalogVersion;
+  /** The transaction has allocated the OIDs from `firstOid` to before `nextOid`. A rollback frees them. */
+  readonly firstOid: Oid;
   readonly nextOid: Oid;
   /** The catalog version after the commit. */
   readonly committedVersion: number;
@@ -74,6 +76,7 @@ export class CatalogChange {
   #catalog: CatalogVersion;
   readonly #session: TemporaryState | undefined;
   #temporary: TemporaryObjects;
+  readonly #firstOid: Oid;
   #nextOid: Oid;
   readonly #committedVersion: number;
   readonly #storageIds: Set<number>;
@@ -93,6 +96,7 @@ export class CatalogChange {
     this.statement = context.statement;
     this.#lock = context.lock;
     this.#catalog = draft.catalog;
+    this.#firstOid = draft.firstOid;
     this.#nextOid = draft.nextOid;
     this.#committedVersion = draft.committedVersion;
     this.#storageIds = new Set(draft.storageIds);
@@ -116,7 +120,7 @@ export class CatalogChange {
     const catalog = await store.load(database, statement);
     return new CatalogChange(
       context,
-      { catalog, nextOid, committedVersion: version + 1, storageIds: new Set() },
+      { catalog, firstOid: nextOid, nextOid, committedVersion: version + 1, storageIds: new Set() },
       false,
     );
   }
@@ -127,7 +131,7 @@ export class CatalogChange {
     catalog: CatalogVersion,
     draft: CatalogDraft | undefined,
   ): CatalogChange {
-    const unchanged = draft ?? { catalog, nextOid: 0, committedVersion: 0, storageIds: new Set<number>() };
+    const unchanged = draft ?? { catalog, firstOid: 0, nextOid: 0, committedVersion: 0, storageIds: new Set<number>() };
     return new CatalogChange({ ...context, lock: undefined }, unchanged, draft !== undefined);
   }
 
@@ -150,6 +154,7 @@ export class CatalogChange {
     if (!this.#isChanged && !this.#hadDraft) return undefined;
     return {
       catalog: this.#catalog,
+      firstOid: this.#firstOid,
       nextOid: this.#nextOid,
       committedVersion: this.#committedVersion,
       storageIds: new Set(this.#storageIds),

@@ -112,13 +112,16 @@ function currentValue(execution: SessionExecution, oid: SqlValue): SqlValue {
 }
 
 function lastValue(execution: SessionExecution): SqlValue {
-  const { owner, catalog } = execution;
+  const { owner, catalog, block } = execution;
   const { lastSequence } = owner.sequenceValues;
   const value = owner.sequenceValues.get(lastSequence);
-  const sequence = catalog.relationOf(lastSequence);
-  if (value !== undefined && sequence?.kind === "sequence") checkSequence(execution, sequence, "U", "r");
-  if (value !== undefined) return value;
-  throw new SqlError("55000", "lastval is not yet defined in this session");
+  // A function of this statement may have created the sequence.
+  const sequence =
+    catalog.relationOf(lastSequence) ?? owner.runner.setup.newestCatalog(block)?.relationOf(lastSequence);
+  if (value === undefined || sequence?.kind !== "sequence")
+    throw new SqlError("55000", "lastval is not yet defined in this session");
+  checkSequence(execution, sequence, "U", "r");
+  return value;
 }
 
 function setting({ owner }: SessionExecution, name: SqlValue, isOptional: boolean): SqlValue {

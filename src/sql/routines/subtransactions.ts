@@ -65,6 +65,7 @@ export class Subtransactions {
   /** Ends the innermost subtransaction, and undoes its changes. Fails if the whole transaction has been aborted. */
   *rollBack({ block, state, portals, isReadOnly, savepoint }: Subtransaction): Coroutine<void> {
     this.#open.pop();
+    this.#session.sequenceValues.rollBack(block.state.draft, state.draft);
     if (savepoint !== undefined) {
       yield* awaited(block.rollBackTo(savepoint));
       yield* awaited(block.release(savepoint));

@@ -289,6 +289,7 @@ export class Session implements SqlSession, SessionContext {
     const block = this.#block;
     if (block === undefined) return this.#closeUnheld();
     block.transaction.rollBack();
+    this.sequenceValues.rollBack(block.state.draft);
     this.activity.counts.rollbacks++;
     this.closePortals(block.portals); // including cursors WITH HOLD
     this.#end(this.#settings); // settings roll back too

@@ -1,4 +1,5 @@
 /** What `currval` and `lastval` return in one session. A statement that restarts returns to the values before it. */
+import type { CatalogDraft } from "../catalog/catalog-change.ts";
 
 export class CurrentValues {
   /** By the OID of the sequence. */
@@ -26,6 +27,14 @@ export class CurrentValues {
   setNext(sequence: number, value: bigint): void {
     this.set(sequence, value);
     this.#lastSequence = sequence;
+  }
+
+  /** Forgets the sequences whose creation is rolled back, because other objects will get their OIDs. */
+  rollBack(discarded: CatalogDraft | undefined, restored?: CatalogDraft): void {
+    if (discarded === undefined || discarded === restored) return;
+    const first = restored?.nextOid ?? discarded.firstOid;
+    this.#values = new Map([...this.#values].filter(([oid]) => oid < first || oid >= discarded.nextOid));
+    this.#isShared = false;
   }
 
   clear(): void {

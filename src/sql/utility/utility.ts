@@ -190,11 +190,14 @@ function* controlTransaction(session: SessionContext, statement: TransactionStmt
     case "TRANS_STMT_RELEASE":
       yield* awaited(explicitBlock(session, "RELEASE SAVEPOINT").release(name));
       return done("RELEASE");
-    case "TRANS_STMT_ROLLBACK_TO":
+    case "TRANS_STMT_ROLLBACK_TO": {
+      const discarded = session.block?.state.draft;
       session.closePortals(yield* awaited(explicitBlock(session, "ROLLBACK TO SAVEPOINT").rollBackTo(name)));
+      session.sequenceValues.rollBack(discarded, session.block?.state.draft);
       session.advisoryLocks.unpin(session.block?.state.advisoryPins ?? 0);
       session.report(); // settings roll back too
       return done("ROLLBACK");
+    }
     case "TRANS_STMT_PREPARE":
       if (session.block?.isExplicit !== true) warn(session, "25P01", "there is no transaction in progress");
       if (!session.isInBlock) return done("ROLLBACK");
