@@ -211,6 +211,73 @@ test("a prepared statement takes a label that another session has added to its e
   await expect(put("c")).rejects.toMatchObject({ code: "22P02" });
 });
 
+const REUSE_LABEL = "alter type e rename value 'active' to 'legacy'; alter type e add value 'active'";
+
+test.each([
+  ["insert into t values ($1)", "active"],
+  ["insert into t select unnest($1::e[])", "{active}"],
+  ["insert into t select ($1::c).k", "(active)"],
+  ["insert into t values ($1::d)", "active"],
+  ["explain analyze insert into t values ($1)", "active"],
+  ["call put($1)", "active"],
+])("a parameter has the current meaning of its label: %s", async (text, value) => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  const other = await port.memory.connect(); // on another node
+  await other.run(`create type e as enum ('active', 'off'); create type c as (k e); create domain d as e;
+    create table t (k e); create procedure put(k e) language sql as 'insert into t values (k)'`);
+  const put = () => client.query({ name: "put", text, values: [value] });
+  await put();
+  await other.run(REUSE_LABEL);
+  await put();
+  await put();
+  expect(await other.run("select k from t order by k")).toEqual(["legacy\nactive\nactive"]);
+  await other.run("alter type e rename value 'active' to 'gone'");
+  await expect(put()).rejects.toMatchObject({ code: "22P02" });
+});
+
+test("a prepared read by key takes and returns the current labels", async () => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  await client.query(`create type e as enum ('active'); create type c as (k e); create table t (k e primary key, r c);
+    insert into t values ('active', '(active)')`);
+  const get = async (label: string, name = "get") =>
+    (await client.query<object>({ name, text: "select * from t where k = $1", values: [label] })).rows;
+  await get("active");
+  await client.query(REUSE_LABEL);
+  for (const name of ["get", "get", "", ""]) expect(await get("active", name)).toEqual([]);
+  expect(await get("legacy")).toEqual([{ k: "legacy", r: "(legacy)" }]);
+});
+
+test.each([
+  ["alter type e add value 'x'", "alter type e add value 'y'", "e", "x", "22P02"],
+  ["create type n as enum ('x', 'y')", "create type n as enum ('y', 'x')", "n", "x", "x"],
+  ["create domain n as text", "create domain n as int", "n[]", "{x}", "22P02"],
+  ["create domain n as int", "create domain n as text", "n[]", "{7}", "{7}"],
+])("a parameter that was described after a rolled-back %s", async (undone, change, type, value, expected) => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  await client.query("create type e as enum ('a')");
+  const table = `create table t (k ${type})`;
+  const put = () => client.query({ name: "put", text: "insert into t values ($1)", values: [value] });
+  await client.query(`begin; ${undone}; ${table}`);
+  await put();
+  await client.query(`rollback; ${change}; ${table}`);
+  const stored = put().then(async () => (await client.query<{ k: string }>("table t")).rows[0]?.k);
+  expect(await stored.catch((error: unknown) => (error as pg.DatabaseError).code)).toBe(expected);
+});
+
+test("converting a parameter to its current type does not round it", async () => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  await client.query("create type c as (x float8); set extra_float_digits = -10");
+  const get = async () => (await client.query<object>({ name: "q", text, values: ["(1.23456789)"] })).rows;
+  const text = "select ($1::c).x = 1.23456789 as same";
+  await get();
+  await client.query("create type other as enum ()");
+  expect(await get()).toEqual([{ same: "t" }]);
+});
+
 test("what would be ignored or denied wrongly is rejected", async () => {
   await using port = new TestPort();
   await using client = await connect(port);

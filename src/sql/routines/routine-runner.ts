@@ -13,6 +13,7 @@ import type { StatementDescription } from "../contract/sql-session.ts";
 import type { ChangeWork } from "../dml/change-work.ts";
 import type { ActiveRelations } from "../execution/active-tables.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
+import { currentParameters } from "../execution/current-parameters.ts";
 import type { RunOptions, SessionContext, SessionExecution, SessionRoutines } from "../execution/session-context.ts";
 import { StatementAttempts } from "../execution/statement-attempts.ts";
 import { afterWrites, isRetryable } from "../execution/statement-setup.ts";
@@ -191,7 +192,8 @@ export class RoutineRunner implements SessionRoutines {
     const context = { ...setup.context(block, catalog, types), variables, hasParameters: types.length > 0 };
     const binding = new Binding(context, text, binders);
     const bound = bindProcedureCall(binding, as(node, "CallStmt") ?? {});
-    const execution = { ...setup.execution(block, catalog, options.parameters), isExpression: true };
+    const parameters = currentParameters(options.parameters, options.described?.parameterTypes, context.environment);
+    const execution = { ...setup.execution(block, catalog, parameters), isExpression: true };
     const args = await rowExpression(binding, bound.args, []).evaluate([], execution);
     const row = await runProcedure(this.#stack, bound, args, mayEndTransaction);
     if (bound.columns === undefined) return { type: "done", tag: "CALL" };

@@ -100,6 +100,13 @@ test("an enum label that was rolled back cannot be stored from a variable", asyn
   expect(await ddl.rows("select count(*) from labels")).toEqual([["0"]]);
 });
 
+test("EXECUTE takes a value of a composite type that has changed since PREPARE", async () => {
+  const { ddl } = await setUp();
+  await ddl.run("create type c as (a int); prepare q (c) as select $1::text");
+  await ddl.run("create type later as enum ('x'); alter type c add attribute b later");
+  expect(await ddl.run("execute q ('(1,x)')")).toEqual(["(1,x)"]);
+});
+
 test.each(["refresh materialized view m", "create table copied as select 1"])("DDL cannot call %s", async (inner) => {
   const { ddl } = await setUp();
   await ddl.run(`create materialized view m as select 1 as n;

@@ -27,6 +27,7 @@ import type { StatementChange } from "../dml/plan-change.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
+import { currentParameters, isUserDefined } from "../execution/current-parameters.ts";
 import { mayReadFiles, withFileColumns } from "../execution/file-columns.ts";
 import { publishFiles } from "../execution/file-functions.ts";
 import { HeldNotices } from "../execution/held-notices.ts";
@@ -302,7 +303,7 @@ export class StatementRunner implements StatementServices {
     const bound = match && this.#templates.bind(match, block, catalog);
     const statement =
       match === undefined || bound !== undefined ? given : this.session.services.statements.parse(match);
-    const { parameters } = bound ?? options;
+    let { parameters } = bound ?? options;
     let planned = bound?.planned ?? this.#plans.get(statement, catalog, parameterTypes, described);
     if (planned === undefined) {
       const { plans, pause } = this.session.services;
@@ -318,6 +319,14 @@ export class StatementRunner implements StatementServices {
     }
     assert(planned.type !== "other", "only queries and changes come here");
     if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns)) throw resultTypeChanged();
+    if (described?.parameterTypes.some(isUserDefined) === true) {
+      try {
+        parameters = currentParameters(parameters, described.parameterTypes, this.setup.environment(block, catalog));
+      } catch (error) {
+        yield* this.#checkCurrent(block, catalog);
+        throw error;
+      }
+    }
     if (planned.type === "query") attempts.willRun(planned.plan);
     const execution = this.setup.execution(block, catalog, parameters);
     const isPlainQuery = planned.type === "query" && !planned.plan.isWriting && block.level === "read-committed";
@@ -374,7 +383,7 @@ export class StatementRunner implements StatementServices {
     const description = described ?? plan;
     if (!hasSameColumns(description.columns, plan.columns) || !settings.allowsDirectReads) return undefined;
     const environment = this.setup.environment(undefined, catalog);
-    const parameters = read(description, environment);
+    const parameters = currentParameters(read(description, environment), described?.parameterTypes, environment);
     if (parameters.length !== description.parameterTypes.length) return undefined;
     const staleAt = this.#followerReads.snapshot(settings, true);
     const rows = this.#direct.rows(plan, catalog, environment, parameters, staleAt);
@@ -404,10 +413,15 @@ export class StatementRunner implements StatementServices {
       if (plans.hasCached(planned)) this.#plans.set(statement, { planned, catalog, parameterTypes, isInferred });
       return planned;
     } catch (error) {
-      if (block.state.draft === undefined && (yield* awaited(this.setup.current(block))).version !== catalog.version)
-        throw new CatalogOutdated("planned with an old catalog");
+      yield* this.#checkCurrent(block, catalog);
       throw error;
     }
+  }
+
+  /** Called after an error that a newer catalog might not cause. */
+  *#checkCurrent(block: TransactionBlock, catalog: CatalogVersion): Coroutine<void> {
+    if (block.state.draft === undefined && (yield* awaited(this.setup.current(block))).version !== catalog.version)
+      throw new CatalogOutdated("planned with an old catalog");
   }
 
   /** Reads the first rows eagerly. After that the catalog is verified and the statement is no longer retried. */

@@ -123,13 +123,13 @@ export async function execute(
 ): Promise<StatementRun> {
   const { statement, parameterTypes, description } = session.preparedStatement(node.name ?? "");
   if (statement === undefined) return { type: "done", tag: "EXECUTE" };
-  const parameters = await argumentsOf(session, node, enclosing);
+  const { parameters, types } = await argumentsOf(session, node, enclosing);
   return await session.runner.run(statement, {
     index: 0,
     parameters,
     parameterTypes,
     mayCommit,
-    described: description,
+    described: { ...description, parameterTypes: types },
   });
 }
 
@@ -143,7 +143,7 @@ export async function innerQuery(
   if (!("ExecuteStmt" in node)) return { statement: innerStatement(node, enclosing), given };
   const { statement, description } = session.preparedStatement(node.ExecuteStmt.name ?? "");
   if (statement === undefined) throw new SqlError("42809", "prepared statement is not a SELECT");
-  const parameters = await argumentsOf(session, node.ExecuteStmt, enclosing);
+  const { parameters } = await argumentsOf(session, node.ExecuteStmt, enclosing);
   return { statement, given: { parameters, parameterTypes: description.parameterTypes.map(({ oid }) => oid) } };
 }
 
@@ -151,7 +151,7 @@ async function argumentsOf(
   session: SessionContext,
   { name = "", params = [] }: ExecuteStmt,
   enclosing: ParsedStatement,
-): Promise<readonly SqlValue[]> {
+): Promise<{ readonly parameters: readonly SqlValue[]; readonly types: readonly SqlType[] }> {
   const { description } = session.preparedStatement(name);
   const { length } = description.parameterTypes;
   if (params.length !== length) {
@@ -159,18 +159,19 @@ async function argumentsOf(
       detail: `Expected ${length} parameters but got ${params.length}.`,
     });
   }
-  if (params.length === 0) return [];
+  if (params.length === 0) return { parameters: [], types: [] };
   const { setup } = session.runner;
   const block = session.begin();
   return await setup.withCurrent(block, async (catalog) => {
     const context = { ...setup.context(block, catalog, []), hasParameters: false };
     const binding = new Binding(context, enclosing.text, binders);
-    const bound = withinSteps(() => bindArguments(binding, params, currentTypes(binding, description)));
+    const types = currentTypes(binding, description);
+    const bound = withinSteps(() => bindArguments(binding, params, types));
     const args = withinSteps(() => bound.map((e) => rowExpression(binding, e, [])));
     const execution = setup.execution(block, catalog, []);
     // routines/effects-once: nothing undoes the effects of an argument, so a retry must come before them.
     if (bound.some(hasSideEffects)) await execution.checked.check();
-    return await mapInOrder(args, ({ evaluate }) => evaluate([], execution));
+    return { parameters: await mapInOrder(args, ({ evaluate }) => evaluate([], execution)), types };
   });
 }
 

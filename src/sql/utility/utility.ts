@@ -6,6 +6,7 @@
 
 import type { Node, TransactionStmt, VariableSetStmt } from "@pgsql/types";
 import type { StatementDescription } from "../contract/sql-session.ts";
+import { currentParameters, isUserDefined } from "../execution/current-parameters.ts";
 import { queueNotification, textColumn, warn } from "../execution/notices.ts";
 import { isPlannable } from "../execution/planned-statement.ts";
 import type { RunOptions, SessionContext } from "../execution/session-context.ts";
@@ -95,6 +96,11 @@ async function runOther(
 ): Promise<StatementRun> {
   const { node } = statement;
   const bound = { parameters, parameterTypes: described?.parameterTypes.map(({ oid }) => oid) ?? [] };
+  if (described?.parameterTypes.some(isUserDefined) === true) {
+    const [{ setup }, block] = [session.runner, session.begin()];
+    const { environment } = setup.context(block, await setup.current(block), []);
+    bound.parameters = currentParameters(parameters, described.parameterTypes, environment);
+  }
   if ("VariableSetStmt" in node && isUnknownRole(session, node.VariableSetStmt)) await session.roles.refresh();
   if ("VariableSetStmt" in node && node.VariableSetStmt.name === "TRANSACTION SNAPSHOT")
     return await setSnapshot(session, (node.VariableSetStmt.args ?? []).map(valueOf).join());
