@@ -9,7 +9,7 @@ import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { coerce } from "../query/bind/coercion.ts";
 import type { ValueType } from "../query/bind/declared-types.ts";
-import { fieldsOfType } from "../query/bind/routine-variables.ts";
+import { currentType, fieldsOfType } from "../query/bind/routine-variables.ts";
 import type { Expression } from "../query/bound/bound-tree.ts";
 import { variableOf } from "../query/bound/expression.ts";
 import { expressionPlanner } from "../query/plan-query.ts";
@@ -100,10 +100,11 @@ function cast(execution: SessionExecution, value: SqlValue, from: SqlType, to: V
     // The session creates every execution with a version.
     const context = owner.runner.setup.context(block, catalog as Parameters<typeof owner.runner.setup.context>[1], []);
     const binding = new Binding(context, "", binders);
-    const variable = binding.variable("value", from);
+    const variable = binding.variable("value", currentType(binding, from));
     const { layout, prepare } = expressionPlanner(binding, [variable]);
     const e = variableOf(variable);
-    compute = compileAsync(prepare(converted(binding, e, to) ?? throughText(binding, e, to)), layout);
+    const target = { ...to, type: currentType(binding, to.type) };
+    compute = compileAsync(prepare(converted(binding, e, target) ?? throughText(binding, e, target)), layout);
     conversions.set(
       catalog,
       known.set(key, { compute, onlyFor: binding.isReusable ? undefined : { values, startedAt } }),

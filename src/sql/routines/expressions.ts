@@ -15,6 +15,7 @@ import { Binding } from "../query/bind/binding.ts";
 import { resolveUnknown } from "../query/bind/coercion.ts";
 import type { ValueType } from "../query/bind/declared-types.ts";
 import { onlyExpression } from "../query/bind/routine-calls.ts";
+import { currentType } from "../query/bind/routine-variables.ts";
 import { NameScope } from "../query/bind/scope.ts";
 import type { Expression, Variable } from "../query/bound/bound-tree.ts";
 import { childrenOf, hasSideEffects, mapChildren, some, variableOf } from "../query/bound/expression.ts";
@@ -230,7 +231,7 @@ export class ExpressionSite {
     const e = binders.expression(binding, names, node);
     if (names.aggregates.length + names.windows.length + names.sets.length > 0) return asQuery;
     if (some(e, ({ type }) => type === "subquery")) return asQuery;
-    const [to, from] = [this.#to, e.dataType];
+    const [to, from] = [this.#to && { ...this.#to, type: currentType(binding, this.#to.type) }, e.dataType];
     // As in PostgreSQL, a literal that is not valid for the target has no position.
     const whole = to && converted(binding, isUnknownType(from) ? resolveUnknown(binding, e) : e, to);
     if (verifiesAfterEffect(whole ?? e)) return asQuery;

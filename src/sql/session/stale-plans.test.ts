@@ -100,6 +100,18 @@ test("an enum label that was rolled back cannot be stored from a variable", asyn
   expect(await ddl.rows("select count(*) from labels")).toEqual([["0"]]);
 });
 
+test.each(["select 'LABEL'::text into x", "x := 'LABEL'::text", "x := 'LABEL'"])(
+  "a routine converts to the current labels after its own DDL: %s",
+  async (assignment) => {
+    const { memory, ddl } = await setUp();
+    const assign = (label: string): string => assignment.replace("LABEL", label);
+    const block = (body: string): string => `do $$ declare x e; begin ${body}; end $$`;
+    expect(await ddl.run(block(`alter type e add value 'b'; commit; ${assign("a")}`))).toEqual(["DO"]);
+    expect(await (await memory.connect()).run(block(assign("b")))).toEqual(["DO"]);
+    expect(await ddl.run(block(`alter type e add value 'c'; commit; ${assign("c")}`))).toEqual(["DO"]);
+  },
+);
+
 test("EXECUTE takes a value of a composite type that has changed since PREPARE", async () => {
   const { ddl } = await setUp();
   await ddl.run("create type c as (a int); prepare q (c) as select $1::text");

@@ -81,10 +81,13 @@ export function declaredVariables(types: SqlTypes, routine: Routine, text: strin
 /** The variable in a slot, which the statement receives as a parameter. */
 export function slotOf(binding: Binding, index: number, type: SqlType, typmod = -1): Expression {
   binding.usesSession = true;
-  // DDL in a running routine replaces the catalog, and with it the objects of its types.
-  const current = type.kind === "pseudo" ? type : (binding.catalog.types.byOid(type.oid) ?? type);
-  const dataType = type.collationUse === undefined ? current : collatedType(current, type.collationUse);
-  return { type: "parameter", index, dataType, typmod };
+  return { type: "parameter", index, dataType: currentType(binding, type), typmod };
+}
+
+/** DDL in a running routine replaces the catalog, and with it the objects of its types. */
+export function currentType({ catalog }: Binding, type: SqlType): SqlType {
+  const current = type.kind === "pseudo" ? type : (catalog.types.byOid(type.oid) ?? type);
+  return type.collationUse === undefined ? current : collatedType(current, type.collationUse);
 }
 
 const bodies = new WeakMap<object, readonly ParsedStatement[]>();
