@@ -100,6 +100,16 @@ test("an enum label that was rolled back cannot be stored from a variable", asyn
   expect(await ddl.rows("select count(*) from labels")).toEqual([["0"]]);
 });
 
+test.each(["v e", "v e primary key"])("a rolled-back label is not stored as the next one: %s", async (column) => {
+  const { ddl } = await setUp();
+  await ddl.run(`create table labels (${column})`);
+  const block = `do $$ declare x e; begin
+    begin alter type e add value 'b'; x := 'b'::e; raise exception 'undo';
+    exception when raise_exception then null; end;
+    alter type e add value 'c'; insert into labels values (x); end $$`;
+  expect(await ddl.rows(block)).toMatch(/^55000 cannot store value "b" of enum type e/);
+});
+
 test.each(["select 'LABEL'::text into x", "x := 'LABEL'::text", "x := 'LABEL'"])(
   "a routine converts to the current labels after its own DDL: %s",
   async (assignment) => {

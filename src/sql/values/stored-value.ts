@@ -27,9 +27,19 @@ const TEXT_SHORT = 24;
 const scratch = new DataView(new ArrayBuffer(8));
 const scratchBytes = new Uint8Array(scratch.buffer);
 
-/** A variable can outlive a label whose ADD VALUE was rolled back. A row with that label could not be read. */
+/**
+ * A variable can outlive a label whose ADD VALUE was rolled back. A row with that label could not be read, or would
+ * have the next label that is added. The latter cannot be distinguished from RENAME VALUE, so both are rejected.
+ */
 function orderOf({ label, order }: EnumValue, type: EnumType): number {
-  if (type.byOrder(order) !== undefined) return order;
+  const current = type.byOrder(order);
+  if (current?.label === label) return order;
+  if (current !== undefined) {
+    throw new SqlError("55000", `cannot store value "${label}" of enum type ${type.name}`, {
+      detail: "The label was renamed or rolled back after the value was created.",
+      hint: "Assign the value again, or retry the transaction.",
+    });
+  }
   throw new SqlError("55P04", `unsafe use of new value "${label}" of enum type ${type.name}`).with({
     hint: "New enum values must be committed before they can be used.",
   });
