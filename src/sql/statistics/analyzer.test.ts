@@ -232,3 +232,19 @@ test("statistics/only-hints: LIKE is not evaluated on the statistics if that is 
   const many = Array.from({ length: 4_000 }, (_, i) => `short LIKE '%${i}%'`).join(" OR ");
   expect(await estimate(session, `SELECT * FROM t WHERE ${many}`)).toBe(1_000);
 });
+
+test.each(["", "TEMPORARY"])("the statistics of a rolled-back column do not pass to the next one %s", async (kind) => {
+  const { session } = await cluster();
+  await session.run(`CREATE ${kind} TABLE t (secret text); INSERT INTO t VALUES ('x'), ('x')`);
+  await session.run("BEGIN; ALTER TABLE t ADD c text; UPDATE t SET c = secret; ANALYZE t; ROLLBACK");
+  await session.run("ALTER TABLE t ADD d int");
+  expect(await session.run("SELECT attname FROM pg_stats WHERE tablename = 't'")).toEqual(["secret"]);
+});
+
+test("a column that ANALYZE has omitted is analyzed after the commit", async () => {
+  const { session, pass } = await cluster();
+  await session.run(`${TABLE}; ${fill(1, 500)}; ANALYZE t`);
+  await session.run("BEGIN; ALTER TABLE t ADD c int; UPDATE t SET c = n; ANALYZE t; COMMIT");
+  await pass(2 * INTERVAL_MS);
+  expect(await estimate(session, "SELECT * FROM t WHERE c = 3")).toBe(50);
+});

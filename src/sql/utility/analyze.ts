@@ -72,16 +72,32 @@ async function updateStatistics(session: SessionContext, ranges: readonly (Range
         continue;
       }
       const { reads, check, pause } = setup.execution(block, catalog, []);
-      await services.analyzer.analyze(database.oid, catalog, table, {
-        reads,
-        pause: () => {
-          check?.();
-          return pause?.();
+      const columns = lastingColumns(table, setup.newestCatalog()?.tableOf(table.oid));
+      await services.analyzer.analyze(
+        database.oid,
+        catalog,
+        { ...table, columns },
+        {
+          reads,
+          pause: () => {
+            check?.();
+            return pause?.();
+          },
         },
-      });
-      block.changedRows?.delete(table.rows.storage);
+      );
+      if (columns.length === table.columns.length) block.changedRows?.delete(table.rows.storage);
     }
   });
+}
+
+/**
+ * Omits the columns that the transaction has added to a committed storage. After a rollback the next new column has the
+ * same number, and `pg_stats` would show their values to the users who may read that column.
+ */
+function lastingColumns({ rows, columns }: Table, committed: Table | undefined): Table["columns"] {
+  if (committed?.rows.storage !== rows.storage) return columns;
+  const numbers = new Set(committed.columns.map(({ number }) => number));
+  return columns.filter(({ number }) => numbers.has(number));
 }
 
 /** Also a user with the permission `write` on the database. */
