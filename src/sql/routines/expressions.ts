@@ -18,7 +18,7 @@ import { onlyExpression } from "../query/bind/routine-calls.ts";
 import { currentType } from "../query/bind/routine-variables.ts";
 import { NameScope } from "../query/bind/scope.ts";
 import type { Expression, Variable } from "../query/bound/bound-tree.ts";
-import { childrenOf, hasSideEffects, mapChildren, some, variableOf } from "../query/bound/expression.ts";
+import { childrenOf, hasAnyEffects, mapChildren, some, variableOf } from "../query/bound/expression.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { expressionPlanner } from "../query/plan-query.ts";
 import { rowExpression } from "../query/row-expressions.ts";
@@ -67,7 +67,7 @@ export function sourceOf(typed: TypedBody, sql: SqlText): StatementSource {
 /** Compiles a bound expression whose parameters are the frame's slots. */
 export function overSlots(binding: Binding, bound: Expression): Evaluate {
   const evaluate = compiled(binding, bound);
-  if (!hasSideEffects(bound)) return evaluate;
+  if (!hasAnyEffects(bound)) return evaluate;
   // A later query of a stable routine may find that the catalog has changed, and its caller then repeats the call.
   return (frame) =>
     frame.options.isReadOnly ? andThen(frame.execution.checked.check(), () => evaluate(frame)) : evaluate(frame);

@@ -33,3 +33,48 @@ test("a default can call an inlined function that computes a value once", async 
   expect(await session.run("select count(*), sum(a), max(b) from t")).toEqual(["2|7|7"]);
   expect((await session.run("create table u (a int, b int default a)")).join()).toMatch(/^0A000 cannot use column/);
 });
+
+describe("an uncorrelated subquery over a volatile set-returning function", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create table docs (id int primary key, org int, acl int[]); create index on docs using gin (acl);
+    insert into docs select i, i % 2, array[i] from generate_series(1, 300) i; analyze docs; create sequence s;
+    create function f(int) returns setof int language plpgsql as $$ begin return next nextval('s'); end $$;
+    create function fixed() returns setof int stable language plpgsql as 'begin return next 1; end';
+    create table parts (id int primary key) partition by hash (id);
+    create table part0 partition of parts for values with (modulus 2, remainder 0);
+    create table part1 partition of parts for values with (modulus 2, remainder 1)`);
+  const run = async (sql: string): Promise<string> =>
+    (await session.run(`alter sequence s restart; ${sql}`)).slice(1).join("\n");
+
+  test.each([
+    "select f(0)",
+    "select v from f(0) v where v > (select min(id) - org from docs group by org limit 1) - 9",
+  ])("is the operand of a GIN search, and runs once: %s", async (subquery) => {
+    const query = `select id from docs where acl && array(${subquery})`;
+    expect(await run(`explain ${query}`)).toContain("Index Scan using docs_acl_idx");
+    expect(await run(query)).toBe("1");
+    expect(await session.run("select currval('s')")).toEqual(["1"]);
+  });
+
+  test.each([
+    ["f(0)", /Filter.*actual.* rows=(?!1 )/],
+    ["f(id)", /Filter.*actual.* rows=1 /],
+  ])("leaves a filter its batches, unlike a correlated one: %s", async (call, rows) => {
+    const filtered = `select id from docs where org = 0 or org in (select ${call})`;
+    expect(await run(`explain analyze ${filtered} limit 1`)).toMatch(rows);
+  });
+
+  test("runs only for the requested rows of VALUES", async () => {
+    expect(await run("values ((select f(0))), ((select f(0))) limit 1")).toBe("1");
+    expect(await session.run("select currval('s')")).toEqual(["1"]);
+  });
+
+  test.each([
+    "parts where id = any (array(select fixed()))",
+    "(select id from docs union all select id from docs) u where id in (select fixed())",
+  ])("needs STABLE for the indexes of %s", async (from) => {
+    const plan = await run(`explain select id from ${from}`);
+    expect(plan).toContain("Index Scan");
+    expect(plan).not.toContain("Seq Scan");
+  });
+});

@@ -203,6 +203,8 @@ describe("routines/effects-once: a change of the catalog in the middle of an exp
       declare n int := currval('numbers'); begin n := n + advanced(); return n + counted() * 0; end $$;
     create function subscripted() returns int stable language plpgsql as $$
       declare a int[]; begin a[logged()] := 1; return counted() * 0; end $$;
+    create function subscripted_by_query() returns int stable language plpgsql as $$
+      declare a int[]; begin a[(select n from logged() n)] := 1; return counted() * 0; end $$;
     create function advanced() returns int language plpgsql as $$
       begin perform nextval('numbers'); return logged(); end $$;
     prepare store (int, int) as insert into result values ($1 + $2)`;
@@ -221,6 +223,7 @@ describe("routines/effects-once: a change of the catalog in the middle of an exp
     [assigned("setval('numbers', logged() + 7)"), "7"],
     [`select nextval('numbers'); ${assigned("indirect()")}`, "1"],
     [assigned("subscripted()"), "0"],
+    [assigned("subscripted_by_query()"), "0"],
   ])("%s", async (sql, result) => {
     const server = new MemoryServer();
     const [other, client] = [await server.connect(), await server.connect()];

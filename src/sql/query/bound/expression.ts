@@ -12,6 +12,7 @@ import {
   mapExpressions,
   mapInputs,
   someExpression,
+  variablesOf,
   visitExpressions,
   withCopiedCtes,
 } from "./query-node.ts";
@@ -257,13 +258,40 @@ export function differsPerCall(e: Expression): boolean {
 /** `differsPerCall` for a query. */
 export const differsPerRun = (node: QueryNode): boolean => hasVolatileSet(node) || someExpression(node, differsPerCall);
 
-/** Whether users can observe for how many rows it is evaluated. */
+/** Whether the query reads a variable that it does not define. */
+function isCorrelated(query: QueryNode): boolean {
+  const [read, defined] = [new Set<number>(), new Set<number>()];
+  const visit = (e: Expression): Expression => {
+    if (e.type === "variable") read.add(e.variable.id);
+    else if (e.type === "let") defined.add(e.variable.id);
+    else if (e.type === "subquery") visitNode(e.query);
+    for (const child of childrenOf(e)) visit(child);
+    return e;
+  };
+  const visitNode = (node: QueryNode): void => {
+    for (const { id } of variablesOf(node)) defined.add(id);
+    mapExpressions(node, visit);
+    for (const input of inputsOf(node)) visitNode(input);
+  };
+  visitNode(query);
+  return [...read].some((id) => !defined.has(id));
+}
+
+/**
+ * Whether users can observe for how many rows it is evaluated. A volatile set function counts only in a correlated
+ * subquery, because an uncorrelated one runs once for all rows.
+ */
 export function hasSideEffects(e: Expression): boolean {
   return some(e, (at) => {
     if (at.type !== "subquery") return at.type === "session-call" && at.call.hasSideEffects === true;
-    return hasLocks(at.query) || hasVolatileSet(at.query) || someExpression(at.query, hasSideEffects);
+    const { query } = at;
+    return hasLocks(query) || (hasVolatileSet(query) && isCorrelated(query)) || someExpression(query, hasSideEffects);
   });
 }
+
+/** Whether users can observe that it is evaluated at all. Unlike `hasSideEffects`, this counts every subquery. */
+export const hasAnyEffects = (e: Expression): boolean =>
+  hasSideEffects(e) || some(e, (at) => at.type === "subquery" && differsPerRun(at.query));
 
 /** Calls that cannot fail: comparisons, containment and pattern tests, JSON access and common string functions. */
 const TOTAL_CALLS =

@@ -21,6 +21,7 @@ import type { Cte, Expression, QueryNode, SetColumn, SortKey, Variable } from ".
 import {
   conjunctsOf,
   differsPerCall,
+  hasAnyEffects,
   hasSideEffects,
   isVolatile,
   variableOf,
@@ -243,7 +244,7 @@ export class Planner implements Planning {
       return plain(syncValues(variables, computes, info));
     }
     const computes = rows.map((row) => row.map((e) => compileAsync(e, layout)));
-    const hasEffects = rows.some((row) => row.some(hasSideEffects));
+    const hasEffects = rows.some((row) => row.some(hasAnyEffects)); // each row has its own subqueries
     return plain(values(variables, computes, info, hasEffects));
   }
 

@@ -61,8 +61,11 @@ export function compileSubquery(e: Expression & SubqueryExpression, layout: RowL
 
   if (reads.length === 0) {
     frame.isUncorrelated = true;
+    // A GIN search and its recheck each compile the operand. With two results of a volatile set function, the
+    // recheck would reject the rows that the search has found.
+    const isShared = frame.shared.size === 0 && !isVolatile(e) && differsPerCall(e);
     return (row, runtime) => {
-      const known = runtime.stateOf<{ last?: Cached<MaybePromise<Result>> }>(owner, () => ({}));
+      const known = runtime.stateOf<{ last?: Cached<MaybePromise<Result>> }>(isShared ? e : owner, () => ({}));
       const epoch = frame.shared.size === 0 ? 0 : runtime.epochOf(frame.shared);
       if (known.last === undefined || known.last.epoch !== epoch) {
         const dropped = known.last && andThen(known.last.value, (old) => drop(old, runtime));
