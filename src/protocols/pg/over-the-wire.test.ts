@@ -270,12 +270,32 @@ test.each([
 test("converting a parameter to its current type does not round it", async () => {
   await using port = new TestPort();
   await using client = await connect(port);
-  await client.query("create type c as (x float8); set extra_float_digits = -10");
-  const get = async () => (await client.query<object>({ name: "q", text, values: ["(1.23456789)"] })).rows;
+  await client.query("create type c as (x float8, y int); set extra_float_digits = -10");
+  const get = async () => (await client.query<object>({ name: "q", text, values: ["(1.23456789,)"] })).rows;
   const text = "select ($1::c).x = 1.23456789 as same";
   await get();
   await client.query("create type other as enum ()");
   expect(await get()).toEqual([{ same: "t" }]);
+  await client.query("alter type c rename attribute y to z");
+  expect(await get()).toEqual([{ same: "t" }]);
+});
+
+test("a parameter is not converted if its type has not changed", async () => {
+  await using port = new TestPort();
+  await using client = await connect(port);
+  await client.query(`create type e as enum ('a'); create type c as (k e, f regproc);
+    create table t (k e); insert into t values ('a');
+    create function twice(int) returns int language sql as 'select 1';
+    create function twice(text) returns int language sql as 'select 1'`);
+  const found = await client.query<{ oid: string }>("select 'twice(int)'::regprocedure::oid as oid");
+  const values = [`{"(a,${found.rows[0]?.oid})"}`]; // the text of this regproc is ambiguous as an input
+  const text = "select k from t where k = (($1::c[])[1]).k";
+  const get = async () => (await client.query<object>({ name: "q", text, values })).rows;
+  await get();
+  for (const change of ["create type other as enum ()", "alter type e add value 'b'"]) {
+    await client.query(change);
+    expect(await get()).toEqual([{ k: "a" }]);
+  }
 });
 
 test("what would be ignored or denied wrongly is rejected", async () => {

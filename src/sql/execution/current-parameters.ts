@@ -6,6 +6,9 @@
  *     DDL renames 'active' to 'legacy', and adds a new 'active' with the sort order 3
  *     Bind decodes 'active' as 1. Without a conversion, the statement would store 'legacy'.
  */
+import { hasPart, partTypesOf } from "../values/domain-type.ts";
+import type { EnumType } from "../values/enum-type.ts";
+import { isComposite } from "../values/record-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -22,17 +25,39 @@ export function currentParameters(
   if (described?.some(isUserDefined) !== true) return values;
   return values.map((value, i) => {
     const from = described[i];
-    const to = from && environment.types.byOid(from.oid);
-    if (value === null || from === undefined || to === undefined || hasSameValues(from, to)) return value;
+    if (value === null || from === undefined || !isUserDefined(from)) return value;
+    const { types } = environment;
+    const to = types.byOid(from.oid);
+    if (to === undefined || to === from) return value;
+    if (!hasPart(from, (part) => !keepsValues(part, types.byOid(part.oid)))) return value;
     const exact = { ...environment, settings: defaultValueSettings }; // the session's settings may round a float
     return to.parse(from.textOf(value, exact), -1, exact);
   });
 }
 
-/** DDL cannot change the base types, which are built in or belong to an extension. */
-function hasSameValues(a: SqlType, b: SqlType): boolean {
-  if (a.baseTypmod !== b.baseTypmod) return false;
+/**
+ * Whether the values of `a` mean the same in `b`, provided that those of its parts do. Each catalog version has its own
+ * type objects. DDL cannot change the base types, which are built in or belong to an extension.
+ */
+function keepsValues(a: SqlType, b: SqlType | undefined): boolean {
+  if (b === undefined || a.baseTypmod !== b.baseTypmod) return false;
   const [x, y] = [baseTypeOf(a), baseTypeOf(b)];
-  if (x.element !== undefined && y.element !== undefined) return hasSameValues(x.element, y.element);
-  return x === y || (x.kind === "base" && y.kind === "base" && x.name === y.name);
+  if (x === y) return true;
+  if (x.oid !== y.oid || x.kind !== y.kind) return false;
+  if (x.kind === "base") return x.name === y.name;
+  if (isEnum(x) && isEnum(y)) return x.values.every(({ label, order }) => y.byOrder(order)?.label === label);
+  if (isComposite(x) && isComposite(y)) {
+    return isPairwise(
+      x.fields,
+      y.fields,
+      (f, g) => f.name === g.name && f.typmod === g.typmod && f.type.oid === g.type.oid,
+    );
+  }
+  return isPairwise(partTypesOf(x), partTypesOf(y), (p, q) => p.oid === q.oid);
+}
+
+const isEnum = (type: SqlType): type is EnumType => type.kind === "enum";
+
+function isPairwise<T>(a: readonly T[], b: readonly T[], test: (x: T, y: T) => boolean): boolean {
+  return a.length === b.length && a.every((x, i) => b[i] !== undefined && test(x, b[i]));
 }
