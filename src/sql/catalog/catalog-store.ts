@@ -33,6 +33,7 @@ import { CATALOG_STORAGE, CHUNK_STORAGES, storagePrefix } from "../storage/row-k
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
+import { markCommitted } from "../values/enum-type.ts";
 import { type Acl, type DefaultAcl, PUBLIC } from "./acl.ts";
 import { CatalogVersion } from "./catalog-version.ts";
 import type { CatalogObject, Oid, Schema } from "./relation.ts";
@@ -199,6 +200,7 @@ export class CatalogStore {
 
   /** Caches a version. Called after a DDL commit, so that this process need not load its own change. */
   cacheVersion(database: Oid, catalog: CatalogVersion): void {
+    for (const object of catalog.objects()) if (object.kind === "enum") markCommitted(object.labels ?? []);
     const cached = this.#newest.get(database);
     if (cached === undefined || cached.version < catalog.version) this.#newest.set(database, catalog);
   }

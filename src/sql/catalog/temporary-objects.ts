@@ -165,6 +165,7 @@ function oidsIn(value: unknown, found: Oid[] = []): Oid[] {
 export function asShared(object: CatalogObject): CatalogObject {
   if (oidsIn(object).some((oid) => oid >= TEMPORARY_SCHEMA_OID && oid < OID_END))
     throw notSupported("a permanent object that depends on a temporary one");
+  if (object.kind === "enum") return object; // it has no search path, and `addedLabel` needs the identity of its labels
   const text = JSON.stringify(object, (field, value: unknown) =>
     field === "searchPath" && Array.isArray(value) ? value.filter((name) => name !== TEMPORARY_SCHEMA) : value,
   );

@@ -4,6 +4,7 @@ import type { AlterEnumStmt, CompositeTypeStmt, CreateEnumStmt, CreateSchemaStmt
 import type { UserType } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { namesOf, nodesOf } from "../syntax/node-tag.ts";
+import { addedLabel, renamedLabel } from "../values/enum-type.ts";
 import { checkStorableType } from "./column-definitions.ts";
 import { checkSchemaName, type DdlContext } from "./ddl-context.ts";
 import { collationOf } from "./storage-options.ts";
@@ -28,7 +29,7 @@ export function createEnum(ddl: DdlContext, { typeName, vals }: CreateEnumStmt):
   ddl.change.put({
     ...newType(ddl, namesOf(typeName)),
     kind: "enum",
-    labels: labels.map((label, i) => ({ label, order: i + 1 })),
+    labels: labels.map((label, i) => addedLabel(label, i + 1)),
   });
   return "CREATE TYPE";
 }
@@ -56,7 +57,7 @@ export function alterEnum(ddl: DdlContext, statement: AlterEnumStmt): string {
     const before = ddl.change.catalog;
     ddl.change.put({
       ...type,
-      labels: labels.map((it) => (it.label === oldVal ? { label: newVal, order: it.order } : it)),
+      labels: labels.map((it) => (it.label === oldVal ? renamedLabel(it, newVal) : it)),
     });
     propagateLabelRename(ddl, before, type.oid, { from: oldVal, to: newVal });
     return "ALTER TYPE";
@@ -77,7 +78,7 @@ export function alterEnum(ddl: DdlContext, statement: AlterEnumStmt): string {
         ? before.order + 1
         : orderBetween(before.order, after.order, labels.indexOf(after) > labels.indexOf(before));
   if (order === before?.order || order === after?.order) throw notSupported("another label between these two");
-  ddl.change.put({ ...type, labels: [...labels, { label: newVal, order }] });
+  ddl.change.put({ ...type, labels: [...labels, addedLabel(newVal, order)] });
   return "ALTER TYPE";
 }
 

@@ -100,14 +100,51 @@ test("an enum label that was rolled back cannot be stored from a variable", asyn
   expect(await ddl.rows("select count(*) from labels")).toEqual([["0"]]);
 });
 
-test.each(["v e", "v e primary key"])("a rolled-back label is not stored as the next one: %s", async (column) => {
+test.each([
+  "create table labels (v e)",
+  "create table labels (v e primary key)",
+  "create temporary table labels (v e)",
+])("a rolled-back label is not stored as the next one: %s", async (table) => {
   const { ddl } = await setUp();
-  await ddl.run(`create table labels (${column})`);
+  await ddl.run(table);
   const block = `do $$ declare x e; begin
     begin alter type e add value 'b'; x := 'b'::e; raise exception 'undo';
     exception when raise_exception then null; end;
     alter type e add value 'c'; insert into labels values (x); end $$`;
   expect(await ddl.rows(block)).toMatch(/^55000 cannot store value "b" of enum type e/);
+});
+
+test.each([
+  ["a committed label", "", "a"],
+  ["a label of the same transaction", "alter type e add value 'new';", "new"],
+])("a deferred trigger stores %s after it was renamed", async (_, addition, label) => {
+  const { ddl } = await setUp();
+  await ddl.run(`create table labels (k e); create table audit (k e);
+    create function log() returns trigger language plpgsql as 'begin insert into audit values (new.k); return null; end';
+    create constraint trigger log after insert on labels initially deferred for each row execute function log()`);
+  await ddl.run(`begin; ${addition} insert into labels values ('${label}');
+    alter type e rename value '${label}' to 'b'; commit`);
+  expect(await ddl.run("table audit")).toEqual(["b"]);
+});
+
+test("a value is stored after another node has renamed its label", async () => {
+  const { ddl, reader } = await setUp();
+  await ddl.run(`create table labels (k e); create table audit (k e);
+    create function log() returns trigger language plpgsql as 'begin insert into audit values (new.k); return null; end';
+    create constraint trigger log after insert on labels initially deferred for each row execute function log()`);
+  await ddl.run("begin; insert into labels values ('a')");
+  await reader.run("reset role; alter type e rename value 'a' to 'b'");
+  expect(await ddl.run("select 'b'::e")).toEqual(["b"]);
+  await ddl.run("commit");
+  expect(await ddl.run("table audit")).toEqual(["b"]);
+});
+
+test("a variable is stored as the label that it was renamed to", async () => {
+  const { ddl } = await setUp();
+  await ddl.run("create table labels (k e)");
+  await ddl.run(`do $$ declare x e := 'a'; begin
+    alter type e rename value 'a' to 'b'; alter type e add value 'a'; insert into labels values (x); end $$`);
+  expect(await ddl.run("table labels")).toEqual(["b"]);
 });
 
 test.each(["select 'LABEL'::text into x", "x := 'LABEL'::text", "x := 'LABEL'"])(

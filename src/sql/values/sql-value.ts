@@ -18,7 +18,7 @@
  * | uuid | string: canonical, lower case |
  * | jsonb | `Jsonb` |
  * | arrays | `SqlArray` |
- * | enums | `EnumValue`, one object per label, so `===` compares them |
+ * | enums | `EnumValue`, one object per label and catalog version |
  * | records and rows | `SqlRecord` |
  * | types of `type-families.ts` | a `CustomValue` or a string |
  *

@@ -1,7 +1,7 @@
 /** The encoding of values in stored rows: compact but cheap to decode. The type comes from the column. */
 import { ByteReader, BytesError, ByteWriter, hexOf } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
-import type { EnumType } from "./enum-type.ts";
+import { type EnumType, isSameLabel } from "./enum-type.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import { Numeric } from "./numeric.ts";
 import { type CompositeField, isComposite } from "./record-type.ts";
@@ -29,14 +29,15 @@ const scratchBytes = new Uint8Array(scratch.buffer);
 
 /**
  * A variable can outlive a label whose ADD VALUE was rolled back. A row with that label could not be read, or would
- * have the next label that is added. The latter cannot be distinguished from RENAME VALUE, so both are rejected.
+ * have the next label that is added. A value whose label was only renamed is stored as the new label.
  */
-function orderOf({ label, order }: EnumValue, type: EnumType): number {
+function orderOf(value: EnumValue, type: EnumType): number {
+  const { label, order } = value;
   const current = type.byOrder(order);
-  if (current?.label === label) return order;
+  if (current !== undefined && isSameLabel(value, current)) return order;
   if (current !== undefined) {
     throw new SqlError("55000", `cannot store value "${label}" of enum type ${type.name}`, {
-      detail: "The label was renamed or rolled back after the value was created.",
+      detail: "The label was rolled back after the value was created.",
       hint: "Assign the value again, or retry the transaction.",
     });
   }
