@@ -3,10 +3,12 @@
 import { Console } from "node:console";
 import { readFile } from "node:fs/promises";
 import { hasCode, messageOf } from "../../base/errors.ts";
+import { inNamespace } from "../../base/namespace-name.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
 import { afterMicrotasks } from "../../ports/clock.ts";
 import type { StartRunOptions } from "../../saga/engine/engine-options.ts";
+import { DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
 import { encodePayload, plainPayload } from "../../saga/payload.ts";
 import { type ExportedRun, replayRun } from "../../saga/rehearsal/replay.ts";
 import type { AnySaga } from "../../saga/saga.ts";
@@ -80,8 +82,8 @@ export async function run(
         output.line(JSON.stringify(result));
       } catch (error) {
         if (!hasCode(error, "SAGA_ABORTED") && !hasCode(error, "SAGA_PARKED")) throw error;
-        const namespace = options.namespace === undefined ? "" : ` --namespace ${shellWord(options.namespace)}`;
-        const next = `see ${clusterHint(`saga show ${shellWord(started.id)}${namespace}`)}`;
+        const show = inNamespace(`saga show ${shellWord(started.id)}`, options.namespace ?? DEFAULT_NAMESPACE);
+        const next = `see ${clusterHint(show)}`;
         throw new CliFailure("failure", error.message, { code: error.code, next, cause: error });
       }
     },

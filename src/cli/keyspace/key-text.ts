@@ -9,6 +9,7 @@
  *     stored 0x0261     a boundary of a tablet that is not a key; only `parseBoundary` accepts it
  */
 
+import { printableJson } from "../../base/printable-json.ts";
 import type { KeyJson, PartJson } from "../../protocols/api/keys-json.ts";
 import { CliFailure } from "../failure.ts";
 import { parseJson } from "../json.ts";
@@ -39,8 +40,8 @@ function base64Of(hex: string): string {
 
 /** One line, whatever the key contains. */
 export function showKey(key: KeyJson): string {
-  if ("text" in key) return isPlain(key.text) ? key.text : printableJson(key.text);
-  if ("tuple" in key) return printableJson(key.tuple);
+  if ("text" in key) return isPlain(key.text) ? key.text : printableJson(JSON.stringify(key.text));
+  if ("tuple" in key) return printableJson(JSON.stringify(key.tuple));
   const isKey = "base64" in key;
   return `${isKey ? "" : STORED}0x${Buffer.from(isKey ? key.base64 : key.stored, "base64").toString("hex")}`;
 }
@@ -48,11 +49,6 @@ export function showKey(key: KeyJson): string {
 function isPlain(text: string): boolean {
   const isVisible = text !== "" && text === printable(text).trim();
   return isVisible && !NOT_PLAIN_STRING.test(text) && !text.startsWith(`${STORED}0x`);
-}
-
-/** `JSON.stringify` leaves some control characters unescaped, and JSON lacks the `\x7f` that `printable` writes. */
-function printableJson(value: string | readonly PartJson[]): string {
-  return JSON.stringify(value).replace(/[^ -~]/g, (character) => printable(character).replace("\\x", "\\u00"));
 }
 
 const invalidKey = (text: string, reason: string): CliFailure =>

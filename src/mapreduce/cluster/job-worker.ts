@@ -13,8 +13,8 @@
  * job-worker/program-failure. A job whose functions cannot be fetched does not block other jobs on this worker. If its
  *     program is missing or was changed, or the job is denied access to it twice, the job ends.
  * job-worker/start-failure. If a job's processes exit before they are ready, or its directory cannot be written, the
- *     cause may be this node. The worker releases the slot and retries later. It ends the job only if that has had no
- *     executor on any node for `UNSERVED_LEASES`.
+ *     cause may be this node. The worker releases the slot and retries later. The job fails only after
+ *     `UNSERVED_LEASES` without an executor on any node.
  * job-worker/map-output-cleanup. Map output on this node's disk is removed when its stage or job has ended, also by the
  *     next worker after a restart.
  * job-worker/log-once. Each printed line appears in the job's log once: a failed write is retried with the same key.

@@ -127,7 +127,7 @@ export class TransactionBlock {
   /** The catalog version of this transaction's snapshot. Never set at READ COMMITTED, which uses the newest. */
   catalog: CatalogVersion | undefined;
   readonly #savepoints: NamedSavepoint[] = [];
-  /** A SAVEPOINT that has failed. A driver that pipelines it blames the next statement. */
+  /** A SAVEPOINT that has failed. A pipelining driver reports its error for the next statement. */
   #failedSavepoint: { readonly name: string; readonly error: unknown } | undefined;
 
   constructor(options: {
