@@ -13,6 +13,7 @@ import { snapshotFile } from "../coordination/snapshot-file.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
 import { type KeyspaceRows, type KeyspaceSize, measureKeyspace } from "./keyspace-rows.ts";
+import { RecoveredCounters } from "./recovered-counters.ts";
 import { createCluster, type NewClusterPlan, type RestoredMember } from "./restored-node.ts";
 import type { StoppedSubscribers } from "./restored-subscribers.ts";
 import type { SurvivingNode } from "./survivor/surviving-node.ts";
@@ -51,7 +52,11 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
     clientUrls: self?.clientUrls ?? [],
   };
   const rows = rowsOf(survivor, signal);
-  const keyspace = await measureKeyspace(rows, { onProgress: ({ keys }) => onProgress?.("counting", keys) });
+  const counters = new RecoveredCounters(store.directory);
+  const measured = await measureKeyspace(counters.observing(rows), {
+    onProgress: ({ keys }) => onProgress?.("counting", keys),
+  });
+  const keyspace = { ...measured, keys: measured.keys + counters.addedKeys };
   while (store.compactStep()); // otherwise the snapshot would do it
   const { webhooks, slots } = await createCluster({
     ...rest,
@@ -64,7 +69,7 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
           snapshot.close();
         }
       },
-      rows,
+      rows: counters.rowsOf(rows), // recover/ids-not-reused
     },
     digest: random.bytes(DIGEST_BYTES), // recover/distinct-log
     keyspace,

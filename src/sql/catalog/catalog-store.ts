@@ -58,11 +58,11 @@ export interface SqlDatabase {
 export const FIRST_OID = 16_384;
 /** PostgreSQL's OID for `public`. */
 const PUBLIC_SCHEMA = 2_200;
-const HEADER = 0;
-const FIRST_HEADER: CatalogHeader = { version: 1, nextOid: FIRST_OID };
+export const HEADER = 0;
+export const FIRST_HEADER: CatalogHeader = { version: 1, nextOid: FIRST_OID };
 /** Databases are listed as the objects of database 0. */
 export const CLUSTER = 0;
-const STORAGE_COUNTER = 1;
+export const STORAGE_COUNTER = 1;
 /** Where the statistics of tables are stored, by database. */
 export const statisticsDatabase = 0xffff_fff1;
 /** Where the queues of notifications are stored, by database. */
@@ -121,6 +121,12 @@ export function decodeObject(bytes: Uint8Array): CatalogObject {
 }
 
 export const decodeHeader = (bytes: Uint8Array): CatalogHeader => decodeCatalogValue<CatalogHeader>(bytes);
+
+export const encodeStorageCounter = (nextStorage: number): Uint8Array => encodeCatalogValue({ nextStorage });
+
+/** Returns the lowest storage id that no process has reserved. */
+export const decodeStorageCounter = (bytes: Uint8Array | undefined): number =>
+  bytes === undefined ? 1 : decodeCatalogValue<{ readonly nextStorage: number }>(bytes).nextStorage;
 
 export const databaseDropped = (): SqlError => new SqlError("3D000", "the database has been dropped");
 
@@ -294,12 +300,12 @@ export class CatalogStore {
       const statement = transaction.statement();
       const key = objectKey(CLUSTER, STORAGE_COUNTER);
       const [bytes] = await statement.getLocked([key], "update");
-      const next = bytes === undefined ? 1 : decodeCatalogValue<{ readonly nextStorage: number }>(bytes).nextStorage;
+      const next = decodeStorageCounter(bytes);
       if (next + STORAGE_BATCH > CHUNK_STORAGES) {
         const hint = "Copy the databases to a new cluster with pg_dump.";
         throw new SqlError("54000", "the cluster has used all storage ids for tables and indexes", { hint });
       }
-      statement.update(key, encodeCatalogValue({ nextStorage: next + STORAGE_BATCH }));
+      statement.update(key, encodeStorageCounter(next + STORAGE_BATCH));
       await statement.finish();
       return next;
     });

@@ -42,7 +42,7 @@ export type RestoreState =
   | { readonly type: "published"; readonly result: SqlRestoreResult }
   | { readonly type: "abandoned" };
 
-const RESTORES = 0xffff_fff2;
+export const RESTORES = 0xffff_fff2;
 /** Tablets split only between transactions, and a failure repeats one. */
 const BATCHES_PER_TRANSACTION = 32;
 const PUT = rowRule({ strength: "update" });
