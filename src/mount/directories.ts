@@ -121,8 +121,10 @@ export class Directories {
     // Programs replace a file by a rename without fsync, and expect the new name to have the new contents.
     await moved?.open?.drain();
     await exchanged?.open?.drain();
-    const lost = moved && replaced && this.#files.unreportedErrorOf(moved);
-    if (lost !== undefined) throw new SyscallError(lost); // mount/errors-reach-writers
+    for (const replacement of [replaced && moved, exchanged]) {
+      const lost = replacement && this.#files.unreportedErrorOf(replacement);
+      if (lost !== undefined) throw new SyscallError(lost); // mount/errors-reach-writers
+    }
     await this.#removing("mode" in flags ? undefined : replaced, (keep) =>
       this.#changing([source, target], () => {
         const names = { from: { parent: source.ref, name: from }, to: { parent: target.ref, name: to } };

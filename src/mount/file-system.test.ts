@@ -20,6 +20,7 @@ import { Statistics } from "./statistics.ts";
 
 /** The kernel's id of the first name that is looked up, and its first handle. */
 const [FILE, HANDLE] = [2, 1];
+const RENAME_EXCHANGE = 2;
 const WRITE_LOCK = 1;
 /** Bits of `fuse_setattr_in.valid`. */
 const sets = { size: 8, modified: 32, handle: 64 };
@@ -560,6 +561,13 @@ describe("the mount's file system", () => {
       await rig.withHandle("release", HANDLE + 2);
       await rig.send("rename", rename("a\0b\0"), ROOT_ID);
       expect(rig.fileSystem.unreportedFiles).toBe(0);
+    });
+
+    it.for(["a\0b\0", "b\0a\0"])("fails an exchange, whichever name the file has: %j", async (names) => {
+      const rig = await afterFailedRelease();
+      const body = Buffer.concat([message(16, { 0: ROOT_ID, 8: RENAME_EXCHANGE }), Buffer.from(names)]);
+      await expect(rig.send("rename2", body, ROOT_ID)).rejects.toThrow("EDQUOT");
+      expect(rig.completed).not.toContain("rename");
     });
 
     it.each([
