@@ -15,6 +15,7 @@ import { timestamp } from "../../base/timestamp.ts";
 import { openDatabase } from "../../database/database.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
+import { float64 } from "../../keyspace/tuple.ts";
 import type { TransactionInfo } from "../../node/tablets/keyspace-admin.ts";
 import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import {
@@ -69,6 +70,18 @@ describe("db", () => {
     expect((await run("db", "put", "n", "[1, 2]", "--as", "json")).code).toBe(0);
     expect(await database.get("n")).toEqual([1, 2]);
     expect(await json("db", "get", "greeting")).toEqual([{ key: { text: "greeting" }, value: { text: '"hello"' } }]);
+  });
+
+  test("lists and deletes keys with the numbers that JSON lacks", async () => {
+    const database = openDatabase(keyspace.service, { clock: new NodeClock(), random: new NodeRandom() });
+    for (const number of [-Infinity, -0, 0, Infinity, Number.NaN]) await database.put(["float", float64(number)], 1);
+    const keys = ["-Infinity", "-0", 0, "Infinity", "NaN"].map((float64) => ({ tuple: ["float", { float64 }] }));
+    expect(await json("db", "scan", "--prefix", '["float"]')).toMatchObject(keys.map((key) => ({ key })));
+    for (const { tuple } of keys) expect((await run("db", "get", JSON.stringify(tuple))).stdout).toBe("1\n");
+    expect((await run("db", "get", '["float",{"float64":"1"}]')).stderr).toContain("an object in a tuple must be");
+    expect(await json("db", "get", '["float",{"float64":-0}]')).toMatchObject([{ key: keys[1] }]);
+    await json("db", "delete", "--prefix", '["float"]');
+    expect(await json("db", "scan", "--prefix", '["float"]')).toEqual([]);
   });
 
   test("stores and compares the digits of JSON numbers", async () => {

@@ -23,9 +23,12 @@ export function parseKey(text: string): KeyJson {
   if (!NOT_PLAIN_STRING.test(text)) return { text };
   const parsed = parseJson(text);
   if (typeof parsed === "string") return { text: parsed };
-  if (Array.isArray(parsed)) return { tuple: parsed as readonly PartJson[] }; // the node checks its parts
+  if (Array.isArray(parsed)) return { tuple: JSON.parse(text, keepSign) as PartJson[] }; // the node checks its parts
   throw invalidKey(text, text.startsWith("[") ? "it is not a JSON array" : "it is not a JSON string");
 }
+
+/** `JSON.stringify` would send -0 as 0, which is another key. */
+const keepSign = (name: string, value: unknown): unknown => (name === "float64" && Object.is(value, -0) ? "-0" : value);
 
 /** A key, or the stored bytes of a tablet's boundary. */
 export function parseBoundary(text: string): KeyJson {

@@ -7,7 +7,7 @@
  * - A value is `{ "text": … }` or `{ "base64": … }`. A request may also contain `{ "json": … }`, which stands for the
  *   bytes of that JSON.
  * - Parts of a tuple that JSON does not have are objects too: `{ "base64": … }`, `{ "float64": 1.5 }`, `{ "integer":
- *   "9007199254740993" }`.
+ *   "9007199254740993" }`. A `float64` may also be `"-0"`, `"Infinity"`, `"-Infinity"` or `"NaN"`.
  *
  * A response writes bytes as `text` if they are UTF-8, otherwise as `base64`.
  * Source  RFC 4648, section 4 (base64; only the canonical encoding is accepted); RFC 8259, section 8.1 (JSON is UTF-8).
@@ -23,7 +23,7 @@ export type PartJson =
   | number
   | string
   | { readonly base64: string }
-  | { readonly float64: number }
+  | { readonly float64: number | string }
   | { readonly integer: string }
   | readonly PartJson[];
 export type KeyJson = BytesJson | { readonly tuple: readonly PartJson[] } | { readonly stored: string };
@@ -56,7 +56,15 @@ function partToJson(part: TupleElement): PartJson {
   if (typeof part === "bigint") return { integer: String(part) };
   if (part === null || typeof part !== "object") return part;
   if (part instanceof Uint8Array) return { base64: toBase64(part) };
-  return "type" in part ? { float64: part.value } : part.map(partToJson);
+  return "type" in part ? { float64: floatToJson(part.value) } : part.map(partToJson);
+}
+
+/** `JSON.stringify` would write these as 0 or null. */
+const SPECIAL_FLOATS: readonly unknown[] = ["-0", "Infinity", "-Infinity", "NaN"];
+
+function floatToJson(value: number): number | string {
+  if (Object.is(value, -0)) return "-0";
+  return Number.isFinite(value) ? value : String(value);
 }
 
 /** A limit on nested tuples, because decoding them is recursive and would otherwise overflow the stack. */
@@ -74,7 +82,8 @@ export function tupleOf(parts: readonly unknown[], depth = 1): Tuple {
     if (Array.isArray(part)) return tupleOf(part, depth + 1);
     const [[name, value] = [], ...more] = typeof part === "object" ? Object.entries(part) : [];
     const isOne = more.length === 0;
-    if (isOne && name === "float64" && typeof value === "number") return float64(value);
+    const isFloat = typeof value === "number" || SPECIAL_FLOATS.includes(value);
+    if (isOne && name === "float64" && isFloat) return float64(Number(value));
     if (isOne && name === "integer" && typeof value === "string" && /^-?\d{1,20}$/.test(value)) return BigInt(value);
     const bytes = isOne && name === "base64" && typeof value === "string" ? fromBase64(value) : undefined;
     if (bytes !== undefined) return bytes;
