@@ -24,9 +24,9 @@ import { matchesFilter, type RunFilter } from "../../saga/engine/run-filter.ts";
 import { withEffectiveStatus } from "../../saga/engine/unserved.ts";
 import type { InboxMessage, Resumption, RunHeader, RunStore, RunView, Served } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
-import { journalRows, key } from "../../saga/journals/journal-rows.ts";
+import { journalRows } from "../../saga/journals/journal-rows.ts";
 import { PAYLOAD_CHARS_MAX, unknownRunError } from "../../saga/journals/journal-rules.ts";
-import { readNewestEntries } from "../../saga/journals/run-histories.ts";
+import { readInbox, readNewestEntries } from "../../saga/journals/run-histories.ts";
 import { ALL_WORKERS } from "../../saga/journals/work-notifier.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
 import { isSamePayload } from "../../saga/payload.ts";
@@ -208,12 +208,12 @@ export class PermittedRuns implements RunStore {
     return runs.length > limit ? { runs: runs.slice(0, limit), next: runs[limit - 1]?.id ?? null } : { runs, next };
   }
 
-  /** Whether the message with this id is in the inbox. Fails with NOT_FOUND, or if the user may not signal the run. */
-  async hasMessage(run: string, id: string): Promise<boolean> {
+  /** Whether a signal with this name is in the inbox. Fails with NOT_FOUND, or if the user may not signal the run. */
+  async hasSignal(run: string, name: string): Promise<boolean> {
     await this.#requireSignal(run);
     const { db, namespace } = this.#options;
-    const [row] = await journalRows(db, namespace).snapshot((rows) => rows.getMany([key("history", run, "inbox", id)]));
-    return row !== undefined;
+    const messages = await journalRows(db, namespace).snapshot((snapshot) => readInbox(snapshot, run, READ_LIMITS));
+    return messages.some((message) => message.type === "signal" && message.name === name);
   }
 
   async newestEntries(run: string): Promise<{ readonly entries: readonly string[]; readonly isTruncated: boolean }> {

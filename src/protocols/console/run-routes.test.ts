@@ -127,5 +127,13 @@ test("a decision applies only to the approval that the page showed", async () =>
   engine = await open();
   await decide("map/2/manager", true);
   expect(await cluster.until(engine.run("r").result())).toEqual([true, false, false, true]);
+
+  // Another client's decision would leave the console's for the next approval with that name.
+  call.names = ["s"];
+  await cluster.until(engine.start(pay, undefined, { id: "s" }));
+  await cluster.pass(1_000);
   await cluster.until(engine.close());
+  const client = new SagaEngine({ journal: new DatabaseJournal(cluster.db), ...ports }, { ...settings, sagas: [] });
+  await cluster.until(client.run("s").reject("manager", { note: "x".repeat(200_000) }));
+  await expect(decide("manager", true)).rejects.toThrow("already has a decision");
 });

@@ -128,13 +128,15 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
     change("compensate", runFields, (run) => run.cancel("cancelled from the console")),
     change("skip", stepFields, (run, { path }) => run.skip(path)),
     change("decide", approvalFields, async (run, { path, ok }, runs) => {
-      // With one id for each approval, only the first of two concurrent decisions is delivered.
-      const id = hexOf(sha256(utf8(path)));
-      const obstacle = (await runs.hasMessage(run.id, id))
-        ? "it already has a decision, which a worker has yet to receive"
-        : obstacleTo(path, (await runs.newestEntries(run.id)).entries, ports.clock.wallMs());
+      // The inbox is read first, because a signal moves from there to the entries.
+      const isPending = await runs.hasSignal(run.id, signalOf(path));
+      const obstacle =
+        obstacleTo(path, (await runs.newestEntries(run.id)).entries, ports.clock.wallMs()) ??
+        (isPending ? "it already has a decision, which a worker has yet to receive" : undefined);
       if (obstacle !== undefined)
         throw new AlthingError("CONFLICT", `Cannot decide ${path} in the run ${run.id}: ${obstacle}; nothing was sent`);
+      // With one id for each approval, only the first of two concurrent decisions is delivered.
+      const id = hexOf(sha256(utf8(path)));
       await run.signal(signalOf(path), { by: "the console", ok }, { id });
     }),
   ];

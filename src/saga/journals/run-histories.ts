@@ -11,7 +11,7 @@
  */
 import type { Database } from "../../database/database.ts";
 import type { Reader } from "../../database/database-transaction.ts";
-import type { ClaimedRun, RunView } from "../journal.ts";
+import type { ClaimedRun, InboxMessage, RunView } from "../journal.ts";
 import {
   countEntries,
   entryParts,
@@ -127,6 +127,22 @@ export async function readNewestEntries(
   }
   const entries = inOrder(cursors.flatMap(({ rows }) => joinChunks(rows.reverse())));
   return { entries: last === "" ? entries : [...entries, last], isTruncated: open.length > 0 };
+}
+
+/** The messages of a run's inbox, as far as the limits allow. */
+export async function readInbox(
+  snapshot: RowScanner,
+  id: string,
+  limits: { readonly rows: number; readonly chars: number },
+): Promise<readonly InboxMessage[]> {
+  const rows: JournalRow[] = [];
+  let chars = 0;
+  for await (const row of snapshot.scan({ prefix: key("history", id, "inbox"), pageRows: PAGE_ROWS })) {
+    rows.push(row);
+    chars += row[1].length;
+    if (rows.length >= limits.rows || chars >= limits.chars) break;
+  }
+  return messagesOf(joinChunks(rows));
 }
 
 /** A retried write may have stored the same row in two places. */
