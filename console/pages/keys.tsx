@@ -179,11 +179,18 @@ interface KeyPanelProps {
 /** Larger values are truncated and read-only. */
 const EDITABLE_BYTES_MAX = 100_000;
 
+/** Undefined: a text area preserves this byte string. */
+function readOnlyReasonOf(value: string): string | undefined {
+  if (value.length > EDITABLE_BYTES_MAX || nameOf(formatName(value)) !== value)
+    return "it is binary or larger than 100 KB";
+  return value.includes("\r") ? "it contains a carriage return, which the editor would not preserve" : undefined;
+}
+
 function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Element {
   const isNew = name === "";
   const [newName, setNewName] = useState(formatName(prefix));
   const [text, setText] = useState("");
-  const [found, setFound] = useState<{ readonly bytes: number; readonly isText: boolean }>();
+  const [found, setFound] = useState<{ readonly bytes: number; readonly readOnlyReason: string | undefined }>();
   const { isBusy, error, run } = useAction();
   const field = useRef<HTMLTextAreaElement>(null);
   /** The `mod_revision` of the value shown. That of a key that does not exist is 0. */
@@ -196,9 +203,8 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
       if (kvs[0] === undefined) throw new Error("Cannot read the key: it was deleted");
       revision.current = kvs[0].mod_revision;
       const value = atob(kvs[0].value ?? "");
-      const shown = formatName(value.slice(0, EDITABLE_BYTES_MAX));
-      setText(shown);
-      setFound({ bytes: value.length, isText: value.length <= EDITABLE_BYTES_MAX && nameOf(shown) === value });
+      setText(formatName(value.slice(0, EDITABLE_BYTES_MAX)));
+      setFound({ bytes: value.length, readOnlyReason: readOnlyReasonOf(value) });
     });
   }, [name]);
 
@@ -224,7 +230,7 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
       await writeIfUnchanged("delete", { request_delete_range: { key: btoa(key) } });
       onClose();
     });
-  const canEdit = isNew || found?.isText === true;
+  const canEdit = isNew || (found !== undefined && found.readOnlyReason === undefined);
   return (
     <aside class="panel" aria-label={isNew ? "New key" : "Key details"}>
       <header>
@@ -250,8 +256,8 @@ function KeyPanel({ name, prefix, onChanged, onClose }: KeyPanelProps): JSX.Elem
           onInput={(event) => setText(event.currentTarget.value)}
         />
       </label>
-      {found !== undefined && !canEdit && (
-        <p class="quiet">This value is read-only because it is binary or larger than 100 KB.</p>
+      {found?.readOnlyReason !== undefined && (
+        <p class="quiet">This value is read-only because {found.readOnlyReason}.</p>
       )}
       {error !== undefined && <Alert>{error}</Alert>}
       <div class="buttons">

@@ -210,6 +210,10 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await api("/v3/lease/revoke", { ID: "77" });
       await save("4");
       expect(await stored()).not.toHaveProperty("kvs");
+      await api("/v3/kv/put", { key: btoa("\xff/b"), value: btoa("1\r\n2") });
+      await page.getByRole("button", { name: "b", exact: true }).click();
+      await page.getByText("This value is read-only because it contains a carriage return").waitFor();
+      expect(await page.getByRole("button", { name: "Save" }).isDisabled()).toBe(true);
       await api("/v3/kv/deleterange", { key: btoa("\xff/b") });
     });
 
