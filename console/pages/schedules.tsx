@@ -3,6 +3,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { parseJsonWith } from "../../src/formats/text/json-lines.ts";
 import type { SchedulePage } from "../../src/protocols/console/schedule-routes.ts";
+import { containsTagged } from "../../src/saga/payload.ts";
 import type { OverlapPolicy, ScheduleView } from "../../src/saga/schedules/schedule-rows.ts";
 import { Alert, ConfirmButton, Pager, State } from "../components/basics.tsx";
 import { formatTime } from "../data/format.ts";
@@ -39,10 +40,16 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
   const submit = (event: Event): void => {
     event.preventDefault();
     run(async () => {
-      // Unchanged fields are omitted: a saga is looked up among the workers, and an input may hold more than JSON.
-      const saga = draft.saga === edited?.saga ? undefined : draft.saga;
+      // Unchanged fields are omitted: another client may have changed them, a saga is looked up among the workers, and
+      // an input may hold more than JSON.
+      const names = (["cron", "timeZone", "saga", "overlap"] as const).filter((name) => draft[name] !== edited?.[name]);
+      const changes = Object.fromEntries(names.map((name) => [name, draft[name]]));
       const input = draft.input === (edited?.input ?? "") ? undefined : jsonOrText(draft.input);
-      await post(edited === undefined ? "create" : "update", { ...draft, saga, input });
+      if (containsTagged(input)) {
+        const reason = "an object with $type and value is the stored form of a type that JSON lacks, such as bigint";
+        throw new Error(`Cannot use the input: ${reason}; nothing was changed. Write plain JSON, or use a program`);
+      }
+      await post(edited === undefined ? "create" : "update", { id: draft.id, ...changes, input });
       edit(undefined);
     });
   };

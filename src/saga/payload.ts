@@ -20,6 +20,7 @@ export type JsonValue = string | undefined;
 
 const TAG = "$type";
 const QUOTED_TAG = JSON.stringify(TAG);
+const TAG_TYPES: readonly unknown[] = ["Date", "undefined", "bigint", "number", "bytes", "Buffer", "rows", "Object"];
 
 // oxlint-disable-next-line no-restricted-globals -- only converts values, and never reads the clock
 const DateClass = Date;
@@ -57,6 +58,13 @@ export function isSamePayload(a: JsonValue, b: JsonValue): boolean {
   } catch {
     return false;
   }
+}
+
+/** Whether parsed JSON contains a value in its stored form. `encodePayload` would store that as a plain object. */
+export function containsTagged(json: unknown): boolean {
+  if (!isObject(json)) return false;
+  const isTagged = TAG_TYPES.includes((json as Properties)[TAG]) && Object.hasOwn(json, "value");
+  return isTagged || Object.values(json).some(containsTagged);
 }
 
 type Properties = Record<string, unknown>;

@@ -326,6 +326,24 @@ test("creates, changes, pauses and deletes a schedule, whose runs a worker start
   expect((await run("schedule", "resume", "jährlich")).stderr).toContain("Cannot find the schedule jährlich");
 });
 
+test("rejects the stored form of a bigint, which a run would receive as an object", async () => {
+  await engine.schedules.create({ id: "typed", cron: "0 8 1 1 *", saga: "payout", input: { ids: [7n] } });
+  onTestFinished(async () => void (await engine.schedules.delete("typed")));
+  const { input = "" } = await engine.schedules.get("typed");
+  expect(await json("schedule", "list")).toMatchObject([{ input }]);
+  for (const args of [
+    ["schedule", "update", "typed", "--saga-input", input],
+    ["schedule", "create", "copy", "0 8 1 1 *", "payout", input],
+    ["start", "payout", input],
+    ["signal", "t1", "other", input],
+  ])
+    expect(await run(...args)).toMatchObject({ code: 2, stderr: expect.stringContaining("stored form") });
+  expect(await engine.schedules.get("typed")).toMatchObject({ input });
+  expect(await run("schedule", "update", "typed", "--saga-input", '{"$type":"mine","value":1}')).toMatchObject({
+    code: 0,
+  });
+});
+
 test("the console manages the same schedules", async () => {
   const post = async (verb: string, body: object): Promise<number> => {
     const request = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
@@ -334,6 +352,8 @@ test("the console manages the same schedules", async () => {
   expect(await post("create", { id: "s", cron: "0 8 1 1 *", saga: "payout", input: { to: "Zoë" } })).toBe(200);
   expect(await post("update", { id: "s", cron: "61 * * * *" })).toBe(400);
   expect([await post("update", { id: "s", cron: "0 9 1 1 *" }), await post("pause", { id: "s" })]).toEqual([200, 200]);
+  expect(await post("update", { id: "s", overlap: "skip" })).toBe(200);
+  expect(await post("create", { id: "no cron", saga: "payout" })).toBe(400);
   const listed: unknown = await (await fetch(`http://${server.address}/_althing/v1/console/schedules`)).json();
   expect(listed).toMatchObject({ schedules: [{ id: "s", cron: "0 9 1 1 *", input: '{"to":"Zoë"}', paused: true }] });
   expect([await post("delete", { id: "s" }), await json("schedule", "list")]).toEqual([200, []]);

@@ -3,6 +3,7 @@ import { parseJsonWith } from "../../formats/text/json-lines.ts";
 import { attributesIn } from "../../saga/engine/run-filter.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { RunView } from "../../saga/journal.ts";
+import { containsTagged } from "../../saga/payload.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
 import { CliFailure } from "../failure.ts";
 import { parseJson } from "../json.ts";
@@ -51,7 +52,12 @@ export async function* matchingRuns(engine: SagaEngine, given: RunFilter): Async
 export function jsonOrText(arg: string | undefined): string | object | undefined {
   if (arg === undefined) return undefined;
   if (parseJson(arg) === undefined) return arg;
-  return parseJsonWith(arg, rejectLarge) as string | object; // the type is that of JSON
+  const value = parseJsonWith(arg, rejectLarge) as string | object; // the type is that of JSON
+  if (!containsTagged(value)) return value;
+  const reason = "an object with $type and value is the stored form of a type that JSON lacks, such as bigint or Date";
+  throw new CliFailure("usage", `Cannot use the argument: ${reason}`, {
+    next: "write plain JSON, or pass the value from a program; nothing was changed",
+  });
 }
 
 /** A rounded id would name something else. */

@@ -21,10 +21,12 @@ const PAGE = 100;
 const namespace = v.exactOptional(text);
 const listFields = fields({ namespace, from: v.exactOptional(text) });
 const idFields = fields({ namespace, id: text });
-const definitionFields = fields({
-  ...{ namespace, id: text, cron: text, saga: v.exactOptional(text), input: v.exactOptional(v.unknown()) },
+const definition = {
+  ...{ namespace, id: text, saga: v.exactOptional(text), input: v.exactOptional(v.unknown()) },
   ...{ timeZone: v.exactOptional(text), overlap: v.exactOptional(oneOf(overlapPolicies)) },
-});
+};
+const createFields = fields({ ...definition, cron: text });
+const updateFields = fields({ ...definition, cron: v.exactOptional(text) });
 
 /** Loaded on first use, because most nodes never need it. */
 const loadCalendar = async (): Promise<Calendar> => (await import("../../host/cron-calendar.ts")).cronCalendar;
@@ -58,8 +60,8 @@ export function schedulePageRoutes(sagas: SagaAccess, clock: Clock): readonly Ap
         return { schedules, next: schedules.length < PAGE ? null : (schedules.at(-1)?.id ?? null) };
       },
     },
-    change("create", definitionFields, (all, { namespace: _, saga = "", ...given }) => all.create({ ...given, saga })),
-    change("update", definitionFields, (all, { namespace: _, id, ...changes }) => all.update(id, changes)),
+    change("create", createFields, (all, { namespace: _, saga = "", ...given }) => all.create({ ...given, saga })),
+    change("update", updateFields, (all, { namespace: _, id, ...changes }) => all.update(id, changes)),
     change("pause", idFields, (all, { id }) => all.pause(id)),
     change("resume", idFields, (all, { id }) => all.resume(id)),
     change("delete", idFields, (all, { id }) => all.delete(id)),

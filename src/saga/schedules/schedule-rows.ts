@@ -25,7 +25,7 @@ export interface ScheduleView {
   readonly cron: string;
   readonly timeZone: string;
   readonly saga: string;
-  /** The input as JSON. Absent for a declared schedule. */
+  /** The input as stored: JSON, in which a `bigint`, a `Date` or bytes have a `$type` tag. Absent if declared. */
   readonly input?: string | undefined;
   readonly queue?: string | undefined;
   readonly overlap: OverlapPolicy;

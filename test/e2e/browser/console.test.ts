@@ -575,12 +575,21 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByLabel("Input (JSON)").fill('{"account":9007199254740993}');
       await page.getByRole("button", { name: "Save" }).click();
       await page.getByText("Cannot use the number 9007199254740993").waitFor();
+      await page.getByLabel("Input (JSON)").fill('{"account":{"$type":"bigint","value":"7"}}');
+      await page.getByRole("button", { name: "Save" }).click();
+      await page.getByText("is the stored form").waitFor();
+      const concurrent = { cron: "0 9 1 1 *", timeZone: "Atlantic/Reykjavik" };
+      await engine.schedules.update("yearly", concurrent);
       await page.getByLabel("Input (JSON)").fill(JSON.stringify(HTML));
       await page.getByRole("button", { name: "Save" }).click();
       await page.getByRole("cell", { name: "skip" }).waitFor();
       await page.getByRole("button", { name: "Pause" }).click();
       await page.getByRole("button", { name: "Resume" }).waitFor();
-      expect(await engine.schedules.get("yearly")).toMatchObject({ input: JSON.stringify(HTML), paused: true });
+      expect(await engine.schedules.get("yearly")).toMatchObject({
+        ...concurrent,
+        input: JSON.stringify(HTML),
+        paused: true,
+      });
       await page.getByRole("button", { name: "Delete" }).click();
       await page.getByRole("button", { name: "Confirm: Delete" }).click();
       await page.getByText("No schedules yet.").waitFor();
