@@ -63,6 +63,9 @@ function ofArrays(_: unknown, keys: SqlArray | null, values: SqlArray | null): H
   return Hstore.of(textsOf(keys).map((key, i) => [checkedKey(key), texts[i] ?? null]));
 }
 
+/** The text of a field, such as a timestamp, depends on settings. */
+const throughText = { ...lax, readsSettings: true };
+
 const ofRecord =
   ({ typeOf }: CallTypes): Evaluate =>
   (environment: SqlEnvironment, record: SqlRecord | null) => {
@@ -173,9 +176,9 @@ const conversions = (): readonly FunctionDefinition[] => [
   ),
   fn("hstore(text[], text[]) hstore", ofArrays, lax),
   fn("hstore(text[]) hstore", ofArray),
-  generic("hstore(record) hstore", ofRecord, lax),
-  generic("populate_record(anyelement, hstore) anyelement", populateRecord, lax),
-  genericOperator("anyelement #= hstore anyelement", populateRecord, lax),
+  generic("hstore(record) hstore", ofRecord, throughText),
+  generic("populate_record(anyelement, hstore) anyelement", populateRecord, throughText),
+  genericOperator("anyelement #= hstore anyelement", populateRecord, throughText),
   fn("hstore_to_json(hstore) json", toJson),
   fn("hstore_to_jsonb(hstore) jsonb", toJsonb),
   fn("hstore_to_json_loose(hstore) json", (_, store: Hstore) => looseJson(store)),

@@ -325,8 +325,10 @@ export const dateFunctions: readonly FunctionDefinition[] = [
     binOf(stride, at, origin),
   ),
   fn("age(timestamp, timestamp) interval", (_, a: bigint, b: bigint) => ageBetween(a, b)),
-  fn("age(timestamptz, timestamptz) interval", (env, a: bigint, b: bigint) =>
-    ageBetween(localOf(a, env), localOf(b, env)),
+  fn(
+    "age(timestamptz, timestamptz) interval",
+    (env, a: bigint, b: bigint) => ageBetween(localOf(a, env), localOf(b, env)),
+    { readsSettings: true },
   ),
   fn("age(timestamp) interval", (env, at: bigint) => ageBetween(today(env), at), stable),
   fn("age(timestamptz) interval", (env, at: bigint) => ageBetween(today(env), localOf(at, env)), stable),

@@ -32,6 +32,8 @@ export interface Signature {
   readonly volatility: Volatility;
   /** It needs one fast pass over its arguments (`metered-calls.ts`). */
   readonly isLinear?: boolean | undefined;
+  /** As in `ResolvedCall`. */
+  readonly readsSettings?: boolean | undefined;
 }
 
 /** The types that a generic function is instantiated with. */
@@ -61,13 +63,15 @@ export interface Options {
   readonly isStrict?: boolean;
   readonly volatility?: Volatility;
   readonly isLinear?: boolean;
+  readonly readsSettings?: boolean;
 }
 
 export const lax: Options = { isStrict: false };
 export const stable: Options = { volatility: "stable" };
 export const laxStable: Options = { ...lax, ...stable };
 
-function parseSignature(text: string, { isStrict = true, volatility = "immutable", isLinear }: Options): Signature {
+function parseSignature(text: string, options: Options): Signature {
+  const { isStrict = true, volatility = "immutable", isLinear, readsSettings } = options;
   const match = /^(\w+)\((.*?)\) (.+)$/.exec(text);
   assert(match !== null, "a signature", { text });
   const [, name = "", list = "", result = ""] = match;
@@ -91,6 +95,7 @@ function parseSignature(text: string, { isStrict = true, volatility = "immutable
     isStrict,
     volatility,
     isLinear,
+    readsSettings,
   };
 }
 

@@ -195,7 +195,7 @@ function finish(
     const from = actual[i] as SqlType;
     return from.oid === to.oid ? undefined : findCast(from, to, "implicit");
   });
-  const { oid, name, isStrict, volatility, isLinear } = definition;
+  const { oid, name, isStrict, volatility, isLinear, readsSettings } = definition;
   if (oid !== undefined) origin &&= { ...origin, oid };
   const takesAny = declared.map((type) => type === "any");
   const order = hasNames(form) ? positionsOf(definition, form.argumentNames ?? []) : undefined;
@@ -211,6 +211,7 @@ function finish(
     isStrict,
     volatility,
     isLinear,
+    readsSettings,
     origin,
     passing,
   };

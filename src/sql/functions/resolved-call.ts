@@ -43,6 +43,8 @@ export interface ResolvedCall {
   /** A null argument makes the result null, and `evaluate` must not be called then. */
   readonly isStrict: boolean;
   readonly volatility: Volatility;
+  /** The result depends on a setting such as `TimeZone`, although PostgreSQL declares the function immutable. */
+  readonly readsSettings?: boolean | undefined;
   readonly evaluate: Evaluate;
   /** Absent if the name and types do not identify the call, as with named arguments. */
   readonly origin?: CallOrigin | undefined;

@@ -199,3 +199,12 @@ test.each([
     ${later}; insert into u values (v); end $$`;
   expect(await ddl.rows(block)).toMatch(/^(42804 cannot store|0A000 .* was altered)/);
 });
+
+test("age() of two constants is not shared between time zones", async () => {
+  const server = new MemoryServer();
+  const [a, b] = [await server.connect(), await server.connect()];
+  const query = "select age('2024-02-29 23:00+00'::timestamptz, '2023-12-31 20:00+00'::timestamptz)";
+  for (let i = 0; i < 3; i++) expect(await a.run(query)).toEqual(["1 mon 29 days 03:00:00"]);
+  await b.run("set timezone = 'Asia/Tokyo'");
+  expect(await b.run(query)).toEqual(["2 mons 03:00:00"]);
+});

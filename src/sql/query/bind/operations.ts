@@ -163,6 +163,7 @@ function foldedCall(
   const bound = convertArguments(binding, call, args, location);
   const e: Expression = { type: "call", call, args: bound, dataType: call.resultType, typmod: -1, location };
   if (call.volatility !== "immutable" || !bound.every((arg) => arg.type === "constant")) return e;
+  if (call.readsSettings === true) return e; // sessions with other settings share the plan
   const values = bound.map((arg) => (arg.type === "constant" ? arg.value : null));
   if (call.isStrict && values.includes(null)) return { ...constantOf(null, call.resultType), location };
   const { environment } = binding.context;

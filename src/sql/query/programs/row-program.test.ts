@@ -81,6 +81,7 @@ describe("pushdown/packed-pages, pushdown/partial-group-row, pushdown/send-const
     "select m, count(*) from t group by m",
     "select x::text, made::date from t where x::text like '1.1%' and made::date > '2020-01-05'",
     "select id from t where made + make_interval(days => id) > '2021-06-01'",
+    "select id from t where age(made, '2019-12-31 20:00+00') > '9 mons'",
     "select sum(1 / (id - 250)) from t",
     "select id from t where 1 / (id - 250) = 0 limit 150",
     "select count(*) from t where case when id < 0 then 1 / (extract(year from now())::int * 0) = 1 end",
