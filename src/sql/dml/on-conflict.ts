@@ -87,7 +87,7 @@ export function planConflict(
       if ((await execution.work.changedRows?.has(key)) === true) throw affectedTwice();
       const values = await update.evaluate([...before, ...row, key], execution);
       if (values === undefined) continue; // rejected by WHERE
-      const after = await assign(before, values, execution);
+      const after = await assign(key, before, values, execution);
       if (after === undefined) continue;
       const checked = checkNotNested(key, stored, "updated", execution);
       if (checked !== undefined) await checked;

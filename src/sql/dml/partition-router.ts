@@ -3,12 +3,13 @@
  * locked before its first row. The callers only see rows with the columns of the partitioned table.
  * Source  PostgreSQL 15, sections 5.11 and 39.1 of its documentation, for row movement and the order of triggers.
  */
-import { descendantsOf } from "../catalog/partitions.ts";
+import { assert } from "../../base/assert.ts";
+import { descendantsOf, leavesOf } from "../catalog/partitions.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
-import { moveMarkerOf } from "../storage/row-keys.ts";
+import { moveMarkerOf, storageOfKey } from "../storage/row-keys.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
@@ -23,7 +24,7 @@ export interface RowWriter {
   readonly triggers: RelationTriggers | undefined;
   complete: Written<SqlRow>;
   beforeInsert: Written<SqlRow | undefined>;
-  beforeDelete: Written<SqlRow | undefined>;
+  beforeDelete(key: Uint8Array, values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined>;
   insert(values: SqlRow, execution: ChangeExecution, isMoved: boolean): MaybePromise<Uint8Array>;
   update(
     key: Uint8Array,
@@ -61,6 +62,7 @@ export class PartitionRouter<Writer extends RowWriter> {
   readonly #newWriter: (context: PlanContext, table: Table) => Writer;
   readonly #keys = new Map<Oid, PartitionKey>();
   readonly #leaves = new Map<Oid, Leaf<Writer>>();
+  #tablesByStorage: ReadonlyMap<number, Table> | undefined;
 
   constructor(context: PlanContext, root: Writer, newWriter: (context: PlanContext, table: Table) => Writer) {
     this.#context = context;
@@ -73,23 +75,39 @@ export class PartitionRouter<Writer extends RowWriter> {
 
   /** Fails with 23514 if no partition accepts the row. */
   leafOf(row: SqlRow, execution: ChangeExecution, table: Table = this.#root.table): MaybePromise<Leaf<Writer>> {
-    const root = this.#root.table;
-    // The plan may come from another session.
-    const context = (): PlanContext => ({ ...this.#context, environment: execution.environment });
-    if (table.partitioning === undefined) {
-      let leaf = this.#leaves.get(table.oid);
-      if (leaf !== undefined) return leaf;
-      leaf = {
-        writer: this.#newWriter(context(), table),
-        toLeaf: reordering(root, table),
-        fromLeaf: reordering(table, root),
-      };
-      this.#leaves.set(table.oid, leaf);
-      return leaf;
-    }
+    if (table.partitioning === undefined) return this.#leaf(table, execution);
     let key = this.#keys.get(table.oid);
-    if (key === undefined) this.#keys.set(table.oid, (key = new PartitionKey(context(), table, root)));
+    if (key === undefined)
+      this.#keys.set(table.oid, (key = new PartitionKey(this.#contextOf(execution), table, this.#root.table)));
     return andThen(key.route(row, execution), (child) => this.leafOf(row, execution, child));
+  }
+
+  /** The partition that stores a row. A function in the partition key might now select another one. */
+  #leafOfKey(key: Uint8Array, execution: ChangeExecution): Leaf<Writer> {
+    this.#tablesByStorage ??= new Map(
+      leavesOf(this.#context.catalog, this.#root.table).map((table) => [table.rows.storage, table]),
+    );
+    const table = this.#tablesByStorage.get(storageOfKey(key));
+    assert(table !== undefined, "a target row is stored in a partition of its table");
+    return this.#leaf(table, execution);
+  }
+
+  #leaf(table: Table, execution: ChangeExecution): Leaf<Writer> {
+    const root = this.#root.table;
+    let leaf = this.#leaves.get(table.oid);
+    if (leaf !== undefined) return leaf;
+    leaf = {
+      writer: this.#newWriter(this.#contextOf(execution), table),
+      toLeaf: reordering(root, table),
+      fromLeaf: reordering(table, root),
+    };
+    this.#leaves.set(table.oid, leaf);
+    return leaf;
+  }
+
+  /** The plan may come from another session. */
+  #contextOf({ environment }: ChangeExecution): PlanContext {
+    return { ...this.#context, environment };
   }
 
   /** The writer of the partition with this index, if it has been used. */
@@ -117,12 +135,13 @@ export class PartitionRouter<Writer extends RowWriter> {
 
   /** A row that moves to another partition also fires the triggers of a DELETE and of an INSERT. Fails with 0A000. */
   async beforeUpdate(
+    key: Uint8Array,
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
     mayMove: boolean,
   ): Promise<SqlRow | undefined> {
-    const leaf = await this.leafOf(before, execution);
+    const leaf = this.#leafOfKey(key, execution);
     const { writer, toLeaf, fromLeaf } = leaf;
     const { triggers } = writer;
     const row =
@@ -137,7 +156,7 @@ export class PartitionRouter<Writer extends RowWriter> {
         detail: "The result tuple would appear in a different partition than the original tuple.",
       });
     }
-    if ((await writer.beforeDelete(toLeaf(before), execution)) === undefined) return undefined;
+    if ((await writer.beforeDelete(key, toLeaf(before), execution)) === undefined) return undefined;
     const moved = await this.beforeInsert(fromLeaf(row), execution);
     if (moved !== undefined) return moved;
     throw notSupported("a BEFORE INSERT trigger that returns NULL for a row that moves to another partition").with({
@@ -145,10 +164,9 @@ export class PartitionRouter<Writer extends RowWriter> {
     });
   }
 
-  beforeDelete(values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
-    return andThen(this.leafOf(values, execution), ({ writer, toLeaf }) =>
-      andThen(writer.beforeDelete(toLeaf(values), execution), (row) => row && values),
-    );
+  beforeDelete(key: Uint8Array, values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    const { writer, toLeaf } = this.#leafOfKey(key, execution);
+    return andThen(writer.beforeDelete(key, toLeaf(values), execution), (row) => row && values);
   }
 
   insert(values: SqlRow, execution: ChangeExecution, isMoved = false): MaybePromise<Uint8Array> {
@@ -165,7 +183,7 @@ export class PartitionRouter<Writer extends RowWriter> {
     after: SqlRow,
     execution: ChangeExecution,
   ): Promise<void> {
-    const leaf = await this.leafOf(before, execution);
+    const leaf = this.#leafOfKey(key, execution);
     const { writer, toLeaf } = leaf;
     const isMoved = (await this.leafOf(after, execution)) !== leaf;
     execution.session.countChanges(writer.table, 1, isMoved ? -1 : 0);
@@ -183,9 +201,8 @@ export class PartitionRouter<Writer extends RowWriter> {
     values: SqlRow,
     execution: ChangeExecution,
   ): MaybePromise<void> {
-    return andThen(this.leafOf(values, execution), ({ writer, toLeaf }) => {
-      execution.session.countChanges(writer.table, 1, -1);
-      return writer.remove(key, stored, toLeaf(values), execution);
-    });
+    const { writer, toLeaf } = this.#leafOfKey(key, execution);
+    execution.session.countChanges(writer.table, 1, -1);
+    return writer.remove(key, stored, toLeaf(values), execution);
   }
 }

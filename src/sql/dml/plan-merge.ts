@@ -80,7 +80,12 @@ function planAction(
         async apply(row, execution) {
           const before = oldRow(row);
           await clause.checkStored?.(before, execution);
-          const after = await assign(before, (await clause.evaluate(row, execution)) ?? [], execution);
+          const after = await assign(
+            keyOfTarget(row),
+            before,
+            (await clause.evaluate(row, execution)) ?? [],
+            execution,
+          );
           if (after === undefined) return false;
           await checkNotNested(keyOfTarget(row), storedOfTarget(row), "updated or deleted", execution);
           await writer.update(keyOfTarget(row), storedOfTarget(row), before, after, execution);
@@ -93,7 +98,7 @@ function planAction(
         strength: "update",
         async apply(row, execution) {
           await clause.checkStored?.(oldRow(row), execution);
-          if ((await writer.beforeDelete(oldRow(row), execution)) === undefined) return false;
+          if ((await writer.beforeDelete(keyOfTarget(row), oldRow(row), execution)) === undefined) return false;
           await checkNotNested(keyOfTarget(row), storedOfTarget(row), "updated or deleted", execution);
           await writer.remove(keyOfTarget(row), storedOfTarget(row), oldRow(row), execution);
           return true;

@@ -109,7 +109,7 @@ export function assignments(
     mayMove = true,
     defaults = defaultsOf(writer, assigned, context),
   }: { readonly mayMove?: boolean; readonly defaults?: ColumnDefaults } = {},
-): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow | undefined> {
+): (key: Uint8Array, before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow | undefined> {
   const { table } = writer;
   const positions = assigned.map(({ column }) => table.columns.findIndex(({ number }) => number === column));
   for (const [i, position] of positions.entries()) {
@@ -126,10 +126,10 @@ export function assignments(
   const setDefaults = async (after: SqlValue[], execution: ChangeExecution): Promise<void> => {
     for (const position of byDefault) after[position] = await defaults.value(position, execution);
   };
-  return (before, values, execution) => {
+  return (key, before, values, execution) => {
     const after: SqlValue[] = [...before];
     for (let i = 0; i < positions.length; i++) after[positions[i] as number] = values[i] ?? null; // in bounds
-    if (byDefault.length === 0) return writer.beforeUpdate(before, after, execution, mayMove);
-    return setDefaults(after, execution).then(() => writer.beforeUpdate(before, after, execution, mayMove));
+    if (byDefault.length === 0) return writer.beforeUpdate(key, before, after, execution, mayMove);
+    return setDefaults(after, execution).then(() => writer.beforeUpdate(key, before, after, execution, mayMove));
   };
 }

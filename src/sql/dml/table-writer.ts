@@ -203,19 +203,20 @@ export class TableWriter {
   }
 
   beforeUpdate(
+    key: Uint8Array,
     before: SqlRow,
     after: SqlValue[],
     execution: ChangeExecution,
     mayMove: boolean,
   ): MaybePromise<SqlRow | undefined> {
-    if (this.partitions !== undefined) return this.partitions.beforeUpdate(before, after, execution, mayMove);
+    if (this.partitions !== undefined) return this.partitions.beforeUpdate(key, before, after, execution, mayMove);
     if (this.triggers === undefined) return this.complete(after, execution);
     return this.#completed(this.triggers.beforeRow("UPDATE", before, after, execution), execution);
   }
 
   /** Returns the row. undefined: a trigger has skipped it. */
-  beforeDelete(values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
-    if (this.partitions !== undefined) return this.partitions.beforeDelete(values, execution);
+  beforeDelete(key: Uint8Array, values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    if (this.partitions !== undefined) return this.partitions.beforeDelete(key, values, execution);
     return this.triggers === undefined ? values : this.triggers.beforeRow("DELETE", values, undefined, execution);
   }
 

@@ -12,7 +12,12 @@ export interface TargetChange {
   readonly writer: TableWriter;
   /** Returns the row after SET, or undefined if a trigger skips it. Absent for DELETE. */
   readonly assign:
-    | ((before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow | undefined>)
+    | ((
+        key: Uint8Array,
+        before: SqlRow,
+        values: SqlRow,
+        execution: ChangeExecution,
+      ) => MaybePromise<SqlRow | undefined>)
     | undefined;
 }
 
@@ -48,8 +53,8 @@ function assigned(
 ): MaybePromise<RowChange | undefined> {
   const result =
     assign === undefined
-      ? writer.beforeDelete(before, execution)
-      : assign(before, row.slice(targets.assignedAt), execution);
+      ? writer.beforeDelete(keyOfTarget(row), before, execution)
+      : assign(keyOfTarget(row), before, row.slice(targets.assignedAt), execution);
   if (result instanceof Promise) return result.then((values) => values && { row, before, after: assign && values });
   return result && { row, before, after: assign && result };
 }

@@ -189,3 +189,20 @@ test("a partition cannot drop a key whose index is a part of the parent's", asyn
   await a.run("alter table low add constraint own unique (id, n); create unique index whole on t (id, n)");
   expect(await a.rows("alter table low drop constraint own")).toMatch(/^2BP01 .* because index whole requires it/);
 });
+
+test.each([
+  ["delete from days", "DELETE 1", "0,0"],
+  ["merge into days using (select 1) s on true when matched then delete", "MERGE 1", "0,0"],
+  ["update days set n = 2", "UPDATE 1", "0,1"],
+])("the partition of a stored row does not depend on the time zone: %s", async (sql, tag, counts) => {
+  const { a } = await setUp();
+  await a.run(`create function day_of(timestamptz) returns date immutable language sql as 'select $1::date';
+    create table days (at timestamptz, n int) partition by list (day_of(at)); create index on days (n);
+    create table d1 partition of days for values in ('2024-01-01'); create table d2 partition of days default;
+    create function tell() returns trigger language plpgsql as 'begin insert into t values (1); return old; end';
+    create trigger tell before delete on d1 for each row execute function tell();
+    insert into days values ('2024-01-01 23:00+00', 1); set timezone = 'Asia/Tokyo'`);
+  expect(await a.run(sql)).toEqual([tag]);
+  expect(String(await a.run("select count(*) from d1 where n = 1; select count(*) from d2"))).toBe(counts);
+  expect(await a.run("select id from t")).toEqual(["1"]);
+});
