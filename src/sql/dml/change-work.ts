@@ -37,6 +37,18 @@ export interface UniqueEntry {
   readonly values: readonly SqlValue[];
 }
 
+/** An index entry that was computed for a row before its change. */
+export interface OldEntry {
+  readonly table: Table;
+  readonly index: Index;
+  readonly key: Uint8Array;
+  readonly isUnique: boolean;
+  /** The key of the row. */
+  readonly row: Uint8Array;
+  /** False: the index predicate excludes the row, so it must not have this entry. */
+  readonly isExpected: boolean;
+}
+
 /** Returns the foreign keys that reference a table, each with its child table. */
 export type ReferencesTo = (table: Table) => readonly { readonly child: Table; readonly reference: Reference }[];
 
@@ -84,6 +96,8 @@ export class ChangeWork {
   affected: AffectedRows | undefined;
   /** Set if the statement updates or deletes in a table twice. */
   changedRows: ChangedRows | undefined;
+  /** Set while index entries wait to be verified (index/old-entry-exists). */
+  oldEntries: OldEntry[] | undefined;
   /** For a large statement: by table writer, a function that finds the values of a duplicate key in its table. */
   describers: Map<object, (key: Uint8Array) => Promise<UniqueEntry | undefined>> | undefined;
 

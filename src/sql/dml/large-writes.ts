@@ -7,6 +7,7 @@ import { storageOfKey } from "../storage/row-keys.ts";
 import type { StoredValues } from "../storage/statement-reads.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { columnValues, type UniqueEntry } from "./change-work.ts";
+import { verifyOldEntries } from "./old-entries.ts";
 import type { TableWriter } from "./table-writer.ts";
 
 /** Call after each row of `writer`. The caller must await the promise, if one is returned. Fails with 23505. */
@@ -32,6 +33,7 @@ const hasManyChecks = ({ work, session }: ChangeExecution): boolean => work.newC
 
 async function bound(execution: ChangeExecution, method: "spill" | "flush" | undefined): Promise<void> {
   const { statement, work } = execution;
+  if (work.oldEntries !== undefined) await verifyOldEntries(execution);
   if (hasManyChecks(execution)) await work.spillChecks(statement.large);
   await work.changedRows?.spillIfFull();
   if (method !== undefined) await rejectDuplicate(statement.writes[method](), execution);
@@ -39,9 +41,10 @@ async function bound(execution: ChangeExecution, method: "spill" | "flush" | und
   else if (method === "spill") await work.affected?.spill(statement.large);
 }
 
-/** Ends the statement's writes. Fails with 23505 or 21000. */
+/** Ends the statement's writes. Fails with 23505, 21000 or 55000. */
 export function finishWrites(execution: ChangeExecution): MaybePromise<void> {
   const { statement, work } = execution;
+  if (work.oldEntries !== undefined) return verifyOldEntries(execution).then(() => finishWrites(execution));
   const duplicate = work.affected?.hasSpilled === true ? finishUpsert(execution) : statement.finish();
   return duplicate === undefined ? undefined : rejectDuplicate(duplicate, execution);
 }

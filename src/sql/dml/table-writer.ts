@@ -2,7 +2,7 @@
  * Writes the rows of one table, with their entries in all indexes.
  * Owns    per-row constraints (NOT NULL, CHECK, generated columns), and the keys of index entries.
  * Leaves  uniqueness to the transaction, which rejects an existing entry; deferrable keys to `deferrable-keys.ts`;
- *         foreign keys to `references.ts`.
+ *         foreign keys to `references.ts`; index/old-entry-exists to `old-entries.ts`.
  *
  * index/one-entry-per-row. After a statement each row has exactly one entry in each index, unless the index predicate
  *     excludes it. In a GIN index it has one for each of its terms.
@@ -43,6 +43,7 @@ import { sizeOf } from "../values/value-size.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf, tableFields } from "./change-work.ts";
 import { NOT_LOADED, RowEncoder, removeChunks } from "./large-rows.ts";
+import { recordOldEntry } from "./old-entries.ts";
 import { planPartitionCheck } from "./partition-keys.ts";
 import { PartitionRouter } from "./partition-router.ts";
 import { RelationTriggers } from "./relation-triggers.ts";
@@ -98,6 +99,8 @@ export class TableWriter {
   readonly #hasExpressions: boolean;
   /** True if some index does not have exactly one ordered entry for each row. */
   readonly #hasOtherForms: boolean;
+  /** The indexes whose old entries are verified. One that is not built yet may lack entries. */
+  readonly #verified: readonly IndexWriter[];
   /** The positions of the columns in any index or foreign key. */
   readonly #usedPositions: readonly number[];
   readonly #checks: readonly PlannedCheck[];
@@ -150,6 +153,9 @@ export class TableWriter {
     this.#hasOtherForms = this.#indexes.some(({ index }) => !isOrderedIndex(index));
     this.#hasExpressions = this.#indexes.some(
       ({ parts, where }) => where !== undefined || parts.some(({ expression }) => expression !== undefined),
+    );
+    this.#verified = this.#indexes.filter(
+      ({ index, parts, where }) => index.state === "public" && (where?.mayDrift === true || parts.some(mayDrift)),
     );
     this.#usedPositions = [
       ...this.#keyPositions,
@@ -442,13 +448,14 @@ export class TableWriter {
     execution: ChangeExecution,
   ): Coroutine<void> {
     const { writes, work } = execution;
-    // Splitting a value into terms is expensive.
+    // Splitting a value into terms is expensive, and so is verifying an entry.
+    const isExpensive = (writer: IndexWriter): boolean => writer.gin !== undefined || this.#verified.includes(writer);
     const indexes =
-      this.#hasOtherForms && newKey === key
-        ? this.#indexes.filter((writer) => writer.gin === undefined || !this.#isUnchanged(writer, before, after))
+      (this.#hasOtherForms || this.#verified.length > 0) && newKey === key
+        ? this.#indexes.filter((writer) => !isExpensive(writer) || !this.#isUnchanged(writer, before, after))
         : this.#indexes;
     const old = new Map(
-      (yield* awaited(this.entriesOf(before, key, execution, indexes))).map((entry) => [identityOf(entry), entry]),
+      (yield* awaited(this.#oldEntries(before, key, execution, indexes))).map((entry) => [identityOf(entry), entry]),
     );
     for (const entry of yield* awaited(this.entriesOf(after, newKey, execution, indexes))) {
       const identity = identityOf(entry);
@@ -475,12 +482,12 @@ export class TableWriter {
   }
 
   /** Whether all columns that the index reads are identical. */
-  #isUnchanged({ parts, where }: IndexWriter, before: SqlRow, after: SqlRow): boolean {
+  #isUnchanged({ parts, where, included }: IndexWriter, before: SqlRow, after: SqlRow): boolean {
     const numbers = [where, ...parts.map(({ expression }) => expression)].flatMap((it) => it?.columns ?? []);
     const positions = numbers.map((number) => this.table.columns.findIndex((column) => column.number === number));
     if (positions.includes(-1)) return false; // the whole row
     return areIdentical(
-      [...positions, ...parts.flatMap(({ position }) => (position < 0 ? [] : position))],
+      [...positions, ...included, ...parts.flatMap(({ position }) => (position < 0 ? [] : position))],
       before,
       after,
     );
@@ -506,10 +513,64 @@ export class TableWriter {
   }
 
   *#remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution, movedTo: SqlRow | undefined): Coroutine<void> {
-    yield* this.#removeEntries(yield* awaited(this.entriesOf(values, key, execution)), execution);
+    yield* this.#removeEntries(yield* awaited(this.#oldEntries(values, key, execution)), execution);
     execution.work.recordDelete(this.table, values, this, movedTo);
     if (this.triggers !== undefined)
       yield* awaited(this.triggers.afterRow("DELETE", values, undefined, execution, movedTo !== undefined));
+  }
+
+  /** Like `entriesOf`, for a row that is updated or deleted. */
+  #oldEntries(
+    values: SqlRow,
+    key: Uint8Array,
+    execution: ChangeExecution,
+    indexes: readonly IndexWriter[] = this.#indexes,
+  ): MaybePromise<readonly TableEntry[]> {
+    if (this.#verified.length === 0) return this.entriesOf(values, key, execution, indexes);
+    return runCoroutine(this.#recordOldEntries(values, key, execution, indexes));
+  }
+
+  /** index/old-entry-exists */
+  *#recordOldEntries(
+    values: SqlRow,
+    row: Uint8Array,
+    execution: ChangeExecution,
+    indexes: readonly IndexWriter[],
+  ): Coroutine<readonly TableEntry[]> {
+    const { table } = this;
+    const entries = yield* awaited(this.entriesOf(values, row, execution, indexes));
+    for (const writer of this.#verified) {
+      if (!indexes.includes(writer)) continue;
+      const own = entries.filter(({ index }) => index === writer.index);
+      const isExpected = own.length > 0;
+      const checked = isExpected ? own : yield* this.#excludedEntries(writer, values, row, execution);
+      for (const { key, isUnique, index } of checked) {
+        const verified = recordOldEntry({ key, isUnique, table, index, row, isExpected }, execution);
+        if (verified !== undefined) yield* awaited(verified);
+      }
+    }
+    return entries;
+  }
+
+  /**
+   * The entries that a row has if the index predicate was true when it was written. A user-defined function in the key
+   * is not called, because it may rely on the predicate.
+   */
+  *#excludedEntries(
+    writer: IndexWriter,
+    values: SqlRow,
+    key: Uint8Array,
+    execution: ChangeExecution,
+  ): Coroutine<readonly TableEntry[]> {
+    if (writer.where?.mayDrift !== true || writer.parts.some(mayDrift)) return [];
+    try {
+      const entries = yield* this.#evaluateEntries(values, key, execution, [{ ...writer, where: undefined }]);
+      return entries.filter((entry) => entry.key.length <= execution.statement.large.limits.keyBytesMax);
+    } catch (error) {
+      // A row whose key is invalid or too large has never been in the index.
+      if (error instanceof SqlError && /^(?:22|23|54)/.test(error.sqlState)) return [];
+      throw error;
+    }
   }
 
   /** change-log/complete. */
@@ -652,6 +713,8 @@ export const isKey = ({ isUnique, isDeferrable }: Index): boolean => isUnique ||
 function checkIncludedSize(value: SqlValue | undefined): void {
   if (sizeOf(value) > BATCH_BYTES) throw new SqlError("54000", "index row is too large for its INCLUDE columns");
 }
+
+const mayDrift = ({ expression }: IndexPartWriter): boolean => expression?.mayDrift === true;
 
 const NO_ENTRIES: readonly TableEntry[] = [];
 

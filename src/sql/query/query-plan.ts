@@ -266,6 +266,8 @@ export interface TableExpression extends RowExpression {
   /** Returns the columns that it reads other than by selecting a scalar field. Only DDL needs them. */
   readonly wholeColumns: () => readonly number[];
   readonly isImmutable: boolean;
+  /** Even if it is immutable, it may give another result later: a function may read settings, or be replaced. */
+  readonly mayDrift: boolean;
   /** The value may differ for each row. `now()` is neither volatile nor immutable. */
   readonly isVolatile: boolean;
   /** The volatile user-defined functions that it calls. */

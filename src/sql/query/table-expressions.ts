@@ -46,6 +46,7 @@ function planOverTable(binding: Binding, table: Table, node: Node, use: TableExp
     columns: numbersOf(variablesIn(expression)),
     wholeColumns: () => numbersOf(new Set(wholeVariablesOf(expression))),
     isImmutable,
+    mayDrift: binding.callsRoutine || some(expression, (e) => e.type === "call" && e.call.readsSettings === true),
     isVolatile: isVolatile(expression),
     volatileRoutines: volatileRoutinesOf(expression),
   };

@@ -99,6 +99,8 @@ export class Binding {
   readonly trace: BindTrace | undefined;
   /** It calls a volatile routine, which may write. */
   callsVolatile = false;
+  /** It calls a user-defined scalar function, which may have been inlined. */
+  callsRoutine = false;
   /** The SQL functions that are being inlined, and the parameters of the innermost one. */
   inlining: readonly Oid[] = [];
   inlinedVariables: RoutineVariables | undefined;

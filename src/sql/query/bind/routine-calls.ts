@@ -48,6 +48,7 @@ function noteCall(binding: Binding, { call: { routine }, args }: ResolvedRoutine
 /** A function that returns one value. */
 export function routineExpression(binding: Binding, resolved: ResolvedRoutine, location?: number): Expression {
   const { call, args } = resolved;
+  binding.callsRoutine = true;
   const body = inlined(binding, resolved);
   const use = resultCollation(binding, call.resultType, args);
   if (body !== undefined) return withCollation({ ...body, location }, use);
