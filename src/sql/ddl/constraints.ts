@@ -227,12 +227,19 @@ const actions: Readonly<Record<string, ReferenceAction>> = {
   d: "set-default",
 };
 
+/** Whether the name resolves to this table, which is not in the catalog yet if the statement creates it. */
+function namesItself(ddl: DdlContext, table: Table, name: ConstraintNode["pktable"]): boolean {
+  if (name?.relname !== table.name) return false;
+  ddl.checkDatabase(name);
+  const own = ddl.schemaName(table.schema);
+  const hasName = (schema: string): boolean =>
+    schema === own || ddl.change.catalog.relation(table.name, [schema]) !== undefined;
+  return (name.schemaname ?? ddl.path.find(hasName)) === own;
+}
+
 async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode): Promise<ConstraintResult> {
-  const parentName = node.pktable;
-  const isOwn =
-    parentName?.relname === table.name &&
-    (parentName.schemaname ?? ddl.schemaName(table.schema)) === ddl.schemaName(table.schema);
-  const parent = isOwn ? table : ddl.table(parentName === undefined ? undefined : { ...parentName, location: -1 });
+  const isOwn = namesItself(ddl, table, node.pktable);
+  const parent = isOwn ? table : ddl.table(node.pktable && { ...node.pktable, location: -1 });
   if (parent.materialized !== undefined)
     throw ddl.error("42809", `referenced relation "${parent.name}" is not a table`);
   checkPersistence(ddl, table, parent);
@@ -257,13 +264,15 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
   }
   if (!isOwn) requireOnColumns(ddl.authority, parent, "x", parentColumns);
   const referenced = parentColumns.map(({ number }) => number);
+  if (new Set(referenced).size < referenced.length)
+    throw ddl.error("42830", "foreign key referenced-columns list must not contain duplicates");
   const matching = parent.indexes.filter(
     ({ state, where, key, isIncomplete }) =>
       state === "public" &&
       isIncomplete !== true &&
       where === undefined &&
       key.length === referenced.length &&
-      key.every((part) => referenced.includes(part.column ?? -1)),
+      referenced.every((number) => key.some(({ column }) => column === number)),
   );
   const parentIndex = matching.find(({ isUnique }) => isUnique);
   if (parentIndex === undefined) {
