@@ -127,7 +127,7 @@ function conflictSites(root: TableWriter, arbiters: readonly Index[] | undefined
     });
 }
 
-/** The low 31 bits of `txid_current()`, because applications write `xmax::text::int > 0`. Never 0. */
+/** 31 bits of the transaction's start time, because applications write `xmax::text::int > 0`. Never 0. */
 const transactionId = ({ environment }: ChangeExecution): number =>
   Math.max(1, Number(BigInt.asUintN(31, environment.transactionTimestamp)));
 

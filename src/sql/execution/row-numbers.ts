@@ -4,13 +4,15 @@ import type { Random } from "../../ports/random.ts";
 import { wallMicros } from "./wall-micros.ts";
 
 const BITS = 12;
+const NODE_BITS = 7;
 /** The clock is read once per this many numbers. It passes the issued numbers faster than a process restarts. */
 const BLOCK_SIZE = 256;
 
 /**
- * Issues increasing numbers that are unique within this process: microseconds plus random per-process bits, because
- * other processes number rows of the same tables. Two processes with the same bits can collide, though rarely. The
- * second commit then fails (`isNew` of `txn/transaction-service.ts`).
+ * Issues increasing numbers that are unique within this process: microseconds plus per-process bits, because other
+ * processes number rows of the same tables. The bits are the low ones of the node id, and random ones for a restart
+ * after the clock was set back. Two processes with the same bits can collide, though rarely. The second commit then
+ * fails (`isNew` of `txn/transaction-service.ts`).
  */
 export class RowNumbers {
   readonly #clock: Clock;
@@ -18,9 +20,9 @@ export class RowNumbers {
   #last = 0n;
   #remaining = 0;
 
-  constructor(clock: Clock, random: Random) {
+  constructor(clock: Clock, node: number, random: Random) {
     this.#clock = clock;
-    this.#processBits = BigInt(random.below(2 ** BITS));
+    this.#processBits = BigInt((random.below(2 ** (BITS - NODE_BITS)) << NODE_BITS) | (node % 2 ** NODE_BITS));
   }
 
   next(): bigint {

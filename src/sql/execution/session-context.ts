@@ -45,6 +45,7 @@ import type { HeldNotices } from "./held-notices.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { PlannedStatement } from "./planned-statement.ts";
 import type { RowNumbers } from "./row-numbers.ts";
+import type { TransactionNumbers } from "./transaction-numbers.ts";
 import type { SessionRoles } from "./session-roles.ts";
 import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
 
@@ -60,6 +61,7 @@ export interface SharedServices extends SqlServerOptions {
   readonly statements: StatementCache;
   readonly sequences: SequenceValues;
   readonly rowNumbers: RowNumbers;
+  readonly transactionNumbers: TransactionNumbers;
   readonly logLanes: LogLanes;
   readonly changeLogs: ChangeLogs;
   readonly notifications: Notifications;

@@ -148,6 +148,9 @@ function schemas({ owner, catalog }: SessionExecution, hasSystem: boolean): read
   return searchPathIn(catalog, found.includes("pg_catalog") ? found : ["pg_catalog", ...found]);
 }
 
+const transactionNumber = ({ block, owner }: SessionExecution): bigint =>
+  (block.number ??= owner.services.transactionNumbers.next());
+
 /** `pg_advisory_lock`, `pg_try_advisory_xact_lock_shared`, …: each for one 64-bit key and for two 32-bit keys. */
 function advisoryFunctions(): readonly SessionFunction[] {
   const found: SessionFunction[] = [];
@@ -239,9 +242,11 @@ const all: readonly SessionFunction[] = [
     if (Number(timeoutMs) < 0) throw new SqlError("22003", '"timeout" must not be negative');
     return signalSession(owner, Number(id), "terminate");
   }),
-  define("txid_current()", "int8", ({ block }) => block.startedAt),
+  define("txid_current()", "int8", transactionNumber),
   ...["txid_current_if_assigned()", "pg_current_xact_id_if_assigned()"].map((signature) =>
-    define(signature, "int8", ({ block }) => (block.hasEffects ? block.startedAt : null)),
+    define(signature, "int8", (execution) =>
+      execution.block.hasEffects || execution.block.number !== undefined ? transactionNumber(execution) : null,
+    ),
   ),
   define("pg_get_serial_sequence(text,text)", "text", ({ environment, catalog }, tableName, columnName) => {
     const oid = environment.names.oidOf("regclass", textOf(tableName));

@@ -21,6 +21,20 @@ async function setUp(...statements: readonly string[]) {
   return { server, a, b, starts };
 }
 
+test("transactions that begin at the same time have different values of txid_current()", async () => {
+  const { a, b } = await setUp();
+  const ids: string[] = [];
+  for (const session of [a, b, a, b, a]) {
+    const [, id = "", again] = await session.run(
+      "begin; select txid_current(); select txid_current_if_assigned(); end",
+    );
+    expect(again).toBe(id);
+    ids.push(id);
+  }
+  expect(new Set(ids).size).toBe(5);
+  expect(ids.map(Number).filter(Number.isSafeInteger)).toHaveLength(5);
+});
+
 describe("a row that two transactions change", () => {
   test("is read again at READ COMMITTED, so no change is lost (sql-session/safe-retry)", async () => {
     const { server, a, b, starts } = await setUp(

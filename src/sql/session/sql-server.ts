@@ -28,6 +28,7 @@ import { RowNumbers } from "../execution/row-numbers.ts";
 import type { SharedServices } from "../execution/session-context.ts";
 import { sessionCounts } from "../execution/session-reports.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
+import { TransactionNumbers } from "../execution/transaction-numbers.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { SqlRestore } from "../restore/sql-restore.ts";
 import { LongTransactions } from "../services/long-transactions.ts";
@@ -95,7 +96,8 @@ export class LocalSqlServer implements SqlServer {
       statements,
       activity: new NodeActivity(),
       sequences: new SequenceValues(transactions, clock),
-      rowNumbers: new RowNumbers(clock, options.random),
+      rowNumbers: new RowNumbers(clock, options.node, random),
+      transactionNumbers: new TransactionNumbers(clock, options.node),
       logLanes: new LogLanes(options.node, random),
       changeLogs: new ChangeLogs(transactions, options, options.changePages),
       threads: this.#threads,

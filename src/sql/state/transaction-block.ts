@@ -100,6 +100,8 @@ export class TransactionBlock {
   readonly past: PastSnapshot | undefined;
   /** Microseconds since 2000, for `now()`. */
   readonly startedAt: bigint;
+  /** For `txid_current()`, whose first call assigns it. */
+  number: bigint | undefined;
   /** BEGIN opened it, and COMMIT ends it. Otherwise it ends with the query. */
   isExplicit: boolean;
   isReadOnly: boolean;
