@@ -135,6 +135,8 @@ test("cp -r and mv take a created folder to the root of a bucket, and cp -r reje
   await ok("mkdir", "box/in");
   await ok("append", "box/in/a", "x");
   expect((await run("cp", "-r", "box/in/", "box/in/sub/")).stderr).toContain("into itself");
+  expect((await run("cp", "-r", "box/in", "box/")).stderr).toContain("onto itself");
+  expect((await run("cp", "box/in/a", "box/in/")).stderr).toContain("onto itself");
   await ok("cp", "-r", "box/in/", "box/");
   await ok("mv", "box/in/", "other");
   expect(await ok("cat", "box/a", "other/a")).toBe("xx");

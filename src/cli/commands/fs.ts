@@ -186,13 +186,18 @@ export async function cp(
   await withFiles(context, options, async ({ files }) => {
     const to = destinationPath(target, nameOf(from), recursive);
     const source = recursive && !from.endsWith("/") ? `${from}/` : from;
+    if (to === source) {
+      throw new CliFailure("usage", `Cannot copy ${source} onto itself; nothing was changed`, {
+        next: "choose another destination",
+      });
+    }
     // Later pages of the listing would contain the copies
-    if (source.endsWith("/") && to !== source && to.startsWith(source)) {
+    if (source.endsWith("/") && to.startsWith(source)) {
       throw new CliFailure("usage", `Cannot copy ${source} to ${to}: a folder cannot be copied into itself`, {
         next: "choose a destination outside it, or take a snapshot",
       });
     }
-    if (source.endsWith("/") && to !== source && source.startsWith(to)) {
+    if (source.endsWith("/") && source.startsWith(to)) {
       const inner = source + source.slice(to.length);
       for await (const _ of files.list(inner, { signal })) {
         const message = `Cannot copy ${source} to ${to}: ${inner} would be copied into the source; nothing was changed`;
