@@ -190,6 +190,8 @@ async function adoptIndex(
   const needsRebuild = node.deferrable === true; // deferrable entries have different keys
   if (needsRebuild && isReferenced(ddl, table, found))
     throw notSupported("a deferrable key over an index that a foreign key uses");
+  if (needsRebuild && found.inheritedFrom !== undefined)
+    throw notSupported("a deferrable key over a partition of an index");
   const storage = needsRebuild ? await ddl.change.newStorage() : found.storage;
   const index: Index = { ...found, name, storage, ...uniqueness(node), isPrimary: type === "primary-key" };
   const constraint: Constraint = { oid: ddl.change.newOid(), name, type, index: index.oid, ...common(node) };

@@ -59,6 +59,12 @@ async function attach(ddl: DdlContext, parent: Table, child: Table, { bound: spe
     for (const below of descendantsOf(ddl.change.catalog, child)) ddl.authority.requireOwner(below);
   const partition = await asPartition(ddl, parent, child, { spec, verb: "attach" });
   checkColumns(ddl, parent, child);
+  const trigger = child.triggers?.find((it) => it.level === "ROW" && (it.oldTable ?? it.newTable) !== undefined);
+  if (trigger !== undefined) {
+    throw new SqlError("0A000", `trigger "${trigger.name}" prevents table "${child.name}" from becoming a partition`, {
+      detail: "ROW triggers with transition tables are not supported on partitions.",
+    });
+  }
   for (const { type, name } of parent.constraints) {
     if (type === "check" && !child.constraints.some((it) => it.name === name))
       throw new SqlError("42804", `child table is missing constraint "${name}"`);
