@@ -72,6 +72,24 @@ describe("on", () => {
     ]);
   });
 
+  test("event-run/key-order: equal keys that are written differently are ordered", async () => {
+    const { sql } = client;
+    await sql.exec(`create extension citext;
+      create table spelled (a citext, b numeric, c float8, d bpchar, n int, primary key (a, b, c, d))`);
+    const seen: unknown[] = [];
+    const on = { table: "spelled", events: ["insert"] } as const;
+    await engineOf([
+      saga<TableEvent, void>("spelled", { on }, async (ctx, event) => {
+        if (event.new?.["n"] === 1) await ctx.sleep(1_500);
+        await ctx.step("record", () => seen.push(event.new?.["n"]));
+      }),
+    ]);
+    await sql.exec(`insert into spelled values ('ΟΔΟΣ', 10.00, '-0', 'x ', 1); delete from spelled;
+      insert into spelled values ('οδοσ', 10, 0, 'x', 2)`);
+    await vi.waitFor(() => expect(seen).toHaveLength(2), WAIT);
+    expect(seen).toEqual([1, 2]);
+  });
+
   test("a bucket's files start runs until the subscription is removed", async () => {
     const { files, sql } = client;
     await files.createBucket("uploads");

@@ -19,7 +19,13 @@ import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
 import { startIn } from "../../saga/journals/run-writes.ts";
 import { encodePayload } from "../../saga/payload.ts";
-import { type ChangedTable, decodeTableChanges, rowAsJson, type TextRow } from "../../sql/contract/table-changes.ts";
+import {
+  type ChangedTable,
+  decodeTableChanges,
+  orderingKey,
+  rowAsJson,
+  type TextRow,
+} from "../../sql/contract/table-changes.ts";
 import type { SagaSubscription } from "./subscription-rows.ts";
 
 export interface EventRunsOptions {
@@ -115,7 +121,7 @@ function tableStarts({ bytes, position }: LogEntry, types: readonly TableEventTy
       const chars = [...(before ?? []), ...(after ?? [])].reduce((sum, text) => sum + (text?.length ?? 0), 0);
       const whole = chars > PAYLOAD_CHARS_MAX ? undefined : inputOf({ ...bare, new: json(after), old: json(before) });
       const input = whole ?? inputOf({ ...bare, tooLarge: true }) ?? inputOf({ ...bare, key: {}, tooLarge: true });
-      return { input, key: values.length === 0 ? undefined : JSON.stringify(values), depth };
+      return { input, key: values.length === 0 ? undefined : orderingKey(keyColumns, values), depth };
     });
 }
 

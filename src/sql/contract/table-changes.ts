@@ -106,3 +106,22 @@ function jsonValueOf(text: string | null, type: number): unknown {
   const number = numberTypes.has(type) ? Number(text) : Number.NaN;
   return (type === INT8 ? Number.isSafeInteger(number) : Number.isFinite(number)) ? number : text;
 }
+
+const BPCHAR = 1042;
+const NUMERIC = 1700;
+
+/**
+ * Returns a text that is the same for equal keys with different spellings: `1.0` and `1.00`, `-0` and `0`, a `citext`
+ * in another case, and `char` with other padding. Values of other types, such as intervals and arrays, keep their text.
+ */
+export function orderingKey({ columns }: ChangedTable, row: TextRow): string {
+  const values = columns.map(({ type, typeName }, i) => {
+    const text = row[i] ?? null;
+    if (text === null) return null;
+    if (typeName?.[1] === "citext") return text.replaceAll("İ", "i").replaceAll("Σ", "σ").toLowerCase();
+    if (type === BPCHAR) return text.trimEnd();
+    if (type === NUMERIC && text.includes(".")) return text.replace(/\.0+$|(?<!0)0+$/, "");
+    return text === "-0" && numberTypes.has(type) ? "0" : text;
+  });
+  return JSON.stringify(values);
+}
