@@ -109,6 +109,12 @@ test.each([
   ["select althing.put_file_part('invoices/x', 'a')", "55000"],
   ["select althing.put_file('invoices/x', 'a', if_match => 'other')", "58P01"],
   ["select althing.put_file('invoices/taken', 'a', create_new => true)", "23514"],
+  [
+    "select althing.put_file('invoices/taken', 'a', create_new => true), althing.delete_file('invoices/taken')",
+    "55000",
+  ],
+  ["select althing.put_file('invoices/taken', 'a', if_match => 'x'), althing.put_file('invoices/taken', 'b')", "55000"],
+  ["select althing.put_file('invoices/taken', 'a', create_new => true) from generate_series(1, 2)", "23514"],
   ["select althing.put_file('missing/x', 'a')", "58P01"],
   ["select althing.delete_file('invoices')", "22023"],
   ["select althing.put_file('invoices/' || repeat('é', 600), 'a')", "54000"],

@@ -45,6 +45,8 @@ export interface FileChange {
   readonly file: PendingFile | undefined;
   /** Further parts are announced. */
   readonly isIncomplete: boolean;
+  /** Its `if_match` and `create_new` as text, or "". */
+  readonly condition: string;
   /** Fails unless the caller still has the permission for this change. */
   readonly authorize: () => Promise<void>;
 }

@@ -60,7 +60,7 @@ type Work = (
   path: string,
   args: Arguments,
   old: FileChange | undefined,
-) => Promise<Omit<FileChange, "authorize">>;
+) => Promise<Omit<FileChange, "authorize" | "condition">>;
 
 const fileFunction = (signature: string, action: "write" | "delete", work: Work): SessionFunction =>
   althingFunction(signature, async ({ owner, block }, args) => {
@@ -88,13 +88,26 @@ const fileFunction = (signature: string, action: "write" | "delete", work: Work)
     transaction.hold(CALL_BYTES + (block.hasSavepoints ? size * CHANGE_BYTES : 0));
     // A part continues the file, whose `if_match` needs a further permission.
     const first = signature.startsWith("put_file_part(") ? old : undefined;
+    const condition = first?.condition ?? conditionOf(args);
+    // Only the last change is published, so only its condition would be checked.
+    if (old !== undefined && old.condition !== "" && old.condition !== condition) {
+      throw new SqlError("55000", `the transaction has already written "${path}" with ${old.condition}`, {
+        hint: "Write it again with the same condition, or roll back to a savepoint before that write.",
+      });
+    }
     const change = {
       ...(await work(files, path, args, old).catch(throwAsSqlError)),
       authorize: first?.authorize ?? authorize,
+      condition,
     };
     block.state = { ...block.state, files: new Map(block.state.files).set(path, change) }; // sql-files/with-commit
     return change.file?.etag ?? "";
   });
+
+const conditionOf = ({ if_match: ifMatch, create_new: createNew }: Arguments): string =>
+  [...(typeof ifMatch === "string" ? [`if_match ${ifMatch}`] : []), ...(createNew === true ? ["create_new"] : [])].join(
+    " and ",
+  );
 
 /** A function of its own, so that the closure does not retain the bytes of the call. */
 function authorization(service: SqlFiles, ...request: Parameters<SqlFiles["authorize"]>): () => Promise<void> {
