@@ -38,6 +38,13 @@ async function load(server: MemoryServer, { session }: TestSession, text: string
   return await server.until(work().catch((error: unknown) => String(error)));
 }
 
+test("a frame offset is evaluated once for all partitions", async () => {
+  const { a } = await setUp();
+  const frame = "partition by g / 100 order by g rows (random() * 50)::int preceding";
+  const sizes = `select g, count(*) over (${frame}) as size from generate_series(0, 999) g`;
+  expect(await a.run(`select count(distinct size) from (${sizes}) s where g % 100 = 99`)).toEqual(["1"]);
+});
+
 describe("a plan that several sessions share", () => {
   test("has no constants of other settings, of another time, or of another database", async () => {
     const { server, a } = await setUp("create table t (at timestamptz)");

@@ -46,8 +46,14 @@ export function window(spec: WindowSpec): Operator {
   return { variables: spec.variables, info: spec.info, open: (runtime) => fromGenerator(aggregator.run(runtime)) };
 }
 
-/** For each call, if its frame can slide. */
-type Suffixes = readonly (FrameSuffixes | undefined)[];
+/** What the partitions of one execution share. */
+interface RunState {
+  /** For each call, if its frame can slide. */
+  readonly suffixes: readonly (FrameSuffixes | undefined)[];
+  /** The frame offsets are evaluated only for the first partition, because they may be volatile. */
+  startOffset?: SqlValue;
+  endOffset?: SqlValue;
+}
 
 /** Holds no execution state, because sessions share plans. */
 class WindowAggregate {
@@ -66,12 +72,13 @@ class WindowAggregate {
   }
 
   /** `batch` holds the finished rows that are not yielded yet. */
-  async *#compute(rows: Partition, batch: SqlRow[], suffixes: Suffixes, runtime: Runtime): AsyncGenerator<Batch, void> {
+  async *#compute(rows: Partition, batch: SqlRow[], state: RunState, runtime: Runtime): AsyncGenerator<Batch, void> {
     const { frame, start, end, calls } = this.#spec;
     const { count } = rows.rows;
     const first = rows.rows.loaded(0) ?? (await rows.load(0));
-    const startOffset = this.#frames.offsetOf(start, "starting", first, runtime);
-    const endOffset = this.#frames.offsetOf(end, "ending", first, runtime);
+    const { suffixes } = state;
+    const startOffset = (state.startOffset ??= this.#frames.offsetOf(start, "starting", first, runtime));
+    const endOffset = (state.endOffset ??= this.#frames.offsetOf(end, "ending", first, runtime));
     const argument = (one: CompiledWindowCall, index: number, row: number): SqlValue =>
       rows.at(row, (values) => one.args[index]?.(values, runtime) ?? null);
     for (const one of suffixes) one?.clear();
@@ -195,6 +202,7 @@ class WindowAggregate {
         ? new FrameSuffixes(one.call.merge, runtime.budget)
         : undefined,
     );
+    const state: RunState = { suffixes };
     try {
       for await (const batch of sorted) {
         for (const row of batch) {
@@ -204,7 +212,7 @@ class WindowAggregate {
           before = row;
           if (differsAt >= partition.length) group++;
           else if (differsAt >= 0) {
-            yield* this.#compute(new Partition(store), finished, suffixes, runtime);
+            yield* this.#compute(new Partition(store), finished, state, runtime);
             await store.close();
             [store, group] = [new RowStore(runtime, format), 0];
           }
@@ -213,7 +221,7 @@ class WindowAggregate {
         }
         await runtime.spend(batch.length);
       }
-      if (store.count > 0) yield* this.#compute(new Partition(store), finished, suffixes, runtime);
+      if (store.count > 0) yield* this.#compute(new Partition(store), finished, state, runtime);
     } catch (error) {
       yield* failAfter(finished, error, runtime);
     } finally {
