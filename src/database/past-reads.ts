@@ -26,12 +26,14 @@ export const timeText = (micros: number): string =>
 
 /**
  * Returns the timestamp for a time in microseconds since 1970. Fails with REQUEST_INVALID if the time is in the future
- * or if the cluster's timestamps do not follow the clock, and as reads do.
+ * or if the cluster's timestamps do not follow the clock, and as reads do. `presentUs`: the caller's current time, if
+ * that may be ahead of `clock`.
  */
 export async function pastTimestamp(
   service: TransactionService,
   clock: Pick<Clock, "wallMs">,
   micros: number,
+  presentUs = 0,
 ): Promise<Timestamp> {
   const action = `read at ${timeText(micros)}`;
   const beforeUs = clock.wallMs() * 1_000;
@@ -45,7 +47,7 @@ export async function pastTimestamp(
     const next = "check the clocks; a restored cluster is ahead during its first hour";
     throw invalid(action, `the cluster's timestamps are ${skew}; ${next}`);
   }
-  if (micros > Math.max(now, afterUs + 1_000)) throw invalid(action, "this time is in the future");
+  if (micros > Math.max(now, afterUs + 1_000, presentUs)) throw invalid(action, "this time is in the future");
   return timestamp(Math.max(1, Math.min(Math.floor(micros), now))); // past-read/issued
 }
 

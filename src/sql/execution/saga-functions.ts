@@ -45,7 +45,7 @@ function startRequestOf(args: Arguments, isEncoded: boolean): StartRequest {
     key: textOf(key),
     priority: numberOf(priority),
     delayMs: delay instanceof Interval ? millisecondsOf(delay) : undefined,
-    startAt: typeof startAt === "bigint" ? wallMsOf(startAt) : undefined,
+    startAt: typeof startAt === "bigint" ? Math.floor(wallMsOf(startAt)) : undefined, // so that now() is due
   };
 }
 

@@ -25,7 +25,7 @@ export class SessionActivity implements ActivityState {
   readonly counts: DatabaseReport;
   readonly startedAtMs: number;
   query = "";
-  queryAtMs: number | undefined;
+  queryAt: bigint | undefined;
   idleAtMs: number | undefined;
   readonly #session: SessionContext;
   /** The catalog version for which `#isMeasured` was determined. */
@@ -44,7 +44,7 @@ export class SessionActivity implements ActivityState {
   begin(text: string): void {
     this.query =
       text.length > RETAINED_LENGTH_MAX ? Array.from(startWithoutPasswords(text, QUERY_LENGTH_MAX)).join("") : text;
-    this.queryAtMs = this.#session.services.clock.wallMs();
+    this.queryAt = this.#session.runner.setup.beginStatement();
     this.idleAtMs = undefined;
   }
 

@@ -47,6 +47,7 @@ import type { PlannedStatement } from "./planned-statement.ts";
 import type { RowNumbers } from "./row-numbers.ts";
 import type { TransactionNumbers } from "./transaction-numbers.ts";
 import type { SessionRoles } from "./session-roles.ts";
+import type { SqlClock } from "./sql-clock.ts";
 import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
 
 /** The components shared by all sessions of a node. */
@@ -61,6 +62,7 @@ export interface SharedServices extends SqlServerOptions {
   readonly statements: StatementCache;
   readonly sequences: SequenceValues;
   readonly rowNumbers: RowNumbers;
+  readonly sqlClock: SqlClock;
   readonly transactionNumbers: TransactionNumbers;
   readonly logLanes: LogLanes;
   readonly changeLogs: ChangeLogs;
@@ -156,7 +158,8 @@ export interface ActivityState {
   readonly counts: DatabaseReport;
   readonly startedAtMs: number;
   readonly query: string;
-  readonly queryAtMs: number | undefined;
+  /** Microseconds since 2000. */
+  readonly queryAt: bigint | undefined;
   /** The end of the last statement. Undefined while one runs. */
   readonly idleAtMs: number | undefined;
   /** `text` is the client's own, and never that of a shared template. */
@@ -190,8 +193,6 @@ export interface SessionRoutines extends RoutineCalls<SessionExecution> {
   readonly isRunning: boolean;
   /** A function or a procedure is running, and not only DO blocks. */
   readonly isInStoredCode: boolean;
-  /** The `statement_timestamp()` of the statement whose routines are running. */
-  readonly startedAt: bigint | undefined;
   readonly triggerDepth: number;
   /** For CLOSE. Fails with 24000 if a FOR loop reads this cursor, or without a name, if one reads any query. */
   checkUnpinned(cursor: string | undefined): void;
@@ -238,8 +239,10 @@ export interface StatementServices {
   /** Sends the statement's buffered writes, then checks its immediate constraints. */
   finish(execution: SessionExecution): MaybePromise<void>;
   readonly setup: {
-    /** Wall-clock time in microseconds. */
+    /** Reads the node's `SqlClock`. */
     now(): bigint;
+    /** Sets `statement_timestamp()`, which is also the start of a transaction that the statement opens. */
+    beginStatement(): bigint;
     /** The search path, with the temporary schema. */
     readonly path: readonly string[];
     /** The transaction's catalog version, or the newest one that this node has cached. */

@@ -104,6 +104,7 @@ export function reportOf(session: SessionContext, withLocks: boolean): SessionRe
     .flatMap((status) => status.waits)
     .filter((it) => it.holders.some((id) => !holders.includes(id)));
   const awaited = awaitedLock(session, waits[0]);
+  const queryAtMs = activity.queryAt === undefined ? undefined : wallMsOf(activity.queryAt);
   return {
     processId: session.processId,
     database: { oid: database.oid, name: database.name },
@@ -114,8 +115,8 @@ export function reportOf(session: SessionContext, withLocks: boolean): SessionRe
     query: startWithoutPasswords(activity.query, QUERY_LENGTH_MAX).toWellFormed(),
     startedAtMs: activity.startedAtMs,
     transactionAtMs: block && wallMsOf(block.startedAt),
-    queryAtMs: activity.queryAtMs,
-    stateAtMs: (isRunning ? undefined : activity.idleAtMs) ?? activity.queryAtMs ?? activity.startedAtMs,
+    queryAtMs,
+    stateAtMs: Math.max((isRunning ? undefined : activity.idleAtMs) ?? 0, queryAtMs ?? activity.startedAtMs),
     reportedAtMs: session.services.clock.wallMs(),
     transaction,
     holders,

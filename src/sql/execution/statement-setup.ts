@@ -35,7 +35,7 @@ import { referencesTo } from "./child-references.ts";
 import type { SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
 import { type InnerStatements, StatementChanges } from "./statement-changes.ts";
 import { formatSetting, knownSetting, pastIsReadOnly } from "./transaction-settings.ts";
-import { microsOfTimestamp, wallMicros } from "./wall-micros.ts";
+import { microsOfTimestamp } from "./wall-micros.ts";
 
 /** The parts of the environment that do not change between statements. */
 interface FixedEnvironment extends Pick<SqlEnvironment, "clock" | "types" | "names"> {
@@ -73,6 +73,8 @@ export class StatementSetup {
   readonly header: CatalogHeaderRow;
   readonly temporary: TemporarySchema;
   #fixed: FixedEnvironment | undefined;
+  /** As in PostgreSQL, all statements of a simple query have the same. */
+  #statementTimestamp = 0n;
   readonly #setting = (name: string, isOptional: boolean): string | undefined =>
     isOptional ? knownSetting(this.#session, name) : formatSetting(this.#session, name);
   readonly #pause = (): Promise<void> | undefined => this.#session.budget.pause();
@@ -94,7 +96,15 @@ export class StatementSetup {
   }
 
   now(): bigint {
-    return wallMicros(this.#session.services.clock);
+    return this.#session.services.sqlClock.now();
+  }
+
+  /** Returns the current time. A statement shares its start with a transaction that its Parse message has opened. */
+  beginStatement(): bigint {
+    const { block } = this.#session;
+    const now = this.now();
+    this.#statementTimestamp = block?.isUntouched === true ? block.startedAt : now;
+    return now;
   }
 
   newBlock(
@@ -107,7 +117,7 @@ export class StatementSetup {
       transaction: this.transaction(level, past?.at),
       level,
       past,
-      startedAt: this.now(),
+      startedAt: this.#inner.routines.isRunning ? this.now() : this.#statementTimestamp, // COMMIT in a procedure
       isExplicit,
       isReadOnly: settings.isOn("default_transaction_read_only"),
       state: {
@@ -159,7 +169,7 @@ export class StatementSetup {
     }
     const { clock, types, names } = this.#fixed;
     const { timeZones, random, kernels } = services;
-    const statementTimestamp = this.#inner.routines.startedAt ?? this.now();
+    const statementTimestamp = this.#statementTimestamp;
     const transactionTimestamp =
       block?.past === undefined ? (block?.startedAt ?? statementTimestamp) : microsOfTimestamp(block.past.at);
     const { values } = settings;

@@ -3,9 +3,6 @@ import type { Clock } from "../../ports/clock.ts";
 /** 1970 to 2000, in microseconds. */
 const EPOCH = 946_684_800_000_000n;
 
-/** The last result: bigint arithmetic costs more than reading the clock, and many statements see the same time. */
-let last = { ms: 0, micros: -EPOCH };
-
 /** The inverse of `wallMicros`. */
 export const wallMsOf = (micros: bigint): number => Number(micros + EPOCH) / 1_000;
 
@@ -14,7 +11,5 @@ export const microsOfTimestamp = (at: number): bigint => BigInt(at) - EPOCH;
 
 /** The wall clock as PostgreSQL counts it: microseconds since 2000. */
 export function wallMicros(clock: Pick<Clock, "wallMs">): bigint {
-  const ms = clock.wallMs();
-  if (ms !== last.ms) last = { ms, micros: BigInt(Math.round(ms * 1_000)) - EPOCH };
-  return last.micros;
+  return microsOfTimestamp(Math.round(clock.wallMs() * 1_000));
 }

@@ -70,7 +70,7 @@ export function compileOpen(
     const portal = new Portal(name, { type: "rows", columns, rows, tag: "SELECT" }, { isHeld: false });
     portal.declared = {
       text: site.source.shown,
-      atMs: session.services.clock.wallMs(),
+      at: session.runner.setup.now(),
       isScrollable: scroll !== "no-scroll",
       reads: whole.reads ?? [],
     };

@@ -41,8 +41,6 @@ export class CallStack {
   readonly session: SessionContext;
   readonly subtransactions: Subtransactions;
   top: Frame | undefined;
-  /** `statement_timestamp()` while routines run. */
-  startedAt: bigint | undefined;
   /** The number of COMMIT and ROLLBACK statements that routines have run, and of unnamed cursors. */
   transactionsEnded = 0;
   unnamedCursors = 0;
@@ -89,14 +87,13 @@ export class CallStack {
   }
 
   enter(frame: Frame): void {
-    this.startedAt ??= frame.execution.environment.statementTimestamp;
     this.top = frame;
   }
 
   leave(frame: Frame): Frame {
     if (frame.heldBytes > 0) this.session.budget.release(frame.heldBytes);
     this.top = frame.parent;
-    if (this.top === undefined) this.#spare = this.startedAt = undefined;
+    if (this.top === undefined) this.#spare = undefined;
     return frame;
   }
 }

@@ -72,10 +72,6 @@ export class RoutineRunner implements SessionRoutines {
     return false;
   }
 
-  get startedAt(): bigint | undefined {
-    return this.#stack.startedAt;
-  }
-
   /** The relations that the callers of the running routines, their FOR loops and the session's cursors use. */
   activeRelations(): ActiveRelations {
     const { top, loops, session } = this.#stack;

@@ -24,6 +24,13 @@ async function start(): Promise<{ server: MemoryServer; a: TestSession; mark: ()
 const ROWS = "1|Zoë\n2|Ömer";
 
 describe("AS OF SYSTEM TIME", () => {
+  test("a value of clock_timestamp() is not in the future", async () => {
+    const { server, a } = await start();
+    await server.cluster.pass(1_000);
+    const [time] = await a.run("select max(clock_timestamp()) from generate_series(1, 5000)");
+    expect(await a.run(`select * from t as of system time '${time}' order by id`)).toEqual([ROWS]);
+  });
+
   test("past-read/one-timestamp: every form reads the rows from before a DELETE", async () => {
     const { a, mark } = await start();
     const before = await mark();

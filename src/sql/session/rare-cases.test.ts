@@ -38,6 +38,84 @@ async function load(server: MemoryServer, { session }: TestSession, text: string
   return await server.until(work().catch((error: unknown) => String(error)));
 }
 
+describe("the SQL clock", () => {
+  const HISTORY = "create table h (at timestamptz primary key default clock_timestamp(), n int)";
+
+  test("sql-clock/increasing: rows and transactions of one millisecond have distinct times", async () => {
+    const { server, a } = await setUp(HISTORY);
+    expect(await a.run("insert into h (n) select generate_series(1, 3000)")).toEqual(["INSERT 0 3000"]);
+    const other = await server.connect();
+    for (const session of [a, other, a]) {
+      await session.run("insert into h values (now(), (select max(n) + 1 from h))");
+    }
+    const ranked = "select n, rank() over (order by at) from h";
+    expect(await a.run(`select count(*) from (${ranked}) r where n = rank`)).toEqual(["3003"]);
+  });
+
+  test("sql-clock/bounded-lead: it stays near the wall clock, also if that steps back", async () => {
+    const { server, a } = await setUp();
+    const { clock } = server.cluster.link;
+    const leadMs = async (): Promise<number> =>
+      Number(await a.run("select extract(epoch from now()) * 1000")) - clock.wallMs();
+    await a.run("select max(clock_timestamp()) from generate_series(1, 50000)");
+    expect(await leadMs()).toBeLessThanOrEqual(10);
+    clock.wallOffsetMs -= 60_000;
+    expect(Math.abs(await leadMs())).toBeLessThan(5);
+  });
+
+  test("the activity views agree with now()", async () => {
+    const { a } = await setUp();
+    const own = "from pg_stat_activity where pid = pg_backend_pid()";
+    expect(await a.run(`select xact_start = now(), query_start = now(), state_change = now() ${own}`)).toEqual([
+      "t|t|t",
+    ]);
+    await a.run("declare earlier cursor with hold for select 1");
+    await a.run("begin; declare later cursor with hold for select 1");
+    expect(await a.run("select name from pg_cursors where creation_time >= now()")).toEqual(["later"]);
+  });
+
+  test("statement_timestamp() is the same in AFTER triggers and foreign key actions", async () => {
+    const { server, a } = await setUp(
+      "create table p (id int primary key); insert into p values (1)",
+      "create table c (id int references p on delete cascade); insert into c values (1)",
+      "create table seen (at timestamptz)",
+      `create function note() returns trigger language plpgsql
+         as $$ begin insert into seen values (statement_timestamp()); return null; end $$`,
+      "create trigger note after delete on p for each row execute function note()",
+      "create trigger note after delete on c for each row execute function note()",
+      "begin",
+    );
+    const deleted = a.start("delete from p where pg_sleep(0.1) is not null returning statement_timestamp()");
+    await server.cluster.pass(1_000);
+    const [at] = await server.until(deleted);
+    expect(await a.run("select at, count(*), at > now() from seen group by at")).toEqual([`${at}|2|t`]);
+  });
+
+  test("a statement starts its transaction at statement_timestamp(), and a procedure the next one later", async () => {
+    const { server, a } = await setUp("create table seen (n int, is_same bool, at timestamptz)");
+    const { clock } = server.cluster.link;
+    const wallMs = clock.wallMs.bind(clock);
+    let readings = 0;
+    clock.wallMs = () => wallMs() + readings++;
+    const same = "now() = statement_timestamp()";
+    for (let i = 0; i < 3; i++) expect(await a.run(`select ${same}`)).toEqual(["t"]);
+    await server.until(a.session.prepare("", `select ${same}, 1`, []));
+    await a.session.bind("", "", []);
+    expect(await server.until(a.textOf(await server.until(a.session.execute("", 0, true))))).toBe("t|1");
+    await server.until(a.session.sync());
+    await a.run(`do $$ begin for i in 1..2 loop
+      insert into seen values (i, ${same}, statement_timestamp()); commit; end loop; end $$`);
+    expect(await a.run("select array_agg(is_same order by n), count(distinct at) from seen")).toEqual(["{t,f}|1"]);
+  });
+
+  test("the parameter 'now' is not the time of the previous statement", async () => {
+    const { server, a } = await setUp("select 1");
+    const before = a.session.environment.transactionTimestamp;
+    await server.cluster.pass(1_000);
+    expect(a.session.environment.transactionTimestamp - before).toBeGreaterThan(900_000n);
+  });
+});
+
 test("a frame offset is evaluated once for all partitions", async () => {
   const { a } = await setUp();
   const frame = "partition by g / 100 order by g rows (random() * 50)::int preceding";

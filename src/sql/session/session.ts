@@ -150,6 +150,8 @@ export class Session implements SqlSession, SessionContext {
   }
 
   get environment(): SqlEnvironment {
+    // Bind opens no transaction, and a parameter may be 'now'.
+    if (this.#block === undefined && !this.#isRunning) this.runner.setup.beginStatement();
     return this.runner.setup.environment(this.#block);
   }
 
@@ -567,6 +569,7 @@ export class Session implements SqlSession, SessionContext {
 
   *#callSteps<T>(work: () => MaybePromise<T>): Coroutine<T> {
     this.#start();
+    if (this.#block === undefined) this.runner.setup.beginStatement(); // the call may open a transaction
     try {
       return yield* this.#guarded(work);
     } finally {

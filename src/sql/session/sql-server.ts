@@ -27,6 +27,7 @@ import { PlanCache } from "../execution/plan-cache.ts";
 import { RowNumbers } from "../execution/row-numbers.ts";
 import type { SharedServices } from "../execution/session-context.ts";
 import { sessionCounts } from "../execution/session-reports.ts";
+import { SqlClock } from "../execution/sql-clock.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
 import { TransactionNumbers } from "../execution/transaction-numbers.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
@@ -98,6 +99,7 @@ export class LocalSqlServer implements SqlServer {
       sequences: new SequenceValues(transactions, clock),
       rowNumbers: new RowNumbers(clock, options.node, random),
       transactionNumbers: new TransactionNumbers(clock, options.node),
+      sqlClock: new SqlClock(clock),
       logLanes: new LogLanes(options.node, random),
       changeLogs: new ChangeLogs(transactions, options, options.changePages),
       threads: this.#threads,

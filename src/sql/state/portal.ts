@@ -31,7 +31,8 @@ export interface Prepared {
 /** What `pg_cursors` shows, and the relations that the query reads (trigger/table-unchanged). */
 interface CursorDeclaration {
   readonly text: string;
-  readonly atMs: number;
+  /** On the clock of `now()`, with which clients compare it to find the cursors of their transaction. */
+  readonly at: bigint;
   readonly isScrollable: boolean;
   readonly isBinary?: boolean;
   readonly reads: readonly number[];

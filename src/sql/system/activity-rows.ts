@@ -146,7 +146,7 @@ const cursorRows = ({ execution: { owner } }: SystemCall): readonly SystemRow[] 
     is_holdable: isHeld,
     is_binary: declared?.isBinary === true,
     is_scrollable: declared?.isScrollable === true,
-    creation_time: timestampOf(declared?.atMs),
+    creation_time: declared?.at,
   }));
 
 async function blockingIds(call: SystemCall, id: number): Promise<SqlArray> {

@@ -85,6 +85,13 @@ describe("query-thread/same-snapshot", () => {
     expect(moved()).toBe(3);
   });
 
+  test("clock_timestamp() in a thread increases from the start of the statement", async () => {
+    const { client, moved } = await setUp();
+    const times = "select clock_timestamp() as at from t";
+    const query = `select count(distinct at), min(at) > statement_timestamp() from (${times}) s`;
+    expect([await client.run(query), moved()]).toEqual([["40|t"], 1]);
+  });
+
   test("SERIALIZABLE validates what the thread has read", async () => {
     const { client, plain } = await setUp();
     await client.run("begin isolation level serializable; select count(*) from t where n < 0");

@@ -22,7 +22,7 @@ import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { SessionNames } from "../execution/catalog-names.ts";
 import { PlanCache } from "../execution/plan-cache.ts";
 import { planStatement } from "../execution/planned-statement.ts";
-import { wallMicros } from "../execution/wall-micros.ts";
+import { SqlClock } from "../execution/sql-clock.ts";
 import type { QueryPlan, QueryRows } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { isLongRow } from "../values/long-output.ts";
@@ -228,10 +228,11 @@ class WorkerQuery implements Calls {
   #environment(catalog: CatalogVersion): SqlEnvironment {
     const { clock, random, kernels, timeZones } = this.#ports;
     const { transactionTimestamp, statementTimestamp, settings, searchPath, user, userNames } = this.#request;
+    const sqlClock = new SqlClock(clock, statementTimestamp);
     return {
       transactionTimestamp,
       statementTimestamp,
-      clock: () => wallMicros(clock),
+      clock: () => sqlClock.now(),
       settings,
       timeZones,
       random,

@@ -78,7 +78,8 @@ const notAlone = (): SqlError =>
 
 async function enterPast(session: SessionContext, time: string, isOfStatement: boolean): Promise<void> {
   const { transactions, clock } = session.services;
-  const at = await pastTimestamp(transactions, clock, microsOf(session, time)).catch((error: unknown) => {
+  const [micros, presentUs] = [microsOf(session, time), since1970(session.runner.setup.now())];
+  const at = await pastTimestamp(transactions, clock, micros, presentUs).catch((error: unknown) => {
     throw hasCode(error, "REQUEST_INVALID") ? new SqlError("22023", error.message, { cause: error }) : error;
   });
   await enterSnapshot(session, at, isOfStatement);
@@ -123,9 +124,10 @@ async function catalogAt(session: SessionContext, at: Timestamp): Promise<Catalo
   }
 }
 
+const since1970 = (micros: bigint): number => Number(micros - microsOfTimestamp(0));
+
 /** Returns microseconds since 1970. A time without a zone is in the session's time zone. */
 function microsOf({ environment, runner }: SessionContext, time: string): number {
-  const since1970 = (micros: bigint): number => Number(micros - microsOfTimestamp(0));
   if (/^\s*-|\bago\s*$/i.test(time))
     return since1970(addToInstant(runner.setup.now(), parseIntervalAs(time, -1, environment.settings), environment));
   try {

@@ -41,10 +41,9 @@ export async function declareCursor(
   const visible = await stored?.visible(whole, session.begin().transaction);
   const run = visible === undefined ? whole : { type: whole.type, tag: whole.tag, ...visible };
   const portal = new Portal(name, run, { isHeld });
-  const atMs = session.services.clock.wallMs();
   portal.declared = {
     text: enclosing.text,
-    atMs,
+    at: session.runner.setup.now(),
     isScrollable: (options & NO_SCROLL) === 0,
     isBinary: (options & BINARY) !== 0,
     reads: whole.reads ?? [],
