@@ -155,10 +155,15 @@ export class DdlContext {
     return searchPathIn(this.change.catalog, this.#plan.searchPath);
   }
 
-  /** For the statements inside CREATE SCHEMA: the schema comes first on the path, and `user` owns what they create. */
+  /**
+   * For the next statement inside CREATE SCHEMA: the schema comes first on the path, and `user` owns what it creates.
+   * Its literals, as in `nextval('s')`, find the objects of the earlier statements.
+   */
   inSchema(name: string, user: string): DdlContext {
     const { change, text, authority, roles, rows, sequences, execution, settings } = this;
-    const plan = { ...this.#plan, searchPath: [name, ...this.#plan.searchPath] };
+    const { environment, searchPath } = this.#plan;
+    const names = environment.names.withCatalog?.(change.catalog) ?? environment.names;
+    const plan = { ...this.#plan, environment: { ...environment, names }, searchPath: [name, ...searchPath] };
     return new DdlContext({
       change,
       plan,

@@ -17,6 +17,7 @@ import { keywordsOf } from "./object-kind.ts";
 import { inheritTriggers } from "./partitions/inherited-triggers.ts";
 import { alterClusterObject } from "./privileges/cluster-objects.ts";
 import { alterDatabaseSet } from "./privileges/databases.ts";
+import { withPrivileges } from "./privileges/ddl-checks.ts";
 import { alterDefaultPrivileges } from "./privileges/default-privileges.ts";
 import { grant } from "./privileges/grant.ts";
 import { grantRole } from "./privileges/memberships.ts";
@@ -91,7 +92,7 @@ const statements: DdlStatements = {
   CreateRangeStmt: ["CREATE TYPE", createRange],
   CreateFunctionStmt: ["CREATE FUNCTION", createRoutine],
   CreateRoleStmt: ["CREATE ROLE", createRole],
-  CreateSchemaStmt: ["CREATE SCHEMA", (ddl, statement) => createSchemaWithElements(ddl, statement, runDdl)],
+  CreateSchemaStmt: ["CREATE SCHEMA", (ddl, statement) => createSchemaWithElements(ddl, statement, runElement)],
   CreateSeqStmt: ["CREATE SEQUENCE", createSequence],
   CreateStatsStmt: ["CREATE STATISTICS", createStatistics],
   CreateStmt: ["CREATE TABLE", createTable],
@@ -128,10 +129,12 @@ export function nameOfDdl(node: Node): string {
   return (statementOf(node)?.[0] ?? "DDL").replace("%", keywordsOf(kind));
 }
 
-/** Runs DDL, then rewrites stored SQL definitions so that they keep their original meaning. */
-export async function preservingReferences<T>(ddl: DdlContext, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
+/** Runs DDL with its privilege checks, then rewrites stored SQL definitions so that they keep their meaning. */
+export async function preservingReferences<T>(ddl: DdlContext, node: Node, work: () => Promise<T>): Promise<T> {
   const before = ddl.change.catalog;
-  const result = await work(ddl);
+  const result = await withPrivileges(ddl, node, work);
+  // Each element has done this for itself. Its names mean what they did after the earlier elements, not in `before`.
+  if ("CreateSchemaStmt" in node) return result;
   await inheritTriggers(ddl, before);
   qualifyShadowed(ddl, before); // first, or a new view that shadows its own table would read itself
   preserveCallsFromConstructors(ddl, before);
@@ -141,6 +144,9 @@ export async function preservingReferences<T>(ddl: DdlContext, work: (ddl: DdlCo
   await lockNewlyCaptured(ddl.change, before);
   return result;
 }
+
+const runElement = (ddl: DdlContext, node: Node): Promise<string> =>
+  preservingReferences(ddl, node, () => runDdl(ddl, node));
 
 /** Changes the catalog and the data that depends on it. Returns the command tag. */
 export async function runDdl(ddl: DdlContext, node: Node): Promise<string> {

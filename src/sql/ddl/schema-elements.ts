@@ -5,7 +5,6 @@
 import type { CreateSchemaStmt, Node, RangeVar } from "@pgsql/types";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
-import { withPrivileges } from "./privileges/ddl-checks.ts";
 import { createSchema } from "./types.ts";
 
 /** The statements run by kind, so that an index may be written before its table. */
@@ -39,11 +38,10 @@ export async function createSchemaWithElements(
       throw ddl.error("42P15", `CREATE specifies a schema (${other}) different from the one being created (${name})`);
     if (relpersistence === "t") throw ddl.error("42P16", "cannot create temporary relation in non-temporary schema");
   }
-  const inner = ddl.inSchema(name, owner);
   for (const element of elements.toSorted((a, b) => order.indexOf(tagOf(a)) - order.indexOf(tagOf(b)))) {
     const node = JSON.parse(JSON.stringify(element)) as Node; // a copy, because trees are shared
     Object.assign(relationOf(node) ?? {}, { schemaname: name });
-    await withPrivileges(inner, node, () => run(inner, node));
+    await run(ddl.inSchema(name, owner), node);
   }
   return tag;
 }

@@ -10,7 +10,6 @@ import { CatalogChange, CatalogLockNeeded } from "../catalog/catalog-change.ts";
 import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
 import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
 import { DdlContext } from "../ddl/ddl-context.ts";
-import { withPrivileges } from "../ddl/privileges/ddl-checks.ts";
 import { RoleChanges } from "../ddl/privileges/role-changes.ts";
 import { lockingRoles } from "../ddl/privileges/role-uses.ts";
 import { hasReindexOption } from "../ddl/reindex.ts";
@@ -209,7 +208,7 @@ async function attemptDdl<T>(
     notice: (notice) => sendNotice(session, notice),
   });
   const before = change.catalog;
-  const run = (): Promise<T> => preservingReferences(ddl, () => withPrivileges(ddl, statement.node, () => work(ddl)));
+  const run = (): Promise<T> => preservingReferences(ddl, statement.node, () => work(ddl));
   const result = await lockingRoles(ddl, () => session.roles.refresh(), run);
   const command = nameOfDdl(statement.node).replace("TRUNCATE TABLE", "TRUNCATE");
   if (routines !== undefined) checkTablesUnchanged(routines.activeRelations(), before, change.catalog, command);
