@@ -172,13 +172,15 @@ function collateClauseOf({ name, type }: ResultColumn, alias: string = name): Pi
 }
 
 function typeNameOf({ type, typmod }: ResultColumn): TypeName {
+  const qualified = (name: string): Node[] => [type.schema, name].map((sval) => ({ String: { sval } }));
   if (typmod >= 0) {
     const name = as(
       firstTarget(parseStatements(`SELECT NULL::${type.nameWith(typmod)}`)[0]?.node),
       "TypeCast",
     )?.typeName;
-    if (name !== undefined) return name;
+    // The schema of an extension may not be on the search path.
+    if (name !== undefined)
+      return type.schema === "pg_catalog" ? name : { ...name, names: qualified((type.element ?? type).name) };
   }
-  const names = [type.schema, isUnknownType(type) ? "text" : type.name];
-  return { names: names.map((sval) => ({ String: { sval } })), typemod: -1 };
+  return { names: qualified(isUnknownType(type) ? "text" : type.name), typemod: -1 };
 }
