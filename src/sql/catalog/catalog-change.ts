@@ -82,6 +82,8 @@ export class CatalogChange {
   readonly #storageIds: Set<number>;
   /** Storages that this statement has created. */
   readonly #created = new Set<number>();
+  /** The arguments of `asShared` since the last `takeUnshared`. */
+  readonly #unshared: CatalogObject[] = [];
   readonly #hadDraft: boolean;
   #isChanged = false;
   /** Names of the tables that must not be altered, keyed by their row storage. */
@@ -189,11 +191,17 @@ export class CatalogChange {
     const others = objects.filter((object) => !isTemporary(object));
     if (others.length > 0) this.#requireLock();
     const shared = this.#temporary.isEmpty ? others : others.map(asShared);
+    if (shared !== others) for (const object of others) this.#unshared.push(object);
     this.#change(shared);
     this.#changeTemporary(objects.filter(isTemporary));
     for (const object of shared) {
       this.statement.update(objectKey(this.database, object.oid), encodeObject(object));
     }
+  }
+
+  /** The permanent objects put since the last call, with `pg_temp` still in their search paths (temporary/private). */
+  takeUnshared(): readonly CatalogObject[] {
+    return this.#unshared.splice(0);
   }
 
   drop(...oids: readonly Oid[]): void {

@@ -6,14 +6,14 @@
  * temporary/no-dangling. Other sessions may drop what a temporary object needs. The object then disappears too, as if
  *     the DROP had CASCADE. So does a table that stores a composite type whose attributes were dropped or retyped.
  */
-import { notSupported } from "../sql-error.ts";
+import { notSupported, type SqlError } from "../sql-error.ts";
 import { partTypesOf } from "../values/domain-type.ts";
 import type { CompositeType } from "../values/record-type.ts";
 import { baseTypeOf } from "../values/sql-type.ts";
 import type { Catalog } from "./catalog.ts";
 import { FIRST_OID } from "./catalog-store.ts";
 import type { CatalogChange, CatalogVersion } from "./catalog-version.ts";
-import { type CatalogObject, type Oid, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "./relation.ts";
+import { type CatalogObject, isTemporary, type Oid, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "./relation.ts";
 
 /** Temporary OIDs stay below this, and then start again. */
 const OID_END = 0x4000_0000;
@@ -161,10 +161,21 @@ function oidsIn(value: unknown, found: Oid[] = []): Oid[] {
   return found;
 }
 
+const isTemporaryOid = (oid: Oid): boolean => oid >= TEMPORARY_SCHEMA_OID && oid < OID_END;
+
+const temporaryDependency = (): SqlError => notSupported("a permanent object that depends on a temporary one");
+
+/** temporary/private, for the objects and types that a permanent object uses. Fails with 0A000. */
+export function checkPermanent(catalog: Catalog, oids: readonly Oid[]): void {
+  // A temporary object has an ordinary OID if its statement held the catalog lock.
+  const isInSchema = (oid: Oid): boolean =>
+    isTemporary(catalog.objectOf(oid) ?? { oid }) || catalog.types.byOid(oid)?.schema === TEMPORARY_SCHEMA;
+  if (oids.some((oid) => isTemporaryOid(oid) || isInSchema(oid))) throw temporaryDependency();
+}
+
 /** temporary/private. Returns the descriptor for the shared catalog, of a session that has temporary objects. */
 export function asShared(object: CatalogObject): CatalogObject {
-  if (oidsIn(object).some((oid) => oid >= TEMPORARY_SCHEMA_OID && oid < OID_END))
-    throw notSupported("a permanent object that depends on a temporary one");
+  if (oidsIn(object).some(isTemporaryOid)) throw temporaryDependency();
   if (object.kind === "enum") return object; // it has no search path, and `addedLabel` needs the identity of its labels
   const text = JSON.stringify(object, (field, value: unknown) =>
     field === "searchPath" && Array.isArray(value) ? value.filter((name) => name !== TEMPORARY_SCHEMA) : value,

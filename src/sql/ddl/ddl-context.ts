@@ -26,6 +26,7 @@ import type { Execution, PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
+import { asciiLower } from "../values/ascii.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlNotice } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -191,8 +192,9 @@ export class DdlContext {
    */
   storedPath(sql: string): readonly string[] {
     const { catalog } = this.change;
+    const folded = asciiLower(sql); // `nextval('S')` names `s`
     const isNamed = (object: CatalogObject): boolean =>
-      object.kind !== "schema" && isTemporary(object) && sql.includes(object.name.replaceAll('"', '""'));
+      object.kind !== "schema" && isTemporary(object) && folded.includes(asciiLower(object.name).replaceAll('"', '""'));
     return this.path.filter((name) => {
       if (catalog.schema(name) === undefined) return name !== TEMPORARY_SCHEMA && isSystemSchema(name);
       return name !== TEMPORARY_SCHEMA || [...catalog.objects()].some(isNamed);

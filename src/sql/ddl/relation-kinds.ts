@@ -13,6 +13,7 @@ import type {
   Schema,
   Sequence,
   Table,
+  UserType,
   View,
 } from "../catalog/relation.ts";
 import { accessMethodOf } from "../catalog/relation.ts";
@@ -92,6 +93,8 @@ interface TypeObject {
   readonly oid: Oid;
   /** The schema of an enum or composite type; the relation of a row type; the element type of an array type. */
   readonly dependency: Dependency;
+  /** Absent for an array type or a row type. */
+  readonly definition?: UserType;
 }
 
 /** Enums and composite types, and the row types and array types that other objects imply. */
@@ -102,7 +105,7 @@ export const typeKind: ObjectKind<TypeObject> = {
     const imply = (oid: Oid | undefined, owner: Oid | undefined): void => {
       if (oid !== undefined && owner !== undefined) types.push({ oid, dependency: { oid: owner, type: "internal" } });
     };
-    if (isUserType(holder)) types.push({ oid: holder.oid, dependency: { oid: holder.schema } });
+    if (isUserType(holder)) types.push({ oid: holder.oid, dependency: { oid: holder.schema }, definition: holder });
     if ("arrayOid" in holder) imply(holder.arrayOid, holder.oid);
     if ("rowType" in holder) {
       imply(holder.rowType, holder.oid);
@@ -117,13 +120,12 @@ export const typeKind: ObjectKind<TypeObject> = {
     const element = visibleName(context, { schema: context.catalog.schema(schema)?.oid ?? 0, name });
     return `type ${element}${isArray ? "[]" : ""}`;
   },
-  dependencies: ({ oid, dependency }, context) => [dependency, ...definitionDependencies(oid, context)],
+  dependencies: ({ dependency, definition }, context) => [dependency, ...definitionDependencies(definition, context)],
 };
 
 /** What a domain, a range type or a multirange type is made of. */
-function definitionDependencies(oid: Oid, context: PlanContext): readonly Dependency[] {
-  const type = context.catalog.objectOf(oid);
-  if (!isUserType(type)) return [];
+function definitionDependencies(type: UserType | undefined, context: PlanContext): readonly Dependency[] {
+  if (type === undefined) return [];
   const { domain, range, rangeType } = type;
   if (rangeType !== undefined) return [{ oid: rangeType, type: "internal" }];
   if (range !== undefined)

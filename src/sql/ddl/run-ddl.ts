@@ -38,6 +38,7 @@ import { checkTableNames } from "./stored-aliases.ts";
 import { checkFieldsKept } from "./stored-fields.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
 import { qualifyShadowed } from "./stored-names.ts";
+import { checkNoTemporaryNames } from "./temporary-names.ts";
 import { alterConfiguration, alterDictionary, createConfiguration, createDictionary } from "./text-search.ts";
 import { truncate } from "./truncate.ts";
 import { alterEnum, createComposite, createEnum } from "./types.ts";
@@ -135,6 +136,7 @@ export async function preservingReferences<T>(ddl: DdlContext, node: Node, work:
   const result = await withPrivileges(ddl, node, work);
   // Each element has done this for itself. Its names mean what they did after the earlier elements, not in `before`.
   if ("CreateSchemaStmt" in node) return result;
+  checkNoTemporaryNames(ddl);
   await inheritTriggers(ddl, before);
   qualifyShadowed(ddl, before); // first, or a new view that shadows its own table would read itself
   preserveCallsFromConstructors(ddl, before);

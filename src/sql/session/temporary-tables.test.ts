@@ -29,6 +29,72 @@ test("temporary/private: a shared object neither uses a temporary one nor search
   expect(shared).toEqual({ ...view, query: { sql: "TABLE s", searchPath: ["public"] } });
 });
 
+const SHADOWED = `create table staging (id int); create sequence s; create table t (id int);
+  create function ok(int) returns bool return true; create view shown as table t; create domain d as int;
+  create table old (id int default nextval('s'), r regclass default 'staging', check (ok(id)));
+  create policy p on old using (id in (table staging));
+  create function purge() returns void begin atomic delete from staging; end;
+  create temp table staging (id int); create temp sequence s; create type pg_temp.e as enum ('x');
+  create function pg_temp.ok(int) returns bool language sql immutable return false;
+  create temp table model (id int default nextval('s')); create temp table counted (id serial)`;
+
+test.each([
+  "create function f() returns void begin atomic delete from staging; end",
+  "create or replace function purge() returns void begin atomic delete from staging; end",
+  "create function f() returns bigint return (select count(*) from pg_temp.staging)",
+  "create function f(n bigint default nextval('s')) returns int language sql as 'select 1'",
+  "create table u (id int default nextval('s'))",
+  "create table u (id int default nextval('S'))",
+  "create table u (r regclass default 'staging')",
+  "create table u (like model including defaults)",
+  "create table u (like counted including defaults)",
+  "create table u (id bool generated always as (pg_temp.ok(1)) stored)",
+  "create schema a create table u (id int default nextval('s'))",
+  "alter table t alter id set default nextval('s')",
+  "alter table t add n int default nextval('s'), add m int",
+  "alter table t add check (pg_temp.ok(id))",
+  "create index on t (id) where pg_temp.ok(id)",
+  "create index concurrently on t (pg_temp.ok(id))",
+  "create policy p on t using (pg_temp.ok(id))",
+  "alter policy p on old using (id in (table staging))",
+  "create view v as select pg_temp.ok(1)",
+  "create view v as select 'x'::e::text",
+  "create view v as select cardinality('{x}'::e[])",
+  "create view v as select (null::staging).id",
+  "create view v as select nextval('s')",
+  "create materialized view v as select pg_temp.ok(1)",
+  "alter view shown alter id set default nextval('s')",
+  "alter domain d add check (pg_temp.ok(value))",
+  "alter domain d set default nextval('s')",
+])("temporary/private: stored SQL cannot name a temporary object: %s", async (statement) => {
+  const session = await new MemoryServer().connect();
+  expect(await session.rows(SHADOWED)).toEqual([]);
+  expect(await session.rows(statement)).toMatch(/^0A000 a permanent object that depends on a temporary one/);
+});
+
+test.each([
+  "alter table old add staging text default 'staging'",
+  "alter table old rename id to n; alter table old rename to older",
+  "alter table public.staging rename to other; alter sequence public.s rename to s2",
+  "alter function purge rename to clean; alter function clean set schema public",
+  "create table u (like old including all)",
+  "create table u (like counted)",
+  "create temp table i (id int generated always as identity primary key); create table u (like i including all)",
+  "create table u (id serial, n int default nextval('public.s'), check (ok(id)))",
+  "create table public.model (id serial check (model.id > 0)); create policy p on public.model using (model.id > 0)",
+  "create function f() returns void language sql as 'delete from staging'",
+  "create function f() returns void begin atomic delete from public.staging; end",
+  "create view v as with staging as (select 1) table staging",
+  "create view v as select pg_temp.ok(id) from staging",
+  "create table u as select pg_temp.ok(id) from staging",
+  "alter table t add n int; alter table t alter n type bool using pg_temp.ok(id)",
+  "set search_path = public, pg_temp; create function f() returns void begin atomic delete from staging; end",
+])("temporary/private: a temporary object with the same name does not prevent %s", async (statement) => {
+  const session = await new MemoryServer().connect();
+  expect(await session.rows(SHADOWED)).toEqual([]);
+  expect(await session.rows(statement)).toEqual([]);
+});
+
 test("temporary/no-dangling: a temporary table disappears with a type that another session drops", async () => {
   const server = new MemoryServer();
   const [a, b] = [await server.connect(), await server.connect()];
