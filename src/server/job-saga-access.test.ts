@@ -24,6 +24,7 @@ import type { StorageLocation, StoredFile } from "../mapreduce/job-storage.ts";
 import { taskPermissions } from "../protocols/api/job-permissions.ts";
 import { TableAccess } from "../protocols/api/table-access.ts";
 import { type EngineOptions, openEngine, saga } from "../saga.ts";
+import { chunkRange, storageOfKey } from "../sql/storage/row-keys.ts";
 import { openTransactionManager } from "../two-phase-commit.ts";
 import type { IsolationLevel } from "../txn/transaction-service.ts";
 import { type Account, PASSWORD, SecuredNode } from "./testing/secured-node.ts";
@@ -230,6 +231,27 @@ describe("rows as input", () => {
     const rows = own.list("table:shop.public.part").then((parts) => read(own, parts));
     await expect(rows).rejects.toMatchObject(DENIED);
     await owner.query("alter role anna bypassrls");
+  });
+
+  test("table-access/no-policies values that are stored out of line have the access of their table", async () => {
+    const owner = await node.connectSql("owner", "shop");
+    await owner.query("create table scans as select repeat('x', 2000000) as s");
+    const reader = await node.addUser("archivist", "read database:shop");
+    const own = storageOf(reader);
+    const scans = await own.list("table:shop.public.scans");
+    expect((await read(own, scans)).length).toBe('{"s":""}\n'.length + 2_000_000);
+    const [{ at }, start] = JSON.parse(scans[0]?.version ?? "") as [{ at: Timestamp }, string];
+    const storage = storageOfKey(fromBase64(start));
+    const statusOf = async (account: Account, last = storage): Promise<number> => {
+      const [from, to] = [chunkRange(storage).from, chunkRange(last).to ?? expect.unreachable()];
+      const scan = { from: { stored: toBase64(from) }, to: { stored: toBase64(to) }, at };
+      return (await node.post(account, "snapshots/parts", scan)).status;
+    };
+    expect(await statusOf(reader)).toBe(200);
+    expect(await statusOf(reader, storage + 1), "with the chunks of the next table").toBe(403);
+    expect(await statusOf(await node.addUser("stranger", "read database:althing")), "another database").toBe(403);
+    await owner.query("alter table scans enable row level security");
+    expect(await statusOf(reader), "with policies").toBe(403);
   });
 
   test("table-access/no-policies the storage that a rewrite leaves behind stays protected", async () => {

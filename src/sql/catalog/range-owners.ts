@@ -3,7 +3,7 @@
 import type { SqlRoles } from "../../access/sql-roles.ts";
 import { containsRange, type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
-import { PREFIX_BYTES, storageOfKey, storageRange } from "../storage/row-keys.ts";
+import { CHUNK_STORAGES, isChunkKey, PREFIX_BYTES, storageOfKey, storageRange } from "../storage/row-keys.ts";
 import { Authority } from "./authority.ts";
 import {
   CLUSTER,
@@ -50,8 +50,10 @@ export class RangeOwners {
     const readable = databases.filter(({ name }) => reader.mayRead(name));
     if (readable.some(({ oid }) => containsRange(databaseRange(oid), range))) return "allowed";
     if (range.from.length < PREFIX_BYTES) return "no-permission";
-    const storage = storageOfKey(range.from);
-    const database = containsRange(storageRange(storage), range)
+    const scanned = storageOfKey(range.from);
+    // Values that are stored out of line belong to the table of their rows.
+    const storage = isChunkKey(range.from) ? scanned - CHUNK_STORAGES : scanned;
+    const database = containsRange(storageRange(scanned), range)
       ? await this.#owner(storage, readable, scans)
       : undefined;
     if (database === undefined) return "no-permission";
