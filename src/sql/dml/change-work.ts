@@ -16,6 +16,7 @@
  */
 
 import { keyName } from "../../txn/key-name.ts";
+import type { Catalog } from "../catalog/catalog.ts";
 import { type Index, type IndexPart, namesOfColumns, type Oid, type Table } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { asKeyPart } from "../query/bind/stored-expressions.ts";
@@ -75,6 +76,7 @@ export const CHECK_BYTES = 250;
 export class ChangeWork {
   readonly #environment: SqlEnvironment;
   readonly #referencesTo: ReferencesTo;
+  readonly #tables: Pick<Catalog, "tableOf">;
   /** Allocated lazily, because queries have a `ChangeWork` too. */
   #unique: Map<string, UniqueEntry> | undefined;
   #checks: ConstraintCheck[] = [];
@@ -101,9 +103,10 @@ export class ChangeWork {
   /** For a large statement: by table writer, a function that finds the values of a duplicate key in its table. */
   describers: Map<object, (key: Uint8Array) => Promise<UniqueEntry | undefined>> | undefined;
 
-  constructor(environment: SqlEnvironment, referencesTo: ReferencesTo) {
+  constructor(environment: SqlEnvironment, referencesTo: ReferencesTo, tables: Pick<Catalog, "tableOf">) {
     this.#environment = environment;
     this.#referencesTo = referencesTo;
+    this.#tables = tables;
   }
 
   addTarget({ oid }: Pick<Table, "oid">): void {
@@ -195,8 +198,11 @@ export class ChangeWork {
 
   recordUpdate(table: Table, before: SqlRow, after: SqlRow, writer: TypedColumns): void {
     for (const reference of referencesOf(table)) {
-      const key = columnValues(table, reference.columns, after);
-      if (!isSameKey(table, reference.columns, before, after, writer)) this.#needParent(table, reference, key);
+      if (isSameKey(table, reference.columns, before, after, writer, this.#environment)) continue;
+      // The parent's type may distinguish values that are equal for the child, as text does for citext.
+      const isEqual = isSameKey(table, reference.columns, before, after, writer);
+      if (isEqual && hasParentTypes(table, reference, this.#tables.tableOf(reference.parent))) continue;
+      this.#needParent(table, reference, columnValues(table, reference.columns, after));
     }
     for (const { child, reference } of this.#referencesTo(table)) {
       if (isSameKey(table, reference.parentColumns, before, after, writer, this.#environment)) continue;
@@ -259,6 +265,12 @@ export function missingParent(table: Table, { name }: Reference, detail: string,
 
 export function columnValues(table: Table, columns: readonly number[], row: SqlRow): readonly SqlValue[] {
   return columns.map((number) => row[table.columns.findIndex((column) => column.number === number)] ?? null);
+}
+
+function hasParentTypes(child: Table, { columns, parentColumns }: Reference, parent: Table | undefined): boolean {
+  const typeOf = (table: Table | undefined, number: number | undefined): Oid | undefined =>
+    table?.columns.find((column) => column.number === number)?.type;
+  return columns.every((number, i) => typeOf(child, number) === typeOf(parent, parentColumns[i]));
 }
 
 /** `asText`: their text output must match too. A parent that changes from 1.0 to 1.00 cascades to its children. */

@@ -166,7 +166,7 @@ export async function checkChildren(
   for (const { check, parent, name } of pending) {
     if (found.has(name)) continue;
     // Another referential action, or a later statement of the transaction, may have removed or changed the child again.
-    if (stored === undefined && !(await hasChild(check, context))) continue;
+    if (stored === undefined && !(await hasChild(check, parent, context))) continue;
     const { reference, table } = check;
     isReferring(table, reference, check.values, context.catalog.types); // a mix of nulls and values has its own error
     const names = namesOfColumns(table, reference.columns);
@@ -270,9 +270,11 @@ const TYPE_FAMILIES: readonly (readonly string[])[] = [
   ["date", "timestamp", "timestamptz"],
 ];
 
+const isOfExtension = (type: SqlType | undefined): boolean => type?.kind === "base" && type.schema !== "pg_catalog";
+
 /** The operator of an extension's type is qualified, because its schema may not be on the search path. */
 const equalityOf = (type: SqlType | undefined): string =>
-  type?.kind === "base" && type.schema !== "pg_catalog" ? `OPERATOR(${quotedName(type.schema)}.=)` : "=";
+  type !== undefined && isOfExtension(type) ? `OPERATOR(${quotedName(type.schema)}.=)` : "=";
 
 /** Makes a child compare as `parentEntry` does. Otherwise `numeric = real` would compare as `double precision`. */
 function castOf(from: SqlType | undefined, to: SqlType | undefined): string {
@@ -300,9 +302,19 @@ function whereChild(
 
 const oidsOf = (types: readonly SqlType[]): readonly number[] => types.map(({ oid }) => oid);
 
-async function hasChild({ table, reference, values }: ChildCheck, context: ReferenceContext): Promise<boolean> {
+async function hasChild(
+  { table, reference, values }: ChildCheck,
+  parent: Table,
+  context: ReferenceContext,
+): Promise<boolean> {
   const types = columnTypes(context, table, reference.columns);
-  const where = whereChild({ child: table, reference }, types, context, values);
+  const parentTypes = columnTypes(context, parent, reference.parentColumns);
+  // An extension's type may equate values that the parent's type distinguishes, as citext does for text.
+  const asParent = namesOfColumns(table, reference.columns).flatMap((name, i) => {
+    const cast = values[i] === null || !isOfExtension(types[i]) ? "" : castOf(types[i], parentTypes[i]);
+    return cast === "" ? [] : `${quotedName(name)}${cast} ${equalityOf(parentTypes[i])} $${i + 1}${cast}`;
+  });
+  const where = [whereChild({ child: table, reference }, types, context, values), ...asParent].join(" AND ");
   const sql = `SELECT 1 FROM ${qualifiedName(table, context.catalog)} WHERE ${where} LIMIT 1`;
   return (await context.session.run(sql, values, oidsOf(types))).length > 0;
 }

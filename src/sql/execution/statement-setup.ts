@@ -303,7 +303,7 @@ export class StatementSetup {
       temporaryFiles: services.temporaryFiles(),
       pause: this.#pause,
       session: new StatementChanges(this.#inner, services, { session, block, catalog, checked }),
-      work: new ChangeWork(environment, (table) => referencesTo(catalog, table)),
+      work: new ChangeWork(environment, (table) => referencesTo(catalog, table), catalog),
       owner: session,
       path: session.roles.path,
       block,
