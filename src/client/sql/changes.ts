@@ -3,6 +3,8 @@
  *
  * sql-changes/acknowledged-after-use. A transaction is acknowledged automatically only when the loop has continued past
  *     its commit. So a consumer that crashes receives it again.
+ * sql-changes/idle-slot. A slot stores the changes of all publications, so it advances even if the loop receives none.
+ *     Without automatic acknowledgment it does so only if all that the loop has received or skipped is acknowledged.
  * sql-changes/seamless-reconnect. After a lost connection the iterator continues at its own position, on any node. It
  *     neither repeats nor skips an item.
  */
@@ -85,7 +87,7 @@ async function* changesOf<Row>(
   const { clock } = context.ports;
   const connection = new FeedConnection(context, options);
   let acknowledgedMs = clock.monotonicMs();
-  /** The last commit that the loop has passed, until it is acknowledged. */
+  /** The last commit that the loop has passed, until it is acknowledged automatically. */
   let passed: string | undefined;
   try {
     for (let after = options.after ?? ""; ; ) {
@@ -99,10 +101,15 @@ async function* changesOf<Row>(
         }
       }
       after = page.next;
-      if (options.autoAcknowledge !== true) continue;
-      if (passed === undefined && clock.monotonicMs() - acknowledgedMs < IDLE_ACKNOWLEDGE_MS) continue;
-      await connection.acknowledge(page.completed);
-      [passed, acknowledgedMs] = [undefined, clock.monotonicMs()];
+      const isDue = clock.monotonicMs() - acknowledgedMs >= IDLE_ACKNOWLEDGE_MS; // sql-changes/idle-slot
+      if (options.autoAcknowledge === true && (isDue || passed !== undefined)) {
+        await connection.acknowledge(page.completed);
+        [passed, acknowledgedMs] = [undefined, clock.monotonicMs()];
+      } else if (isDue) {
+        if (await connection.isAcknowledged(passed ?? options.after ?? ""))
+          await connection.acknowledge(page.completed);
+        acknowledgedMs = clock.monotonicMs();
+      }
     }
   } catch (error) {
     if (!returned.aborted) throw error;
@@ -174,6 +181,14 @@ class FeedConnection {
     await this.#retried(() => this.#run(undefined, ACKNOWLEDGE, [slot, position], CALL_MS, signal));
   }
 
+  /** Asks the slot, because an earlier consumer may have acknowledged the position. */
+  async isAcknowledged(position: string): Promise<boolean> {
+    const { slot, signal } = this.#options;
+    return (
+      (await this.#retried(() => this.#run(undefined, IS_ACKNOWLEDGED, [slot, position], CALL_MS, signal))) === "t"
+    );
+  }
+
   /** Never fails: a lost acknowledgment only repeats transactions, and a lost session frees its slot. */
   async close(passed: string | undefined): Promise<void> {
     const [session, { slot }] = [this.#session, this.#options];
@@ -217,6 +232,8 @@ class FeedConnection {
 }
 
 const ACKNOWLEDGE = "althing_acknowledge_changes($1, $2)";
+/** The function never moves a slot back, and returns its position. */
+const IS_ACKNOWLEDGED = "althing_acknowledge_changes($1, '0/0') >= $2";
 
 const ignore = (): undefined => undefined;
 
