@@ -40,7 +40,8 @@ export async function watch(
   let opened = false;
   while (!signal.aborted) {
     try {
-      for await (const response of responses(client, { ...range, startRevision: next, prevKv: options.prev }, signal)) {
+      const create = { ...range, startRevision: next, prevKv: options.prev, progressNotify: true };
+      for await (const response of responses(client, create, signal)) {
         throwIfCanceled(response);
         if (response.created) {
           // A watch from "now" starts after the revision at which the server created it.
@@ -49,6 +50,9 @@ export async function watch(
             opened ? `Resumed the watch at ${client.endpoint}` : `Watching at ${client.endpoint}; Ctrl-C stops`,
           );
           opened = true;
+        } else if (response.events.length === 0) {
+          // A progress notification: nothing has changed up to its revision, so that history may be compacted.
+          next = Math.max(next, (response.header?.revision ?? 0) + 1);
         }
         for (const event of response.events) {
           if (event.kv === undefined) continue;
