@@ -93,6 +93,27 @@ test("an exported map that catches errors prints no part of a rejected record, a
   expect({ stderr, status }).toEqual({ stderr: expect.stringContaining("the disk is full"), status: 1 });
 });
 
+test("an exported map rejects the keys and values that the default codecs reject", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "althing-export-test-"));
+  onTestFinished(() => rm(directory, { recursive: true, force: true }));
+  const [file, output] = [join(directory, "job.mjs"), join(directory, "out.mjs")];
+  const source = `import { identityReduce, job, jsonl } from "althing/mapreduce";
+    export default job({ input: jsonl(), map: ([key, value], emit) => emit(key, value), reduce: identityReduce });`;
+  await writeFile(file, source);
+  await exportJob(file, output);
+  const cases = [
+    ["[]", "Expected a string, but got undefined"],
+    ["[null, 1]", "Expected a string, but got null"],
+    ["[{}, 1]", "Expected a string, but got"],
+    ['["\\ud800", 1]', "half a surrogate pair"],
+    ['["a", "1"]', "Expected a number, but got"],
+  ] as const;
+  for (const [input, message] of cases) {
+    const printed = spawnSync(process.execPath, [output, "map"], { input, encoding: "utf8" });
+    expect.soft(printed, input).toMatchObject({ stdout: "", stderr: expect.stringContaining(message), status: 1 });
+  }
+});
+
 test("an export does not contain the runtime behind run(), even if the job's file uses that function", async () => {
   const directory = await mkdtemp(join(tmpdir(), "althing-export-test-"));
   const [file, output] = [join(directory, "job.mjs"), join(directory, "out.mjs")];

@@ -14,7 +14,7 @@ import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { WHOLE_FILE } from "../formats/text/record-reader.ts";
 import { errnoOf } from "../host/disk-error.ts";
-import { f64, prefixEnd, str } from "../mapreduce/codecs.ts";
+import { type Codec, f64, prefixEnd, str } from "../mapreduce/codecs.ts";
 import { Arena, ArenaCursor } from "../mapreduce/engine/arena.ts";
 import { GroupReader } from "../mapreduce/engine/groups.ts";
 import { defaultEngineOptions } from "../mapreduce/engine/map-output.ts";
@@ -164,7 +164,8 @@ class LineWriter {
   writeState(plan: ShufflePlan, key: unknown, state: unknown): void {
     if (this.#failure !== undefined) throw this.#failure.error;
     const keyText = this.#keyText(plan, key);
-    const valueText = plan.value === f64 ? String(state) : this.#hex((arena) => plan.value.write(arena, state, true));
+    this.#encode(plan.value, state);
+    const valueText = plan.value === f64 ? String(state) : this.#hex();
     this.#text += `${keyText}\t${valueText}\n`;
     if (this.#text.length > PAGE_BYTES) this.flush();
   }
@@ -181,19 +182,24 @@ class LineWriter {
   }
 
   #keyText(plan: ShufflePlan, key: unknown): string {
+    this.#encode(plan.key, key);
     if (plan.key === str) {
       if (isPlain(key as string)) return key as string; // `str` keys are strings
       throw invalid(`Cannot print the key ${JSON.stringify(key)}: it contains a TAB or a line break`);
     }
-    const digits = this.#hex((arena) => plan.key.write(arena, key, true));
+    const digits = this.#hex();
     if (plan.groupBy === undefined) return digits;
     const at = 2 * prefixEnd(plan.key, plan.groupBy, new ArenaCursor(this.#arena.bytes, 0, this.#arena.length));
     return `${digits.slice(0, at)}\t${digits.slice(at)}`;
   }
 
-  #hex(write: (arena: Arena) => void): string {
+  /** Also for what is printed as it is, because the codec checks the type. */
+  #encode(codec: Codec<unknown>, value: unknown): void {
     this.#arena.length = 0;
-    write(this.#arena);
+    codec.write(this.#arena, value, true);
+  }
+
+  #hex(): string {
     return Buffer.from(this.#arena.bytes.buffer, 0, this.#arena.length).toString("hex");
   }
 }
