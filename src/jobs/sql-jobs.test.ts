@@ -310,6 +310,11 @@ test("split-query/union-of-parts query-input/one-snapshot the parts of a query a
     [1, "select id from orders order by id limit 25"],
     [1, "select id, rank() over (order by id) from orders"],
     [1, "select id from orders where random() < 2"],
+    [1, "select id from orders join (select who from people order by who limit 2) p using (who)"],
+    [1, "select id, n from (select who, row_number() over (order by who) n from people) p join orders using (who)"],
+    [1, "select id, name from orders left join (select distinct on (who) * from people) p using (who)"],
+    [1, "select id from orders where who in (select who from people order by who offset 2)"],
+    [1, "with p as materialized (table people order by who limit 2) select id from orders join p using (who)"],
   ];
   const storage = new KeyspaceStorage([node.endpoint], { token: anna.token });
   const linesOf = async (files: readonly StoredFile[]): Promise<readonly string[]> => {
@@ -328,6 +333,7 @@ test("split-query/union-of-parts query-input/one-snapshot the parts of a query a
   }
 
   const read = async (query: string): Promise<unknown> => await linesOf(await storage.list(`query:${query}`, view[0]));
+  expect(await read("select statement_timestamp() = now() as same")).toEqual(['{"same":true}']);
   await expect(read("select i, 1 / (i - 9000) from generate_series(1, 9999) i")).rejects.toThrow("division by zero");
   await expect(read("delete from orders returning id")).rejects.toThrow("must be one query");
   await expect(read("select 1; select 2")).rejects.toThrow("must be one query");

@@ -169,9 +169,10 @@ export class StatementSetup {
     }
     const { clock, types, names } = this.#fixed;
     const { timeZones, random, kernels } = services;
-    const statementTimestamp = this.#statementTimestamp;
-    const transactionTimestamp =
-      block?.past === undefined ? (block?.startedAt ?? statementTimestamp) : microsOfTimestamp(block.past.at);
+    // All tasks of a job must see the same time (query-input/one-snapshot).
+    const pastTimestamp = block?.past && microsOfTimestamp(block.past.at);
+    const statementTimestamp = pastTimestamp ?? this.#statementTimestamp;
+    const transactionTimestamp = pastTimestamp ?? block?.startedAt ?? statementTimestamp;
     const { values } = settings;
     return {
       transactionTimestamp,

@@ -9,12 +9,24 @@
  */
 import type { KeyRange } from "../../../keyspace/key-range.ts";
 import type { QueryNode } from "../bound/bound-tree.ts";
-import { hasVolatile } from "../bound/expression.ts";
-import { mapInputs } from "../bound/query-node.ts";
+import { hasVolatile, some } from "../bound/expression.ts";
+import { inputsOf, mapInputs, someExpression } from "../bound/query-node.ts";
 import type { Scan } from "./scan-plans.ts";
 
 /** Undefined: the query cannot be split. A volatile expression would have another value in each part. */
-export const drivingScan = (node: QueryNode): Scan | undefined => (hasVolatile(node) ? undefined : scanBelow(node));
+export const drivingScan = (node: QueryNode): Scan | undefined =>
+  hasVolatile(node) || dependsOnOrder(node) ? undefined : scanBelow(node);
+
+/** Each part has its own plan, so it may choose other rows among ties, even on the unsplit side of a join. */
+const dependsOnOrder = (node: QueryNode): boolean =>
+  hasOrderedNode(node) ||
+  someExpression(node, (e) => some(e, (at) => at.type === "subquery" && dependsOnOrder(at.query)));
+
+const hasOrderedNode = (node: QueryNode): boolean =>
+  node.type === "window" ||
+  (node.type === "limit" && (node.count ?? node.offset) !== undefined) ||
+  (node.type === "distinct" && node.on !== undefined) ||
+  inputsOf(node).some(hasOrderedNode);
 
 /** split-query/union-of-parts */
 function scanBelow(node: QueryNode): Scan | undefined {
