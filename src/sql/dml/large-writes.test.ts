@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { MemoryDisk } from "../../host/memory-disk.ts";
+import { defaultTxnLimits } from "../../txn/txn-limits.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { eightTablets, MemoryServer, type TestSession, withBatchesOf } from "../session/testing/memory-server.ts";
 import { SqlError } from "../sql-error.ts";
@@ -210,6 +211,17 @@ describe("copy-lines/same-rows", () => {
       const messages = [first.get(sql) ?? "", rowOf(1) + line + rowOf(3) + rowOf(4)].map((text) => utf8(text));
       expect(await copy(server, session, sql, messages)).toMatch(expected);
     }
+  });
+
+  test("a row above a lowered limit of the keyspace stores its values out of line", async () => {
+    const server = new MemoryServer();
+    const limits = { ...defaultTxnLimits, valueBytesMax: 4_000 };
+    const transactions = server.cluster.newGateway({ transaction: { limits, bufferRowsMax: 1 } });
+    const session = await server.connect(server.newServer(2, { transactions, ...withBatchesOf(1) }));
+    await session.run("create table t (id int primary key, s text)");
+    const messages = ["1\ta\n2\tb\n", `3\t${"x".repeat(5_000)}\n4\td\n`].map((text) => utf8(text));
+    expect(await copy(server, session, "copy t from stdin", messages)).toBe("COPY 4");
+    expect(await session.run("select sum(length(s)) from t")).toEqual(["5003"]);
   });
 
   test("lines that end with a carriage return alone are not skipped as the header", async () => {

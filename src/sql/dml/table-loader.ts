@@ -130,6 +130,11 @@ export class TableLoader {
     return this.#execution.statement.writes.stream !== undefined;
   }
 
+  /** The caller must pass a longer row to `add`, which stores values out of line. */
+  get rowBytesMax(): number {
+    return this.#execution.statement.rowBytesMax;
+  }
+
   /** `whereOf`: the context of a violated NOT NULL or CHECK constraint in the row with this index. */
   async add(rows: readonly SqlRow[], whereOf: (index: number) => string): Promise<void> {
     const execution = this.#execution;

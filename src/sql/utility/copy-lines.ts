@@ -83,11 +83,12 @@ export class CopyLines {
    */
   add(text: Uint8Array, from: number, to: number, environment: SqlEnvironment): number {
     const { budget } = environment;
+    const { rowBytesMax } = this.#loader;
     let at = from;
     for (this.count = 0; at < to && (this.count === 0 || !budget.isDue); this.count++) {
       const next = this.#split(text, at, to);
       const length = next === DECLINED ? DECLINED : this.#encode(text, environment);
-      if (length === DECLINED || !this.#loader.passesChecks(this.#row.bytes)) break;
+      if (length === DECLINED || length > rowBytesMax || !this.#loader.passesChecks(this.#row.bytes)) break;
       this.#loader.addStored(this.#row.bytes, length);
       budget.spend(4 * length); // padding may make a row much longer than its line
       at = next;
