@@ -152,6 +152,13 @@ test("large-value/kept: a statement neither reads nor writes the values that it 
   expect(await a.run("select right(s, 2), b from t where id = -2")).toEqual(["é2|\\x000102030405060708"]);
 });
 
+test("large-value/kept: the error of a check option omits the values that were not read", async () => {
+  const { a } = await open();
+  await a.run(`create table t (id int primary key, n int, j jsonb); insert into t values (1, 0, '["a long value"]');
+    create view v as select * from t where n < 5 with check option`);
+  expect(await a.run("update v set n = 5")).toEqual(['44000 new row violates check option for view "v"']);
+});
+
 describe("large-value/immutable: a value that another transaction replaces", () => {
   test.each([
     ["update t set s = s || '!' where id = 4 returning s", "new value!"],

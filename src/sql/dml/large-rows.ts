@@ -24,9 +24,6 @@ import { encodeSteps, isText } from "../values/stored-steps.ts";
 import { sizeOf } from "../values/value-size.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 
-/** large-value/kept: stands for a value that was not read. Compared with `===`. */
-export const NOT_LOADED: SqlValue = new Uint8Array(0);
-
 const VARIABLE_SIZE = new Set(["text", "padded-text", "bytes", "jsonb", "array", "record", "numeric", "custom"]);
 const NEW_CHUNK = rowRule({ strength: INSERT_STRENGTH, isAbsent: true });
 /** The longest character in UTF-8. */

@@ -36,13 +36,13 @@ import { RowLoader } from "../storage/large-values.ts";
 import { moveMarkerOf } from "../storage/row-keys.ts";
 import { isLargeRow } from "../values/large-row.ts";
 import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
-import type { SqlRow } from "../values/sql-row.ts";
+import { failingRowText, NOT_LOADED, type SqlRow } from "../values/sql-row.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { sizeOf } from "../values/value-size.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf, tableFields } from "./change-work.ts";
-import { NOT_LOADED, RowEncoder, removeChunks } from "./large-rows.ts";
+import { RowEncoder, removeChunks } from "./large-rows.ts";
 import { recordOldEntry } from "./old-entries.ts";
 import { planPartitionCheck } from "./partition-keys.ts";
 import { PartitionRouter } from "./partition-router.ts";
@@ -291,16 +291,8 @@ export class TableWriter {
     });
   }
 
-  /** `(1, null, abc)`: each value is truncated after 64 bytes. */
   #textOf(values: SqlRow, { environment }: ChangeExecution): string {
-    const strings = this.columnTypes.map((type, i) => {
-      const value = values[i] ?? null;
-      if (value === NOT_LOADED) return "...";
-      const start = value instanceof Uint8Array ? value.subarray(0, 65) : value;
-      const text = start === null ? "null" : type.textOf(start, environment);
-      return text.length > 64 ? `${text.slice(0, 64)}...` : text;
-    });
-    return `(${strings.join(", ")})`;
+    return failingRowText(this.columnTypes, values, environment);
   }
 
   /** The key of a new row. */

@@ -1,5 +1,6 @@
 /** WITH CHECK OPTION. It is checked where RETURNING is evaluated: for each row, after the row has been written. */
 import { SqlError } from "../sql-error.ts";
+import { failingRowText } from "../values/sql-row.ts";
 import type { Binding } from "./bind/binding.ts";
 import type { Variable } from "./bound/bound-tree.ts";
 import { variablesInAll } from "./bound/expression.ts";
@@ -30,13 +31,12 @@ export function withCheckOptions(
     async evaluate(values, execution) {
       for (const { view, evaluate } of checks) {
         if ((await evaluate(values, execution)) === true) continue;
-        const strings = target.variables.map(({ id, type }) => {
-          const value = values[row.findIndex((it) => it.id === id)] ?? null;
-          const text = value === null ? "null" : type.textOf(value, execution.environment);
-          return text.length > 64 ? `${text.slice(0, 64)}...` : text;
-        });
+        const types = target.variables.map(({ type }) => type);
+        const failing = target.variables.map(({ id }) => values[row.findIndex((it) => it.id === id)] ?? null);
         throw new SqlError("44000", `new row violates check option for view "${view.name}"`, {
-          detail: mayShowRow ? `Failing row contains (${strings.join(", ")}).` : undefined,
+          detail: mayShowRow
+            ? `Failing row contains ${failingRowText(types, failing, execution.environment)}.`
+            : undefined,
         });
       }
       return (await returning?.evaluate(values, execution)) ?? [];

@@ -1,4 +1,5 @@
 /** The parts of a statement's result: rows, their columns, and notices. */
+import type { SqlEnvironment } from "./sql-environment.ts";
 import type { SqlType } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 
@@ -10,6 +11,21 @@ export type SqlRow = readonly SqlValue[];
  * sessions with `acceptsDataRows` get such rows.
  */
 export const ENCODED_ROW: SqlValue = new Uint8Array(0);
+
+/** large-value/kept: stands for a value that was not read. Compared with `===`. */
+export const NOT_LOADED: SqlValue = new Uint8Array(0);
+
+/** `(1, null, abc)`, for the detail of an error: each value is truncated after 64 characters. */
+export function failingRowText(types: readonly SqlType[], values: SqlRow, environment: SqlEnvironment): string {
+  const strings = types.map((type, i) => {
+    const value = values[i] ?? null;
+    if (value === NOT_LOADED) return "...";
+    const start = value instanceof Uint8Array ? value.subarray(0, 65) : value;
+    const text = start === null ? "null" : type.textOf(start, environment);
+    return text.length > 64 ? `${text.slice(0, 64)}...` : text;
+  });
+  return `(${strings.join(", ")})`;
+}
 
 export interface ResultColumn {
   readonly name: string;
