@@ -90,6 +90,20 @@ describe("KeyWatch", () => {
     expect(news).toHaveLength(1);
   });
 
+  it("key-watch/no-missed-change: adding a watched key again keeps a change that is not reported yet", async () => {
+    const cluster = new MemoryCluster();
+    const news: KeyChange[] = [];
+    const watch = cluster.db.watch((change) => void news.push(change));
+    cluster.link.onSend = ({ type }) => (type === "watch" ? UNAVAILABLE : undefined);
+    await cluster.until(watch.add(["a"]));
+    await cluster.until(cluster.db.put("a", 1));
+    await cluster.until(watch.add(["a"]));
+    cluster.link.onSend = () => undefined;
+    await cluster.pass(1_000);
+    expect(news).toEqual([{ type: "changed", key: "a" }]);
+    watch.close();
+  });
+
   it("key-watch/bounded-load: makes few calls for many keys, and rejects too many", async () => {
     const cluster = new MemoryCluster();
     const watch = cluster.db.watch(() => undefined);

@@ -92,7 +92,12 @@ export class KeyWatch {
     if (!this.#canAdd(names)) return false;
     const after = await this.#now();
     if (after === undefined || !this.#canAdd(names)) return false;
-    for (const { key, bytes } of encoded) this.#keys.set(keyName(bytes), { key, bytes, after });
+    for (const { key, bytes } of encoded) {
+      const name = keyName(bytes);
+      // A key that is still watched keeps the older timestamp, because a change since then may not be reported yet.
+      const known = this.#keys.get(name)?.after;
+      this.#keys.set(name, { key, bytes, after: known !== undefined && known < after ? known : after });
+    }
     this.#callWithin(BATCH_MS);
     return true;
   }
