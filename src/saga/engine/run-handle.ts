@@ -56,6 +56,9 @@ export function publicCall<T>(
   return withDeadline(clock, action, options, work);
 }
 
+/** PostgreSQL's text cannot have the character 0. */
+const isPortableId = (id: string): boolean => isId(id) && !id.includes("\0");
+
 function checkReason(action: string, reason: unknown): void {
   if (typeof reason !== "string") throw invalid(action, "the reason must be a string; options are the second argument");
 }
@@ -113,7 +116,7 @@ export class Run<O = unknown> {
     options: { readonly id?: string } & WaitOptions = {},
   ): Promise<void> {
     checkName("send a signal", name);
-    if (options.id !== undefined && (!isId(options.id) || options.id.includes("\0"))) {
+    if (options.id !== undefined && !isPortableId(options.id)) {
       const reason = `its id must be a string of 1 to ${ID_BYTES_MAX} bytes, without the character 0`;
       throw new AlthingError("REQUEST_INVALID", `Cannot send the signal ${name}: ${reason}`);
     }
@@ -285,7 +288,8 @@ export class Run<O = unknown> {
     known?: readonly string[],
   ): Promise<T> {
     // The journal would reject such an id, also in a read that it shares with the results of other runs.
-    const checked: typeof work = (signal) => (isId(this.id) ? work(signal) : Promise.reject(unknownRunError(this.id)));
+    const checked: typeof work = (signal) =>
+      isPortableId(this.id) ? work(signal) : Promise.reject(unknownRunError(this.id));
     return publicCall(this.#access.clock, `${verb} the run ${this.id}`, options, checked, known);
   }
 
