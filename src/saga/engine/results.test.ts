@@ -2,9 +2,9 @@
 import { expect, it } from "vitest";
 import { WATCHED_KEYS_MAX } from "../../database/key-watch.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
-import { sleep } from "../../ports/clock.ts";
+import { type Clock, sleep } from "../../ports/clock.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import type { JournalChange, JournalNotification } from "../journal.ts";
+import type { Journal, JournalChange, JournalNotification } from "../journal.ts";
 import { DatabaseJournal } from "../journals/database-journal.ts";
 import { saga } from "../saga.ts";
 import { intercepted, SagaRig } from "../testing/saga-rig.ts";
@@ -55,9 +55,16 @@ it("a run that has just woken up is not reported as waiting for capacity", async
 it.each([
   ["is too long", "x".repeat(5_000)],
   ["has a lone surrogate", "\ud800"],
+  ["has the character 0", "a\0b"],
 ])("the result of a run whose id %s fails with NOT_FOUND, and does not hold up others", async (_, id) => {
   const rig = new SagaRig("database");
-  const client = await rig.engine([]);
+  const client = await rig.engine([], {}, (journal) => {
+    const views = journal.views.bind(journal);
+    // PostgreSQL rejects a statement that has this character in a parameter.
+    journal.views = (runs, isBrief) =>
+      runs.join().includes("\0") ? Promise.reject(new Error("invalid byte sequence")) : views(runs, isBrief);
+    return journal;
+  });
   const failures = [id, "valid"].map((run) =>
     client
       .run(run)
@@ -77,15 +84,25 @@ const begun = (id: string): JournalChange => ({
 const status = { status: "completed", data: "1", note: undefined } as const;
 const ended = (id: string): JournalChange => ({ ...none, id, status, endedMs: 5, releases: true });
 
-/** The test owns the runs, and `client` waits for them. */
-async function waitingFor(ids: readonly string[]) {
+async function ownerOf(ids: readonly string[]) {
   const cluster = new MemoryCluster();
   const owner = new DatabaseJournal(cluster.db);
   await cluster.until(owner.join("owner"));
   await cluster.until(owner.write("owner", ids.map(begun)));
-  const ports = { journal: new DatabaseJournal(cluster.db), clock: cluster.link.clock, random: fakeRandom(1) };
+  return { cluster, owner };
+}
+
+async function clientOf(cluster: MemoryCluster, wrap = (journal: Journal) => journal): Promise<SagaEngine> {
+  const ports = { journal: wrap(new DatabaseJournal(cluster.db)), clock: cluster.link.clock, random: fakeRandom(1) };
   const client = new SagaEngine(ports, { sagas: [], maxRuns: 1, retentionMs: 1, onEvent: () => undefined });
   await cluster.until(client.open());
+  return client;
+}
+
+/** The test owns the runs, and `client` waits for them. */
+async function waitingFor(ids: readonly string[]) {
+  const { cluster, owner } = await ownerOf(ids);
+  const client = await clientOf(cluster);
   const requestsWithin = async (ms: number): Promise<ReadonlySet<string>> => {
     const types = new Set<string>();
     cluster.link.onSend = ({ type }) => void types.add(type);
@@ -162,4 +179,41 @@ it("a wait for a result fails with CLOSED after the engine was closed", async ()
   const client = await rig.engine([]);
   await rig.until(client.close());
   expect(await rig.failureOf(client.run("r").result())).toMatchObject({ code: "CLOSED" });
+});
+
+/** The response to a poll arrives 500 ms after the journal was read. */
+const pollsSlowly = (clock: Clock) => (journal: Journal) => {
+  const views = journal.views.bind(journal);
+  journal.views = async (runs, isBrief) => {
+    const found = await views(runs, isBrief);
+    if (isBrief === true) await sleep(clock, 500);
+    return found;
+  };
+  return journal;
+};
+
+it("a poll that began before the start of a run does not fail a later wait with NOT_FOUND", async () => {
+  const rig = new SagaRig("database");
+  const quick = saga("quick", () => Promise.resolve("done"));
+  const client = await rig.engine([], {}, pollsSlowly(rig.clock));
+  const early = Promise.allSettled([client.run("r").result()]);
+  await rig.clock.advance(100);
+  const result = (await rig.until(client.start(quick, undefined, { id: "r" }))).result();
+  const [, worker] = await rig.until(Promise.all([early, rig.engine([quick]), result]));
+  expect(await result).toBe("done");
+  await rig.until(Promise.all([client.close(), worker.close()]));
+});
+
+it("a poll that began before a run was resumed does not fail a later wait with SAGA_PARKED", async () => {
+  const { cluster, owner } = await ownerOf(["r"]);
+  const parked = { status: "parked", data: undefined, note: "a test" } as const;
+  await cluster.until(owner.write("owner", [{ ...none, id: "r", status: parked, releases: true }]));
+  const client = await clientOf(cluster, pollsSlowly(cluster.link.clock));
+  const run = client.run("r");
+  const early = run.result().catch(() => undefined);
+  await cluster.pass(100);
+  await cluster.until(run.resume());
+  const result = run.result({ timeoutMs: 2_000 }).catch((error: unknown) => error);
+  expect(await cluster.until(result)).toMatchObject({ code: "TIMEOUT" });
+  await cluster.until(Promise.all([client.close(), early]));
 });

@@ -63,6 +63,8 @@ export class Results {
   /** The first and the last of consecutive denied polls. */
   #denied: { readonly sinceMs: number; readonly lastMs: number } | undefined;
   #isPolling = false;
+  /** The runs of the poll in flight. */
+  #polled: ReadonlySet<string> | undefined;
   /** Set by `close`. */
   #closedError: Error | undefined;
 
@@ -78,6 +80,19 @@ export class Results {
    * errors, as in an election, are retried. `signal`: the caller no longer waits, and the promise may never settle.
    */
   async of(run: string, signal?: AbortSignal): Promise<RunEnd> {
+    if (this.#polled?.has(run) === true) {
+      // The poll in flight may have read the run before the caller started or resumed it. Any later poll has not.
+      try {
+        const end = await this.#wait(run, signal);
+        if (end.status !== "parked" || end.isUnserved === true) return end;
+      } catch (error) {
+        if (!hasCode(error, "NOT_FOUND")) throw error;
+      }
+    }
+    return await this.#wait(run, signal);
+  }
+
+  async #wait(run: string, signal: AbortSignal | undefined): Promise<RunEnd> {
     signal?.throwIfAborted();
     if (this.#closedError !== undefined) throw this.#closedError;
     let awaited = this.#awaited.get(run);
@@ -167,6 +182,7 @@ export class Results {
     this.#timer = undefined;
     this.#isPolling = true;
     for (let due = this.#due(); due.length > 0; due = this.#due()) {
+      this.#polled = new Set(due.map(({ run }) => run));
       try {
         await this.#poll(due);
         this.#denied = undefined;
@@ -185,6 +201,7 @@ export class Results {
       }
     }
     this.#isPolling = false;
+    this.#polled = undefined;
     let nextMs = Number.POSITIVE_INFINITY;
     for (const { dueMs } of this.#awaited.values()) nextMs = Math.min(nextMs, dueMs);
     if (nextMs < Number.POSITIVE_INFINITY) this.#arm(nextMs);
