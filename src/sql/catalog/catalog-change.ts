@@ -9,6 +9,9 @@
  *     for the change, or the change waits for the writer.
  * catalog/temporary-unlocked. A statement that changes only temporary objects takes neither lock, revokes no lease, and
  *     leaves the version of the shared catalog unchanged.
+ * catalog/index-after-snapshot. An index is built from the newest rows. Above READ COMMITTED they may differ from those
+ *     of the transaction's snapshot, so its queries do not scan that index. Constraints and ON CONFLICT use it.
+ *     PostgreSQL has `pg_index.indcheckxmin` for this.
  *
  * Without catalog/table-lock: T1 plans an INSERT. T2 adds an index and backfills it. If T1 could commit now, its row
  * would be missing from the index.
@@ -32,7 +35,7 @@ import {
 } from "./catalog-store.ts";
 import type { CatalogVersion, CatalogChange as Change } from "./catalog-version.ts";
 import { type DdlLock, waitingLock } from "./ddl-locks.ts";
-import { type CatalogObject, isTemporary, type Oid, type Table, TEMPORARY_SCHEMA_OID } from "./relation.ts";
+import { type CatalogObject, type Index, isTemporary, type Oid, type Table, TEMPORARY_SCHEMA_OID } from "./relation.ts";
 import { roleKey } from "./role-locks.ts";
 import { asShared, TemporaryObjects, type TemporarySchema } from "./temporary-objects.ts";
 
@@ -48,6 +51,8 @@ export interface CatalogDraft {
   readonly committedVersion: number;
   /** Storages that the transaction has created. No other transaction reads them before the commit. */
   readonly storageIds: ReadonlySet<number>;
+  /** The storages of the indexes that its queries must not scan (catalog/index-after-snapshot). */
+  readonly unscannableIndexes?: ReadonlySet<number>;
 }
 
 /** The temporary schema of the statement's session, and its objects in the statement's transaction. */
@@ -80,6 +85,7 @@ export class CatalogChange {
   #nextOid: Oid;
   readonly #committedVersion: number;
   readonly #storageIds: Set<number>;
+  readonly #unscannableIndexes: Set<number>;
   /** Storages that this statement has created. */
   readonly #created = new Set<number>();
   /** The arguments of `asShared` since the last `takeUnshared`. */
@@ -102,6 +108,7 @@ export class CatalogChange {
     this.#nextOid = draft.nextOid;
     this.#committedVersion = draft.committedVersion;
     this.#storageIds = new Set(draft.storageIds);
+    this.#unscannableIndexes = new Set(draft.unscannableIndexes);
   }
 
   /** `draft`: the changes of earlier statements. Waits for other DDL transactions (catalog/serialized-ddl). */
@@ -160,6 +167,7 @@ export class CatalogChange {
       nextOid: this.#nextOid,
       committedVersion: this.#committedVersion,
       storageIds: new Set(this.#storageIds),
+      unscannableIndexes: new Set(this.#unscannableIndexes),
     };
   }
 
@@ -223,6 +231,11 @@ export class CatalogChange {
   /** Whether this statement allocated the id with `newStorage`. */
   hasCreated(storage: number): boolean {
     return this.#created.has(storage);
+  }
+
+  /** catalog/index-after-snapshot. No other transaction can have changed a temporary table or a new storage. */
+  markBuiltAfterSnapshot(table: Table, index: Index): void {
+    if (!isTemporary(table) && !this.#storageIds.has(table.rows.storage)) this.#unscannableIndexes.add(index.storage);
   }
 
   /** Marks storages as unused from the commit on. Their rows are removed in the background. */

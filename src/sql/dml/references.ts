@@ -451,15 +451,17 @@ async function checkNoChildren(
   const { table, child, reference, from } = check;
   const parents = namesOfColumns(table, reference.parentColumns);
   const parentTypes = columnTypes(context, table, reference.parentColumns);
-  // Another row may have taken the key meanwhile.
+  const { session } = context;
+  // Another row may have taken the key meanwhile. A row that had it only at the snapshot does not count: the unique
+  // index may be newer (catalog/index-after-snapshot).
   if (actionOf(check) !== "restrict") {
     const same = parents
       .map((column, i) => `${quotedName(column)} ${equalityOf(parentTypes[i])} $${i + 1}`)
       .join(" AND ");
     const sql = `SELECT 1 FROM ${qualifiedName(table, context.catalog)} WHERE ${same} LIMIT 1`;
-    if ((await context.session.run(sql, from, types)).length > 0) return;
+    const others = (await session.runLatest?.(table, sql, from, types)) ?? (await session.run(sql, from, types));
+    if (others.length > 0) return;
   }
-  const { session } = context;
   const query = [firstChild(child, where, context), from, types] as const;
   const found = (isLatest ? await session.runLatest?.(child, ...query) : undefined) ?? (await session.run(...query));
   if (found.length === 0) return;

@@ -224,6 +224,7 @@ export class StatementSetup {
     return {
       catalog,
       statistics: services.analyzer.statistics(database.oid),
+      unscannableIndexes: block.state.draft?.unscannableIndexes,
       searchPath: searchPathIn(catalog, authority.usablePath(catalog, this.#session.roles.path)),
       environment: this.environment(block, catalog),
       parameterTypes,

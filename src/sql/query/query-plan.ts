@@ -37,6 +37,8 @@ export interface PlanContext {
   readonly catalog: Catalog;
   /** Absent: no table has statistics. */
   readonly statistics?: DatabaseStatistics | undefined;
+  /** The storages of the indexes that the plan must not scan (catalog/index-after-snapshot). */
+  readonly unscannableIndexes?: ReadonlySet<number> | undefined;
   /** Schemas for name resolution, including `pg_catalog` at its position. */
   readonly searchPath: readonly string[];
   /** For constant folding during planning. Plans do not retain it. */

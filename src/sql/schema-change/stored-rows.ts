@@ -30,6 +30,8 @@ export interface StoredRowsOptions {
   readonly execution: ChangeExecution;
   /** Returns a statement whose snapshot is newer than the table lock, so it sees all earlier writers. */
   readonly newStatement: () => SqlStatement;
+  /** Called for each index that is built on existing rows. */
+  readonly onFill?: (table: Table, index: Index) => void;
   /** Set for an online change. Rows are then read at one snapshot, and catch-up targets apply concurrent changes. */
   readonly hooks?: CatchUpHooks;
 }
@@ -97,6 +99,7 @@ export class StoredRows implements RowChanges {
 
   async fillIndex(table: Table, index: Index): Promise<void> {
     if (!hasEntries(index)) return;
+    this.#options.onFill?.(table, index);
     const { execution } = this.#options;
     const writer = new TableWriter(this.#options.context(), { ...table, indexes: [index] });
     const loader = writer.loader("entries");

@@ -326,3 +326,74 @@ test("a prepared read by key does not use a plan that another node has outdated 
   await b.run("alter table t rename column n to m");
   expect(read()).toBeUndefined();
 });
+
+describe("an index that is built after the transaction's snapshot (catalog/index-after-snapshot)", () => {
+  const TABLE = "create table t (id int primary key, a int, tags int[])";
+
+  /** `a` has a snapshot from before the changes of `b`. */
+  async function afterChanges(...statements: readonly string[]) {
+    const { a, b } = await setUp(...statements, "insert into t select i, i, array[i] from generate_series(1, 3) i");
+    await a.run("begin isolation level repeatable read; select 1 from t");
+    await b.run("update t set a = 9, tags = '{9}' where id = 1; delete from t where id = 2");
+    return a;
+  }
+
+  test.each([
+    ["create index on t (a); create index on t using gin (tags)", [TABLE]],
+    ["alter table t add unique (a)", [TABLE]],
+    ["reindex table t", [TABLE, "create index on t (a)"]],
+    [
+      "create index on t (a)",
+      [`${TABLE} partition by range (id)`, "create table t1 partition of t for values from (0) to (9)"],
+    ],
+    [
+      "alter table p attach partition t for values from (0) to (9)",
+      [TABLE, "create table p (like t) partition by range (id)", "create index on p (a)"],
+    ],
+  ])("is not scanned after %s", async (ddl, statements) => {
+    const a = await afterChanges(...statements);
+    expect(await a.run(ddl)).not.toContainEqual(expect.stringMatching(/^\d\w{4} /));
+    expect(await a.run("select id from t where a = 1")).toEqual(["1"]);
+    expect(await a.run("select count(*) from t where a = 9")).toEqual(["0"]);
+    expect(await a.run("select id from t where tags @> '{2}'")).toEqual(["2"]);
+    expect(await a.run("select max(a) from t")).toEqual(["3"]);
+    expect(await a.run("select id from (values (2)) v (n) join t on a = n")).toEqual(["2"]);
+    await a.run("commit");
+    expect(await a.run("select id from t where a = 9")).toEqual(["1"]);
+  });
+
+  const planOf = async (session: TestSession, table: string): Promise<string> =>
+    (await session.run(`explain select * from ${table} where a = 1`)).join();
+
+  test("follows ROLLBACK TO, and is used after the commit", async () => {
+    const a = await afterChanges(TABLE, "create index i on t (a)");
+    await a.run("savepoint s; reindex index i; rollback to s");
+    expect(await planOf(a, "t")).toContain("using i");
+    await a.run("reindex index i; savepoint s; drop index i; rollback to s; create table other ()");
+    expect(await a.run("select id from t where a = 1")).toEqual(["1"]);
+    await a.run("commit");
+    expect(await planOf(a, "t")).toContain("using i");
+  });
+
+  test("enforces uniqueness", async () => {
+    const a = await afterChanges(TABLE);
+    await a.run("create unique index on t (a); savepoint s");
+    expect((await a.run("insert into t values (4, 9)"))[0]).toMatch(/^23505/);
+    await a.run("rollback to s");
+    expect(await a.run("insert into t values (4, 3) on conflict (a) do update set a = 5 returning id")).toEqual(["3"]);
+  });
+
+  test("keeps a parent whose key another row had at the snapshot (foreign-key/parent-exists)", async () => {
+    const a = await afterChanges(TABLE);
+    await a.run("alter table t add unique (a); create table c (a int references t (a))");
+    await a.run("insert into t values (4, 1); insert into c values (1)");
+    expect((await a.run("delete from t where id = 4"))[0]).toMatch(/^23503/);
+  });
+
+  test("is scanned if no other transaction can have changed the table", async () => {
+    const a = await afterChanges(TABLE, "create temp table temp (like t)");
+    await a.run("create table own (like t); create index i on own (a); create index j on temp (a)");
+    expect(await planOf(a, "own")).toContain("using i");
+    expect(await planOf(a, "temp")).toContain("using j");
+  });
+});

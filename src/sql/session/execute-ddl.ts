@@ -187,6 +187,9 @@ async function attemptDdl<T>(
     execution,
     // Above READ COMMITTED the transaction's snapshot may be older than the table lock.
     newStatement: () => block.transaction.statement(block.level !== "read-committed"),
+    onFill: (table, index) => {
+      if (block.level !== "read-committed") change.markBuiltAfterSnapshot(table, index);
+    },
   });
   const { authority } = session.roles;
   const roles = new RoleChanges(authority, {

@@ -310,7 +310,7 @@ class JoinSearch {
       ...conditions.flatMap((e) => comparisonOf(e, columnIds)),
     ];
     let best = Number.POSITIVE_INFINITY;
-    for (const { key, storage } of table.indexes.filter(isOrderedIndex)) {
+    for (const { key, storage } of this.#planning.scannableIndexes(table).filter(isOrderedIndex)) {
       spend(1 + comparisons.length);
       const used: Expression[] = [];
       for (const { column } of key) {

@@ -13,7 +13,7 @@
  */
 import type { Catalog } from "../../catalog/catalog.ts";
 import { leavesOf } from "../../catalog/partitions.ts";
-import type { StoredExpression, Table, TableStatistics } from "../../catalog/relation.ts";
+import type { Index, StoredExpression, Table, TableStatistics } from "../../catalog/relation.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { bindStored } from "../bind/stored-expressions.ts";
@@ -116,6 +116,11 @@ export class Planner implements Planning {
     const statistics = this.#context.statistics?.tables.get(table.rows.storage);
     if (statistics === undefined || statistics.rowCount === 0) return undefined;
     return shownStatistics(this.#context, table, statistics);
+  }
+
+  scannableIndexes({ indexes }: Table): readonly Index[] {
+    const { unscannableIndexes } = this.#context;
+    return indexes.filter(({ state, storage }) => state === "public" && unscannableIndexes?.has(storage) !== true);
   }
 
   selectivityOf(condition: Expression): number {

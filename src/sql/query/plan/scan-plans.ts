@@ -82,21 +82,19 @@ export function planScan(
   // a predicate with a subquery can still provide the values of a span
   const primary = pathOf(planner, node, table.rows, undefined, conditions, tableIds, required);
   if (node.range !== undefined) return planPath(planner, node, primary, conditions, required);
+  const indexes = planner.scannableIndexes(table);
   const paths = [
     primary,
-    ...table.indexes
+    ...indexes
       .filter(
         (index) =>
-          index.state === "public" &&
-          isOrderedIndex(index) &&
-          index.storage !== table.rows.storage &&
-          isComplete(planner, node, index, conditions),
+          isOrderedIndex(index) && index.storage !== table.rows.storage && isComplete(planner, node, index, conditions),
       )
       .map((index) => pathOf(planner, node, index, index, conditions, tableIds, required))
       .filter(({ span, direction }) => isConstrained(span) || direction !== undefined),
   ];
-  for (const index of table.indexes) {
-    if (index.method !== "gin" || index.state !== "public" || !isComplete(planner, node, index, conditions)) continue;
+  for (const index of indexes) {
+    if (index.method !== "gin" || !isComplete(planner, node, index, conditions)) continue;
     const gin = matchGin(index, columnsOf(planner, node, index), conditions, tableIds, planner.types);
     if (gin !== undefined) paths.push(ginPath(planner, node, gin, tableIds, required));
   }
