@@ -3,6 +3,8 @@
  *
  * past-catalog/todays-privileges. Owners, access control lists and row security come from the current catalog, so a
  *     REVOKE also ends the access to old rows. An object that has been dropped since is open only to its owner.
+ * past-catalog/todays-schema. A name is looked up in the schema of that time. So an object that has been moved since
+ *     keeps only the grants to its owner, and to the roles to which its current schema grants USAGE directly.
  * past-catalog/old-code-old-owner. A view or a routine keeps its owner of that time, because it runs with the owner's
  *     privileges. A new owner has never approved the old definition.
  * past-catalog/replaced-code. The old definition of a view or routine is open only to its owner too. Today's grants
@@ -12,9 +14,9 @@
  *     its names may have meant an object of another role, no policy applies, which hides all rows. Otherwise a role
  *     could create a function, drop it, and have it called in place of the one that a later policy names.
  */
-import { type Acl, aclKindOf, aclOf, defaultAcl, type Owned, PUBLIC } from "./acl.ts";
+import { type Acl, aclKindOf, aclOf, defaultAcl, type Owned, PUBLIC, publicHas } from "./acl.ts";
 import { CatalogVersion } from "./catalog-version.ts";
-import type { CatalogObject, Column, Oid, Policy, Table } from "./relation.ts";
+import type { CatalogObject, Column, Oid, Policy, Schema, Table } from "./relation.ts";
 import type { RoleCatalog } from "./roles.ts";
 
 export function pastCatalog(past: CatalogVersion, current: CatalogVersion, roles: RoleCatalog): CatalogVersion {
@@ -24,7 +26,9 @@ export function pastCatalog(past: CatalogVersion, current: CatalogVersion, roles
   const replaced = replacedObjects(past, current);
   const objects = [...past.objects()].map((it) => {
     const today = replaced.has(it.oid) ? undefined : current.objectOf(it.oid);
-    return [it.oid, withPrivilegesOf(it, today, reboundOf, roles)] as const;
+    const isMoved = today !== undefined && "schema" in today && "schema" in it && today.schema !== it.schema;
+    const movedTo = isMoved ? current.schemaOf(today.schema) : undefined;
+    return [it.oid, withPrivilegesOf(it, today, movedTo, reboundOf, roles)] as const;
   });
   // Plans are cached by version and overlay. The overlays of temporary objects are positive.
   return new CatalogVersion(past.version, new Map(objects), { overlay: -current.version });
@@ -66,22 +70,33 @@ type Rebound = () => readonly CatalogObject[];
 function withPrivilegesOf(
   object: CatalogObject,
   today: CatalogObject | undefined,
+  movedTo: Schema | undefined,
   rebound: Rebound,
   roles: RoleCatalog,
 ): CatalogObject {
   if (aclKindOf(object) === undefined) return object;
-  const acl = today === undefined ? ownerOnly(object, roles) : aclOf(today);
+  const acl = today === undefined ? ownerOnly(object, roles) : usableIn(movedTo, aclOf(today), today.owner);
   // past-catalog/old-code-old-owner
   const owner = today === undefined || object.kind === "view" || object.kind === "routine" ? object.owner : today.owner;
   const granted = today?.kind === "table" || today?.kind === "view" ? today.columns : [];
-  const column = <C extends Pick<Column, "number">>(it: C): C => ({
-    ...it,
-    acl: granted.find(({ number }) => number === it.number)?.acl,
-  });
+  const column = <C extends Pick<Column, "number">>(it: C): C => {
+    const own = granted.find(({ number }) => number === it.number)?.acl;
+    return { ...it, acl: own && usableIn(movedTo, own, owner) };
+  };
   if (object.kind === "view") return { ...object, acl, columns: object.columns.map(column) };
   if (object.kind !== "table") return Object.assign({ ...object }, { owner, acl });
   const security = today?.kind === "table" ? rowSecurityOf(today, object, rebound) : {};
   return { ...object, owner, acl, columns: object.columns.map(column), ...security };
+}
+
+/** past-catalog/todays-schema. `schema` is undefined for an object that has not been moved. */
+function usableIn(schema: Schema | undefined, acl: Acl, owner: string): Acl {
+  if (schema === undefined || publicHas(schema, "U")) return acl;
+  const users = aclOf(schema).flatMap(({ grantee, privileges }) => (privileges.includes("U") ? [grantee] : []));
+  return acl.flatMap((item) => {
+    if (item.grantee === PUBLIC) return users.map((grantee) => ({ ...item, grantee }));
+    return item.grantee === owner || users.includes(item.grantee) ? [item] : [];
+  });
 }
 
 /** What decides which rows a view or routine shows. */

@@ -102,6 +102,29 @@ describe("AS OF SYSTEM TIME", () => {
     expect(await bob.run(`select * from u ${before}`)).toEqual(["2"]);
   });
 
+  test("past-catalog/todays-schema", async () => {
+    const { server, a, mark } = await start();
+    await a.run(`create role bob login; create schema hidden; create table u as select 1 n; create view v as select 2;
+      create function f() returns int language sql as 'select 3';
+      grant select on t to public; grant select (n) on u to bob; grant select on v to bob`);
+    const before = await mark();
+    await a.run(`alter table t set schema hidden; alter table u set schema hidden; alter view v set schema hidden;
+      alter function f set schema hidden`);
+    const bob = await server.connect(server.server, "althing", "bob");
+    const results = async (): Promise<readonly string[]> => {
+      const all: string[] = [];
+      for (const from of ["* from t", "n from u", "* from public.v", "f()"])
+        all.push(...(await bob.run(`select ${from} ${before}`)));
+      return all;
+    };
+    for (const grantee of ["bob", "public"]) {
+      for (const result of await results()) expect.soft(result).toMatch(/^42501 /);
+      await a.run(`grant usage on schema hidden to ${grantee}`);
+      expect(await results()).toEqual([ROWS, "1", "2", "3"]);
+      await a.run(`revoke usage on schema hidden from ${grantee}`);
+    }
+  });
+
   test("past-catalog/replaced-code", async () => {
     const { server, a, mark } = await start();
     await a.run(`create role bob login; create table u (n int); insert into u values (1), (2);
