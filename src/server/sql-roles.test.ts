@@ -397,6 +397,20 @@ describe("role-changes/no-more-than-creator", () => {
   });
 });
 
+test("a demoted administrator loses its sessions, although it keeps the permissions that they have used", async () => {
+  const account = await node.addUser("demoted", "all database:althing");
+  const earlier = await node.connectSql("demoted");
+  await node.administer("users/demoted/grant", { admin: true });
+  const permissions = permissionsOf(["connect,read database:althing"]);
+  const token = String((await node.administer("users/demoted/tokens", { permissions }))["token"]);
+  const clients = [earlier, await node.connectSql("demoted"), await node.connectSql({ ...account, token })];
+  for (const [i, client] of clients.entries())
+    expect(await run(client, `set ${i === 0 ? "session authorization" : "role"} root; select user`)).toBe("root");
+  await node.administer("users/demoted/revoke", { admin: true });
+  for (const client of clients) expect.soft(await run(client, "select user")).toMatch(/^57P01$|not queryable/);
+  expect(await run(await node.connectSql("demoted"), "set role root")).toBe("42501");
+});
+
 test("role-changes/guests-stay-guests, authenticate/guest-passwords: a guest's role is a guest too", async () => {
   const guest = await node.connectSql("postgres");
   await admin.query("create role administered");

@@ -87,7 +87,10 @@ export class SessionPermissions implements SqlPermissions {
     });
   }
 
-  /** Calls `onRevoked` when the credential, or an action that the session has used, is revoked. */
+  /**
+   * Calls `onRevoked` when the credential, or an action that the session has used, is revoked. Also when its user stops
+   * being an administrator: the session has run as a superuser, even with a narrowed token, and may have set any role.
+   */
   watch(onRevoked: (error: SqlError) => void): () => void {
     const revoked = (): void =>
       onRevoked(new SqlError("57P01", "terminating connection because its credentials or permissions were revoked"));
@@ -99,8 +102,14 @@ export class SessionPermissions implements SqlPermissions {
   }
 
   #subscribe(onRevoked: () => void): () => void {
-    const isAllowed = (): boolean =>
-      [...this.#used].every((action) => this.#access.allow(this.#principal, action, this.#database));
+    const isAdministrator = (): boolean =>
+      this.client === "user" && this.#access.isAdministrator({ ...this.#principal, restrictions: [] });
+    let wasAdministrator = isAdministrator();
+    const isAllowed = (): boolean => {
+      if (wasAdministrator && !isAdministrator()) return false;
+      wasAdministrator = isAdministrator();
+      return [...this.#used].every((action) => this.#access.allow(this.#principal, action, this.#database));
+    };
     return this.#access.watch(this.#principal, isAllowed, onRevoked);
   }
 }
