@@ -223,7 +223,7 @@ describe("on", () => {
     const row = await node.server.events?.subscriptions.get("lent/files");
     if (row?.type !== "saga") return expect.unreachable();
     const parts = { access, objects, sql: { open: () => expect.unreachable() } };
-    await expect(checkOwner(parts, { ...row, user: "gone" })).rejects.toThrow("the user gone was deleted");
+    await expect(checkOwner(parts, { ...row, user: "gone" }, [])).rejects.toThrow("the user gone was deleted");
   });
 
   test("event-access/withheld-backlog: neither another table nor a drop releases withheld events", async () => {
@@ -247,6 +247,62 @@ describe("on", () => {
     await cli(mia, "delete", "mia/spy");
     expect(await subscribe()).toMatchObject({ status: 200 });
     expect(await sql`select id from althing.runs where namespace = 'mia'`).toHaveLength(0);
+  });
+
+  /** Subscribes a new user to a new table with two partitions. The user, its saga and the table have the same name. */
+  async function partitioned(name: string) {
+    const { sql } = client;
+    const account = await node.addUser(name, `work saga:${name}/*`, "connect database:althing");
+    await sql.exec(`create table ${name} (id int) partition by list (id); grant select, trigger on ${name} to ${name};
+      create table ${name}_1 partition of ${name} for values in (1); create table ${name}_2 partition of ${name} default`);
+    const request = { namespace: name, saga: name, version: 1, source: { table: name } };
+    const subscribe = async () => (await node.post(account, "events/subscribe", request)).status;
+    expect(await subscribe()).toBe(200);
+    onTestFinished(async () => void (await cli(ada, "delete", `${name}/${name}`)));
+    const failure = async () => (await node.server.events?.subscriptions.get(`${name}/${name}`))?.failure ?? "";
+    const runs = async () => (await sql`select id from althing.runs where namespace = ${name}`).length;
+    return { subscribe, failure, runs };
+  }
+
+  test.each([
+    ["ida", "drop table ida_1"],
+    ["ivo", "alter table ivo detach partition ivo_1"],
+  ])("feed/written-under-policies: %s gets no withheld events after %s", async (name, statement) => {
+    const { failure, runs } = await partitioned(name);
+    await client.sql.exec(`insert into ${name} values (2)`); // its check must not cover the next event
+    await vi.waitFor(async () => expect(await runs()).toBe(1), WAIT);
+    await client.sql.exec(`begin; alter table ${name}_1 enable row level security; insert into ${name} values (1);
+      ${statement}; commit`);
+    await vi.waitFor(async () => expect((await failure()) !== "" || (await runs()) > 1).toBe(true), WAIT);
+    expect([await failure(), await runs()]).toEqual([expect.stringContaining("row-level security"), 1]);
+    await client.sql.exec(`alter role ${name} bypassrls`);
+    await vi.waitFor(async () => expect(await runs()).toBe(2), WAIT);
+  });
+
+  test("the events of dropped and detached partitions without row security are delivered", async () => {
+    const { runs } = await partitioned("rita");
+    await client.sql.exec(`begin; insert into rita values (1), (2); drop table rita_1;
+      alter table rita detach partition rita_2; commit`);
+    await vi.waitFor(async () => expect(await runs()).toBe(2), WAIT);
+  });
+
+  test("event-access/withheld-backlog: a table that is dropped before a revocation is detected", async () => {
+    const { subscribe, failure, runs } = await partitioned("rex");
+    await client.sql.exec(`begin; revoke all on rex from rex; insert into rex values (1); drop table rex;
+      create table rex (id int); grant all on rex to rex; commit`);
+    expect.soft(await subscribe()).toBe(403);
+    await vi.waitFor(async () => expect((await failure()) !== "" || (await runs()) > 0).toBe(true), WAIT);
+    expect([await failure(), await runs()]).toEqual([expect.stringContaining("dropped table"), 0]);
+  });
+
+  test("event-access/current-owner: an idle subscription fails too, and can move to a new table", async () => {
+    const { subscribe, failure, runs } = await partitioned("ike");
+    await client.sql`revoke all on ike from ike`;
+    await vi.waitFor(async () => expect(await failure()).toContain("table ike"), WAIT);
+    await client.sql.exec("drop table ike; create table ike (id int); grant all on ike to ike");
+    expect(await subscribe()).toBe(200);
+    await client.sql`insert into ike values (1)`;
+    await vi.waitFor(async () => expect([await failure(), await runs()]).toEqual(["", 1]), WAIT);
   });
 
   test("event-access/withheld-backlog: a revocation is detected during a pause of the delivery", async () => {

@@ -457,9 +457,9 @@ function dataServices(
   const isResponsible = (): boolean => node.group.leader === self && keyspace.tabletCount !== 0;
   const changeLogs = new ChangeLogUpkeep({ ...ports, tasks: node.tasks }, keyspace.service, isResponsible);
   scope.defer(() => changeLogs.task.stop());
-  const checkOwner: NodeEventsOptions["checkOwner"] = async (subscription) => {
+  const checkOwner: NodeEventsOptions["checkOwner"] = async (subscription, written) => {
     const parts = { access: node.access, objects: files.objects, sql };
-    await (await import("../protocols/api/subscription-access.ts")).checkOwner(parts, subscription);
+    await (await import("../protocols/api/subscription-access.ts")).checkOwner(parts, subscription, written);
   };
   return {
     keyspace,

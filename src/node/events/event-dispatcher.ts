@@ -5,14 +5,15 @@
  * event-dispatch/isolated. Each subscription has its own log and its own task, so one that fails or hangs delays no
  *     other. Its backlog is bounded by the limit of its log.
  */
-import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
+import { AlthingError, messageOf } from "../../base/errors.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { LogPage } from "../../database/changes/change-logs.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { sleep } from "../../ports/clock.ts";
+import { decodeTableChanges, type WrittenTable } from "../../sql/contract/table-changes.ts";
 import { EventRuns, type EventRunsOptions } from "./event-runs.ts";
 import type { SagaSubscription, Subscription } from "./subscription-rows.ts";
-import { CHANGED_ENTRY, type Subscriptions } from "./subscriptions.ts";
+import { CHANGED_ENTRY, isEnded, type Subscriptions } from "./subscriptions.ts";
 import { callWebhook, type WebhookCallsOptions } from "./webhook-calls.ts";
 
 export interface EventDispatcherOptions
@@ -20,8 +21,8 @@ export interface EventDispatcherOptions
     Pick<WebhookCallsOptions, "outbound" | "bodyOf"> {
   readonly ports: EventRunsOptions["ports"] & TaskPorts & Pick<WebhookCallsOptions, "clock">;
   readonly subscriptions: Subscriptions;
-  /** Fails if the subscription's user has lost a permission (event-access/current-owner). */
-  readonly checkOwner: (subscription: SagaSubscription) => Promise<void>;
+  /** Fails if the user has lost a permission, or may not read the entries of `written` (event-access/current-owner). */
+  readonly checkOwner: (subscription: SagaSubscription, written: readonly WrittenTable[]) => Promise<void>;
   readonly directory: Pick<Directory, "get" | "onChange">;
   /** While it is false there are no subscriptions, and a read would create the keyspace. */
   readonly hasKeyspace: () => boolean;
@@ -41,6 +42,10 @@ interface Delivery {
   isDrained: boolean;
   /** The monotonic time from which the next delivery checks the owner's permissions. */
   recheckMs: number;
+  /** The tables whose entries may be delivered until then. An entry of another one needs a check at once. */
+  checked: readonly WrittenTable[];
+  /** Like `recheckMs`, for a subscription without events. */
+  idleRecheckMs: number;
   readonly task: BackgroundTask;
 }
 
@@ -113,18 +118,9 @@ export class EventDispatcher {
     }
     for (const subscription of all) {
       if (subscription.type !== "webhook" || !(await subscriptions.isOrphan(subscription))) continue;
-      if (await this.#hasNothingLeft(subscription)) await subscriptions.removeOrphan(subscription);
+      if (!(await subscriptions.hasBacklog(subscription))) await subscriptions.removeOrphan(subscription);
     }
     return "idle";
-  }
-
-  async #hasNothingLeft({ log }: Subscription): Promise<boolean> {
-    try {
-      return (await this.#options.logs.read(log, { entriesMax: 1 })).entries.length === 0;
-    } catch (error) {
-      if (isEnded(error)) return true;
-      throw error;
-    }
   }
 
   /** event-dispatch/isolated. The task is not listed, because there may be a thousand. */
@@ -132,7 +128,15 @@ export class EventDispatcher {
     const { clock, observer } = this.#options.ports;
     const step = (signal: AbortSignal): Promise<StepResult> => this.#step(delivery, signal);
     const task = new BackgroundTask({ clock, observer }, { name: `event-dispatch ${subscription.name}`, step });
-    const delivery: Delivery = { subscription, failure: subscription.failure, isDrained: false, recheckMs: 0, task };
+    const delivery: Delivery = {
+      subscription,
+      failure: subscription.failure,
+      isDrained: false,
+      recheckMs: 0,
+      checked: [],
+      idleRecheckMs: 0,
+      task,
+    };
     this.#deliveries.set(subscription.log, delivery);
     return delivery;
   }
@@ -143,7 +147,8 @@ export class EventDispatcher {
     try {
       const page = await logs.read(log, { entriesMax: PAGE_ENTRIES });
       delivery.isDrained = page.entries.length === 0;
-      if (!delivery.isDrained) await this.#deliver(delivery, page, signal);
+      if (delivery.isDrained) await this.#checkIdle(delivery);
+      else await this.#deliver(delivery, page, signal);
       await this.#setFailure(delivery, undefined);
       if (delivery.isDrained) await logs.wait(log, page, signal);
       return "busy";
@@ -172,25 +177,41 @@ export class EventDispatcher {
       return;
     }
     const beganMs = clock.monotonicMs();
-    if (beganMs >= delivery.recheckMs) await this.#checkOwner(delivery);
+    await this.#checkOwner(delivery, writtenTables(subscription, page));
     const started = await this.#runs.start(subscription, page);
     this.counts.saga.delivered += started;
     const nextMs = beganMs + (1_000 * started) / subscription.source.maxRunsPerSecond;
-    // event-access/withheld-backlog: a revocation can be detected only while the table exists.
     while (nextMs - clock.monotonicMs() > RECHECK_MS) {
       await sleep(clock, RECHECK_MS, signal);
-      await this.#checkOwner(delivery);
+      await this.#checkOwner(delivery, []);
     }
     const earlyMs = nextMs - clock.monotonicMs();
     if (earlyMs > 0) await sleep(clock, earlyMs, signal);
   }
 
-  async #checkOwner(delivery: Delivery): Promise<void> {
-    const { subscription, failure } = delivery;
+  /** Does nothing if a check of the last `RECHECK_MS` has covered `written`. */
+  async #checkOwner(delivery: Delivery, written: readonly WrittenTable[]): Promise<void> {
+    const { subscription, checked } = delivery;
     const { ports, checkOwner } = this.#options;
     const beganMs = ports.clock.monotonicMs();
-    if (subscription.type === "saga") await checkOwner({ ...subscription, failure });
-    delivery.recheckMs = beganMs + RECHECK_MS;
+    const isChecked = ({ oid, hasRowSecurity }: WrittenTable): boolean =>
+      checked.some((it) => it.oid === oid && it.hasRowSecurity === hasRowSecurity);
+    const isRecent = beganMs < delivery.recheckMs;
+    const unchecked = isRecent ? written.filter((it) => !isChecked(it)) : written;
+    if (subscription.type !== "saga" || (isRecent && unchecked.length === 0)) return;
+    await checkOwner(subscription, unchecked);
+    delivery.checked = isRecent ? [...checked, ...unchecked] : written;
+    if (!isRecent) delivery.recheckMs = beganMs + RECHECK_MS;
+  }
+
+  /** Only for the state of the subscription. The next event is checked regardless. */
+  async #checkIdle(delivery: Delivery): Promise<void> {
+    const { subscription, recheckMs, idleRecheckMs } = delivery;
+    const { ports, checkOwner } = this.#options;
+    const beganMs = ports.clock.monotonicMs();
+    if (subscription.type !== "saga" || beganMs < Math.max(recheckMs, idleRecheckMs)) return;
+    await checkOwner(subscription, []);
+    delivery.idleRecheckMs = beganMs + RECHECK_MS;
   }
 
   async #setFailure(delivery: Delivery, failure: string | undefined): Promise<void> {
@@ -200,5 +221,12 @@ export class EventDispatcher {
   }
 }
 
-/** The log was dropped, or has exceeded its limit. */
-const isEnded = (error: unknown): boolean => hasCode(error, "NOT_FOUND") || hasCode(error, "QUOTA_EXCEEDED");
+/** The distinct tables of a page's entries. */
+function writtenTables({ source }: SagaSubscription, { entries }: LogPage): readonly WrittenTable[] {
+  const tables = new Map<string, WrittenTable>();
+  for (const { bytes } of "table" in source ? entries : []) {
+    const { oid, name, hasRowSecurity } = decodeTableChanges(bytes).table;
+    tables.set(`${oid} ${hasRowSecurity}`, { oid, name, hasRowSecurity });
+  }
+  return [...tables.values()];
+}

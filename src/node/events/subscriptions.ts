@@ -90,6 +90,16 @@ export class Subscriptions {
     return { subscription, state, backlogBytes: log?.bytes ?? 0 };
   }
 
+  /** Whether committed events are waiting for their delivery. */
+  async hasBacklog({ log }: Subscription): Promise<boolean> {
+    try {
+      return (await this.#options.logs.read(log, { entriesMax: 1 })).entries.length > 0;
+    } catch (error) {
+      if (isEnded(error)) return false;
+      throw error;
+    }
+  }
+
   /** The logs of the replication slots of all databases. Their owners are named DATABASE/SLOT. */
   async slots(): Promise<readonly LogStatus[]> {
     return await this.#options.logs.statuses("slot");
@@ -306,6 +316,9 @@ export class Subscriptions {
     });
   }
 }
+
+/** The log was dropped, or has exceeded its limit. */
+export const isEnded = (error: unknown): boolean => hasCode(error, "NOT_FOUND") || hasCode(error, "QUOTA_EXCEEDED");
 
 const describe = (source: ResolvedSource): string =>
   "table" in source ? `the table ${source.table} of the database ${source.database}` : `the bucket ${source.bucket}`;

@@ -1,6 +1,7 @@
 /** Attaches the logs of subscriptions to tables, and drops replication slots, in a SQL session of their own. */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { SqlListener, SqlPermissions, SqlServer, SqlSession } from "../../sql/contract/sql-session.ts";
+import type { WrittenTable } from "../../sql/contract/table-changes.ts";
 import { hasState, SqlError } from "../../sql/sql-error.ts";
 import type { TableLogs } from "./subscriptions.ts";
 
@@ -46,9 +47,15 @@ export function tableLogs(sql: Server, client: TableClient = NODE): TableLogs {
   };
 }
 
-/** Fails with ACCESS_DENIED unless the client could attach the log now. False: the log has no table. */
-export function authorizeTableLog(sql: Server, client: TableClient, database: string, log: string): Promise<boolean> {
-  return inSession(sql, client, database, (it) => it.subscriptions.authorize(log)).catch((error: unknown) => {
+/** As `TableSubscriptions.authorize`, but fails with ACCESS_DENIED. */
+export function authorizeTableLog(
+  sql: Server,
+  client: TableClient,
+  database: string,
+  log: string,
+  written: readonly WrittenTable[],
+): Promise<boolean> {
+  return inSession(sql, client, database, (it) => it.subscriptions.authorize(log, written)).catch((error: unknown) => {
     if (!hasState(error, "3D000")) throw translated("subscribe to the table", error);
     return false; // the database was dropped
   });

@@ -7,7 +7,7 @@
  * event-access/current-owner. Events are delivered only while the user who has last declared the subscription has these
  *     permissions. The user's credentials do not matter, so replacing a token interrupts nothing.
  * event-access/withheld-backlog. A new declaration keeps the backlog, so it also needs the permissions for the old
- *     source. Events that were withheld are not released by dropping their table either.
+ *     source. The events of a dropped table need `ddl`, because its privileges are no longer known.
  */
 import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
@@ -18,6 +18,7 @@ import type { SagaSubscription } from "../../node/events/subscription-rows.ts";
 import { authorizeTableLog, type TableClient } from "../../node/events/table-logs.ts";
 import type { SubscribeRequest } from "../../saga/event-source.ts";
 import type { SqlServer } from "../../sql/contract/sql-session.ts";
+import type { WrittenTable } from "../../sql/contract/table-changes.ts";
 import { SessionPermissions } from "../pg/sql-permissions.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
 import { fileDenial } from "./file-guard.ts";
@@ -52,19 +53,27 @@ export async function checkSubscriber(
   if (deny !== undefined) throw deny();
 }
 
+interface Backlog {
+  /** The tables of the entries that are about to be delivered. */
+  readonly written: readonly WrittenTable[];
+  /** Called once the table is known to be dropped, so no further event can commit. */
+  hasEvents(): boolean | Promise<boolean>;
+}
+
 /** event-access/withheld-backlog. Fails with ACCESS_DENIED, and with the errors of reads. */
 async function checkBacklog(
   parts: SubscriptionAccess,
   principal: Principal,
   client: HttpClient,
   subscription: SagaSubscription,
+  backlog: Backlog,
 ): Promise<void> {
   const { access, sql } = parts;
-  const { source, log, failure } = subscription;
+  const { source, log } = subscription;
   await checkSubscriber(parts, principal, client, subscription);
   if (!("table" in source)) return;
-  const hasTable = await authorizeTableLog(sql, sqlClientOf(access, principal), source.database, log);
-  if (!hasTable && failure !== undefined)
+  const hasTable = await authorizeTableLog(sql, sqlClientOf(access, principal), source.database, log, backlog.written);
+  if (!hasTable && (await backlog.hasEvents()))
     access.require(principal, "ddl", { type: "database", name: source.database }, "read the events of a dropped table");
 }
 
@@ -74,9 +83,10 @@ export async function checkSuccessor(
   principal: Principal,
   client: HttpClient,
   old: SagaSubscription,
+  hasEvents: Backlog["hasEvents"],
 ): Promise<void> {
   if (parts.access.isAdministrator(principal) || !old.isAttached) return;
-  await checkBacklog(parts, principal, client, old).catch((error: unknown) => {
+  await checkBacklog(parts, principal, client, old, { written: [], hasEvents }).catch((error: unknown) => {
     if (!hasCode(error, "ACCESS_DENIED")) throw error;
     const why = `the caller may not read its earlier events (${messageOf(error)})`;
     const next = `nothing was changed; \`althing events delete ${shellWord(old.name)}\` discards them`;
@@ -85,7 +95,11 @@ export async function checkSuccessor(
 }
 
 /** event-access/current-owner. Fails with ACCESS_DENIED, and with the errors of reads. */
-export async function checkOwner(parts: SubscriptionAccess, subscription: SagaSubscription): Promise<void> {
+export async function checkOwner(
+  parts: SubscriptionAccess,
+  subscription: SagaSubscription,
+  written: readonly WrittenTable[],
+): Promise<void> {
   const { access } = parts;
   const { user, client = { address: "", isSecure: false } } = subscription;
   if (user === "") return;
@@ -97,7 +111,7 @@ export async function checkOwner(parts: SubscriptionAccess, subscription: SagaSu
   };
   if (!isUser(owner)) throw denial("was deleted");
   try {
-    await checkBacklog(parts, owner, client, subscription);
+    await checkBacklog(parts, owner, client, subscription, { written, hasEvents: () => written.length > 0 });
   } catch (error) {
     throw hasCode(error, "ACCESS_DENIED") ? denial(`has lost a permission (${messageOf(error)})`, error) : error;
   }

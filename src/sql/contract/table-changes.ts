@@ -13,8 +13,11 @@ export interface TableSubscriptions {
    * SELECT and TRIGGER on it, and is exempt from its row security. Detaches `log` from any other table.
    */
   subscribe(table: string, log: string): Promise<TableName>;
-  /** Fails with 42501 unless the user could subscribe to the table of `log` now. False: it has no table. */
-  authorize(log: string): Promise<boolean>;
+  /**
+   * Fails with 42501 unless the user could subscribe to the table of `log` now, and is exempt from the row security of
+   * the entries with the tables `written`. False: the log has no table.
+   */
+  authorize(log: string, written: readonly WrittenTable[]): Promise<boolean>;
   /** Detaches `log` from all tables, and does not drop it. Idempotent. The caller checks permissions. */
   unsubscribe(log: string): Promise<void>;
 }
@@ -70,8 +73,12 @@ export interface ChangedTable extends TableName {
   /** The positions of its columns. Empty: the table has none. */
   readonly primaryKey: readonly number[];
   readonly publications: readonly PublishedAs[];
+  /** The table or one of its ancestors had row security when the change was written. */
   readonly hasRowSecurity?: true | undefined;
 }
+
+/** The part of an entry that decides who may read it. */
+export type WrittenTable = Pick<ChangedTable, "oid" | "name" | "hasRowSecurity">;
 
 /** Consecutive changes of one table or partition by one statement: at most 256, and usually at most 64 kB. */
 export interface TableChanges {

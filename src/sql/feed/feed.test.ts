@@ -410,6 +410,22 @@ describe("the change feed", () => {
     expect(await last(peek("p"), ann)).toMatch(/^42501 .* "parts", which has row-level security/);
   });
 
+  it.each(["alter table parts detach partition low", "alter table parts disable row level security"])(
+    "feed/written-under-policies: only an owner gets the earlier changes after %s",
+    async (statement) => {
+      const { server, ok, last } = await setUp(`${SCHEMA}; alter table parts enable row level security;
+        drop publication p; create publication own for table parts; create role ann login replication`);
+      for (const text of [createSlot("s"), "insert into parts values (1)"]) await ok(text);
+      const ann = await server.connect(server.server, "althing", "ann");
+      await ok("alter table parts owner to ann");
+      expect(await last(peek("own"), ann)).toBe("BRIC");
+      await ok(`alter table parts owner to current_user; ${statement}`);
+      expect(await last(peek("own"), ann)).toMatch(/^42501 .* row-level security/);
+      await ok("alter table low owner to ann");
+      expect(await last(peek("own"), ann)).toBe("BRIC");
+    },
+  );
+
   it("uses the publication that had the name, if another one has it now", async () => {
     const { ok, last } = await setUp(`create table t (id int primary key, a int, b int);
       create publication p for table t (id, a); create publication next for table t`);

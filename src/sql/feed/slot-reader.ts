@@ -23,7 +23,7 @@ import { findPublication } from "../ddl/publications.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { SqlError } from "../sql-error.ts";
 import { missingSlot, slotsOfSession } from "./session-slots.ts";
-import { checkNoPolicies, subjectToPolicies } from "./subscribers.ts";
+import { checkEntryPolicies, checkNoPolicies } from "./subscribers.ts";
 
 export interface PublishedChanges {
   readonly type: "changes";
@@ -132,17 +132,14 @@ export class SlotReader {
     this.completedAt = Math.max(this.completedAt, at);
   }
 
-  #checkPolicies(catalog: Catalog, { oid, name, hasRowSecurity, publications }: ChangedTable): void {
+  #checkPolicies(catalog: Catalog, table: ChangedTable): void {
     const { authority } = this.#session.roles;
-    if (authority.isSuperuser || authority.role.bypassesRowSecurity) return;
-    const table = catalog.tableOf(oid);
-    if (table !== undefined) checkNoPolicies(authority, catalog, table);
-    else if (hasRowSecurity === true) throw subjectToPolicies(name);
     // A partition may have been detached since.
-    for (const { root } of publications) {
+    for (const { root } of table.publications) {
       const parent = root && catalog.tableOf(root.oid);
       if (parent !== undefined) checkNoPolicies(authority, catalog, parent);
     }
+    checkEntryPolicies(authority, catalog, table);
   }
 }
 

@@ -4,6 +4,8 @@
  *
  * feed/row-security. A feed applies no policies, so a role that is subject to those of a table gets none of its
  *     changes.
+ * feed/written-under-policies. A change that was written under row security needs BYPASSRLS, or the ownership of its
+ *     table or of an ancestor. So a DROP, a DETACH PARTITION or a DISABLE ROW LEVEL SECURITY does not release it.
  */
 import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
 import { cursorKey, stateKey } from "../../database/changes/log-rows.ts";
@@ -16,7 +18,7 @@ import { ancestorsOf, descendantsOf } from "../catalog/partitions.ts";
 import type { Subscriber } from "../catalog/publication.ts";
 import { subscribersOf } from "../catalog/publications.ts";
 import { isTemporary, type Oid, type Table } from "../catalog/relation.ts";
-import type { TableName } from "../contract/table-changes.ts";
+import type { TableName, WrittenTable } from "../contract/table-changes.ts";
 import { lockNewlyCaptured } from "../ddl/publications.ts";
 import { tableNameOf } from "../execution/captured-changes.ts";
 import type { SessionContext, SharedServices } from "../execution/session-context.ts";
@@ -98,8 +100,18 @@ export function checkNoPolicies(authority: Authority, catalog: Catalog, table: T
   if (subject !== undefined) throw subjectToPolicies(subject.name);
 }
 
-export const subjectToPolicies = (table: string): SqlError =>
-  new SqlError("42501", `permission denied for the changes of table "${table}", which has row-level security`, {
+/** feed/row-security and feed/written-under-policies, for an entry of a log. Fails with 42501. */
+export function checkEntryPolicies(authority: Authority, catalog: Catalog, written: WrittenTable): void {
+  if (authority.isSuperuser || authority.role.bypassesRowSecurity) return;
+  const table = catalog.tableOf(written.oid);
+  if (table !== undefined) checkNoPolicies(authority, catalog, table);
+  if (written.hasRowSecurity !== true) return;
+  const isOwner = table !== undefined && [table, ...ancestorsOf(catalog, table)].some((it) => authority.owns(it));
+  if (!isOwner) throw subjectToPolicies(written.name, "had");
+}
+
+const subjectToPolicies = (table: string, verb: "has" | "had" = "has"): SqlError =>
+  new SqlError("42501", `permission denied for the changes of table "${table}", which ${verb} row-level security`, {
     hint: "A change feed applies no policies. Use a role with BYPASSRLS.",
   });
 
@@ -128,10 +140,18 @@ export async function subscribeTable(session: SessionContext, name: string, log:
 }
 
 /** Implements `TableSubscriptions.authorize`. */
-export async function authorizeSubscriber(session: SessionContext, log: string): Promise<boolean> {
+export async function authorizeSubscriber(
+  session: SessionContext,
+  log: string,
+  written: readonly WrittenTable[],
+): Promise<boolean> {
   const catalog = await catalogForSubscriber(session);
+  const { authority } = session.roles;
   const table = catalog.tableOf(subscribersOf(catalog).find((it) => it.log === log)?.table ?? 0);
-  if (table !== undefined) checkPrivileges(session.roles.authority, catalog, table);
+  if (table !== undefined) checkPrivileges(authority, catalog, table);
+  // The permission `ddl` counts as the ownership of a dropped table too.
+  const checked = authority.ownsAll ? written.filter(({ oid }) => catalog.tableOf(oid) !== undefined) : written;
+  for (const each of checked) checkEntryPolicies(authority, catalog, each);
   return table !== undefined;
 }
 

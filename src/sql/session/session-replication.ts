@@ -14,7 +14,7 @@ type Call = <T>(work: () => Promise<T>) => Promise<T>;
 
 export const subscriptionsOf = (session: SessionContext, call: Call): TableSubscriptions => ({
   subscribe: (table, log) => call(() => subscribeTable(session, table, log)),
-  authorize: (log) => call(() => authorizeSubscriber(session, log)),
+  authorize: (log, written) => call(() => authorizeSubscriber(session, log, written)),
   unsubscribe: (log) => call(() => unsubscribeTables(session, log)),
 });
 
