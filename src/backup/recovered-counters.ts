@@ -35,10 +35,12 @@ import {
   statisticsDatabase,
   storageIdsOf,
 } from "../sql/catalog/catalog-store.ts";
-import type { Oid } from "../sql/catalog/relation.ts";
+import { type Oid, TEMPORARY_SCHEMA_OID } from "../sql/catalog/relation.ts";
 import { RESTORES, stateIn } from "../sql/restore/staged-rows.ts";
 import { CATALOG_STORAGE, CHUNK_STORAGES, isSqlKey, PREFIX_BYTES, storageOfKey } from "../sql/storage/row-keys.ts";
 import type { KeyspaceRow, KeyspaceRows } from "./keyspace-rows.ts";
+
+const OID_FIELDS: ReadonlySet<string> = new Set(["oid", "rowType", "rowArrayType", "arrayOid"]);
 
 const OID_BYTES = 4;
 const OBJECT_KEY_BYTES = PREFIX_BYTES + 2 * OID_BYTES;
@@ -118,8 +120,20 @@ export class RecoveredCounters {
     this.#useOid(CLUSTER, database);
     this.#useOid(database, oid);
     if (oid === HEADER) this.#headers.set(database, decodeHeader(value));
-    else if (database !== CLUSTER) for (const storage of storageIdsOf(decodeObject(value))) this.#useStorage(storage);
-    else if (oid === STORAGE_COUNTER) this.#nextStorage = decodeStorageCounter(value);
+    else if (database !== CLUSTER) {
+      const object = decodeObject(value);
+      for (const storage of storageIdsOf(object)) this.#useStorage(storage);
+      this.#useInnerOids(database, object);
+    } else if (oid === STORAGE_COUNTER) this.#nextStorage = decodeStorageCounter(value);
+  }
+
+  /** Those of the object's types, indexes, constraints, triggers and policies. */
+  #useInnerOids(database: Oid, part: unknown): void {
+    if (typeof part !== "object" || part === null || part instanceof Uint8Array) return;
+    for (const [name, value] of Object.entries(part)) {
+      if (typeof value !== "number") this.#useInnerOids(database, value);
+      else if (OID_FIELDS.has(name) && value < TEMPORARY_SCHEMA_OID) this.#useOid(database, value);
+    }
   }
 
   #useOid(database: Oid, oid: Oid): void {

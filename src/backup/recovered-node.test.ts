@@ -771,9 +771,13 @@ describe("recover/ids-not-reused", () => {
     await run(old, ["select 1"]);
     const header = { from: headerKey(FIRST_OID), to: successor(headerKey(FIRST_OID)) };
     const earlier = await rowsIn(old, header);
-    await run(old, ["create table kept (a int)", "insert into kept values (7)"]);
+    await run(old, ["create table kept (a int primary key)", "insert into kept values (7)"]);
     const site = await recoveredWith(old, header, earlier);
     await run(site, ["create table t (a int)"]);
+    const oids = "select oid from pg_class union all select oid from pg_type union all select oid from pg_constraint";
+    expect(await run(site, [`select count(*) - count(distinct oid) from (${oids}) o where oid >= ${FIRST_OID}`])).toBe(
+      "0",
+    );
     expect(await run(site, ["select a from kept"])).toBe("7");
     await world.stop(site);
   });
