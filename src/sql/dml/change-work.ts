@@ -100,6 +100,8 @@ export class ChangeWork {
   changedRows: ChangedRows | undefined;
   /** Set while index entries wait to be verified (index/old-entry-exists). */
   oldEntries: OldEntry[] | undefined;
+  /** The stored form of their rows, by `OldEntry.row`. A streamed row has none. */
+  oldRows: WeakMap<Uint8Array, Uint8Array> | undefined;
   /** For a large statement: by table writer, a function that finds the values of a duplicate key in its table. */
   describers: Map<object, (key: Uint8Array) => Promise<UniqueEntry | undefined>> | undefined;
 

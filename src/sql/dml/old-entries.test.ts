@@ -68,7 +68,7 @@ describe.each([
     expect(await session.run("delete from v where id = 1")).toEqual(["DELETE 1"]);
   });
 
-  test.each(["1 / (n - 1)", "repeat('x', (n = 1)::int * 100000)"])(
+  test.each(["1 / (n - 1)", "repeat('x', (n = 1)::int * 100000)", "(repeat('&', (n = 1)::int) || 'a')::tsquery::text"])(
     "an excluded row has no valid key: %s",
     async (key) => {
       const { session } = await setUp(`create index i on v ((${key})) where twice(n) > 2`);

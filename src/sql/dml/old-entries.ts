@@ -8,14 +8,18 @@
  *     deletes row 1, and computes Jan 2. Without the check it would remove the entry of row 2.
  *
  * The entries are read in batches, and before the statement sends its writes (`large-writes.ts`). Their rows are
- * locked, so the entries cannot change meanwhile. They may be newer than the statement's snapshot.
+ * locked, so the entries change meanwhile only if a lock is lost. They may be newer than the statement's snapshot.
  */
 
 import { equalBytes } from "../../base/bytes.ts";
 import { rowOfEntry } from "../catalog/table-entries.ts";
-import { SqlError } from "../sql-error.ts";
+import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { type OldEntry, tableFields } from "./change-work.ts";
+
+export function recordOldRow(key: Uint8Array, stored: Uint8Array, { work }: ChangeExecution): void {
+  (work.oldRows ??= new WeakMap()).set(key, stored);
+}
 
 /** The caller must await the promise, if one is returned. Fails with 55000. */
 export function recordOldEntry(entry: OldEntry, execution: ChangeExecution): Promise<void> | undefined {
@@ -24,7 +28,7 @@ export function recordOldEntry(entry: OldEntry, execution: ChangeExecution): Pro
   return work.oldEntries.push(entry) >= session.batchSizes.keys ? verifyOldEntries(execution) : undefined;
 }
 
-/** Fails with 55000. */
+/** Fails with 55000, or with 40001 if another transaction has changed the row. */
 export async function verifyOldEntries({ work, statement, environment }: ChangeExecution): Promise<void> {
   const { oldEntries: entries = [] } = work;
   work.oldEntries = undefined;
@@ -34,6 +38,11 @@ export async function verifyOldEntries({ work, statement, environment }: ChangeE
     // The key of any other entry includes that of its row.
     const exists = value !== undefined && (!isUnique || equalBytes(rowOfEntry(table.rows, value), row));
     if (exists === isExpected) continue;
+    const stored = work.oldRows?.get(row);
+    if (stored !== undefined) {
+      const [newest] = await statement.getNewest([row]);
+      if (newest === undefined || !equalBytes(newest, stored)) throw concurrentUpdate(); // row-lock/lost-lock
+    }
     throw new SqlError("55000", `index "${index.name}" does not match a row of table "${table.name}"`, {
       detail: "A function in the index returns a different result than when the row was written.",
       hint:

@@ -43,7 +43,7 @@ import { sizeOf } from "../values/value-size.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf, tableFields } from "./change-work.ts";
 import { RowEncoder, removeChunks } from "./large-rows.ts";
-import { recordOldEntry } from "./old-entries.ts";
+import { recordOldEntry, recordOldRow } from "./old-entries.ts";
 import { planPartitionCheck } from "./partition-keys.ts";
 import { PartitionRouter } from "./partition-router.ts";
 import { RelationTriggers } from "./relation-triggers.ts";
@@ -392,6 +392,7 @@ export class TableWriter {
     execution: ChangeExecution,
   ): MaybePromise<void> {
     if (stored === undefined) return this.#update(key, undefined, before, after, execution);
+    if (this.#verified.length > 0) recordOldRow(key, stored, execution);
     const bytes = isLargeRow(stored) ? undefined : this.encoder.encode(after, execution);
     if (bytes !== undefined) return this.#update(key, bytes, before, after, execution);
     const written = this.encoder.write(after, execution, { stored, values: before });
@@ -495,6 +496,7 @@ export class TableWriter {
   ): MaybePromise<void> {
     if (this.partitions !== undefined) return this.partitions.remove(key, stored, values, execution);
     if (stored !== undefined) execution.writes.remove(key);
+    if (stored !== undefined && this.#verified.length > 0) recordOldRow(key, stored, execution);
     if (stored !== undefined && isLargeRow(stored)) removeChunks(stored, execution);
     execution.work.changedRows?.add(key);
     this.#log(key, execution);
@@ -559,8 +561,8 @@ export class TableWriter {
       const entries = yield* this.#evaluateEntries(values, key, execution, [{ ...writer, where: undefined }]);
       return entries.filter((entry) => entry.key.length <= execution.statement.large.limits.keyBytesMax);
     } catch (error) {
-      // A row whose key is invalid or too large has never been in the index.
-      if (error instanceof SqlError && /^(?:22|23|54)/.test(error.sqlState)) return [];
+      // A row whose key is invalid or too large has never been in the index. Input functions use many codes for that.
+      if (error instanceof SqlError && !/^(?:08|40|53|57|58|XX00[12])/.test(error.sqlState)) return [];
       throw error;
     }
   }

@@ -54,3 +54,25 @@ test("isolation/key-exists: a true duplicate is reported, after a wait and with 
   await first.run("COMMIT");
   expect((await server.until(insert)).at(-1)).toMatch(/^23505 .*t_name_key/);
 });
+
+test.each(["DELETE FROM t", "UPDATE t SET n = 5"])(
+  "index/old-entry-exists: %s after a lost lock is a conflict, and no mismatch of the index",
+  async (change) => {
+    const server = new MemoryServer();
+    const { link } = server.cluster;
+    const [first, second] = [await server.connect(), await server.connect()];
+    await first.run(`${TABLE}; CREATE FUNCTION twice(int) RETURNS int IMMUTABLE RETURN 2 * $1;
+      CREATE INDEX ON t (twice(n)); INSERT INTO t VALUES (1, 'a', 0)`);
+    link.readsNow = false;
+    const before = link.sent.length;
+    await first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM t WHERE id = 1 FOR UPDATE");
+    for (const request of link.sent.slice(before)) {
+      if (request.type !== "lock" && request.type !== "try-locks") continue;
+      const keys = request.type === "lock" ? [request.key] : request.locks.map(({ key }) => key);
+      for (const key of keys)
+        link.send(key, { type: "unlock", transaction: request.transaction, keys: [key] }, 1_000, () => undefined);
+    }
+    expect(await second.run("UPDATE t SET n = 1")).toEqual(["UPDATE 1"]);
+    expect((await first.run(`${change}; COMMIT`)).at(-1)).toMatch(/^40001 /);
+  },
+);
