@@ -11,7 +11,7 @@
 import type { Clock } from "../../ports/clock.ts";
 import { microsOfTimestamp } from "./wall-micros.ts";
 
-const LEAD_MAX_US = 10_000;
+const LEAD_MAX_US = 9_999;
 const UNIX_EPOCH_US = Number(microsOfTimestamp(0));
 
 export class SqlClock {
@@ -27,7 +27,8 @@ export class SqlClock {
 
   /** Microseconds since 2000. */
   now(): bigint {
-    const wallUs = Math.round(this.#clock.wallMs() * 1_000) + UNIX_EPOCH_US;
+    // With whole milliseconds, a `Date` that a client has read would equal the stored time, but only on an idle node.
+    const wallUs = Math.round(this.#clock.wallMs() * 1_000) + UNIX_EPOCH_US + 1;
     const leadUs = this.#lastUs - wallUs;
     if (leadUs < 0 || leadUs > LEAD_MAX_US) this.#lastUs = wallUs;
     else if (leadUs < LEAD_MAX_US) this.#lastUs++;

@@ -63,6 +63,12 @@ describe("the SQL clock", () => {
     expect(Math.abs(await leadMs())).toBeLessThan(5);
   });
 
+  test("a time does not fit a Date, also on an idle node", async () => {
+    const { server, a } = await setUp();
+    server.cluster.link.clock.wallMs = () => 1_900_000_000_000;
+    expect(await a.run("select now() = now()::timestamptz(3)")).toEqual(["f"]);
+  });
+
   test("the activity views agree with now()", async () => {
     const { a } = await setUp();
     const own = "from pg_stat_activity where pid = pg_backend_pid()";
