@@ -125,3 +125,16 @@ test("the arguments of EXECUTE need the privileges of the functions that they in
     create function wrapper() returns int return hidden(); prepare p(int) as select $1; set role clerk`);
   expect(await session.run("execute p(wrapper())")).toEqual(["42501 permission denied for function hidden"]);
 });
+
+test("CREATE SCHEMA may hide a name in another role's view, and its elements get no further privileges", async () => {
+  const session = await setUp();
+  await session.run(`reset role; grant create on database althing to clerk; create schema s;
+    set search_path = s, public; create view public.v as select id from t; drop schema s; reset search_path`);
+  expect(await session.run("set role clerk; create schema s create table t (id int)")).toEqual([
+    "SET",
+    "CREATE SCHEMA",
+  ]);
+  await session.run("create schema u grant select on public.t to clerk");
+  expect((await session.run("select secret from t")).join()).toMatch(/^42501 /);
+  expect(await session.run("reset role; select count(*) from v")).toEqual(["RESET", "2"]);
+});

@@ -32,7 +32,7 @@ export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () =>
   if (change.catalog !== before) setOwnerSerials(ddl, before);
   if (change.catalog !== before && as(node, "RenameStmt")?.renameType !== "OBJECT_ROLE") {
     const changed = [...change.catalog.objects()].filter((object) => before.objectOf(object.oid) !== object);
-    if (!isChecked) checkOwnsChanged(ddl, before);
+    if (!isChecked && !("CreateSchemaStmt" in node)) checkOwnsChanged(ddl, before);
     const hasNew = changed.some(({ oid }) => before.objectOf(oid) === undefined);
     const database = hasNew ? await currentDatabase(ddl) : undefined;
     for (const object of changed) {
