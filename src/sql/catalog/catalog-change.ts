@@ -10,7 +10,7 @@
  * catalog/temporary-unlocked. A statement that changes only temporary objects takes neither lock, revokes no lease, and
  *     leaves the version of the shared catalog unchanged.
  * catalog/index-after-snapshot. An index is built from the newest rows. Above READ COMMITTED they may differ from those
- *     of the transaction's snapshot, so its queries do not scan that index. Constraints and ON CONFLICT use it.
+ *     of the transaction's snapshot, so its queries do not scan that index. Unique keys and ON CONFLICT use it.
  *     PostgreSQL has `pg_index.indcheckxmin` for this.
  *
  * Without catalog/table-lock: T1 plans an INSERT. T2 adds an index and backfills it. If T1 could commit now, its row

@@ -362,6 +362,15 @@ describe("an index that is built after the transaction's snapshot (catalog/index
     expect(await a.run("select id from t where a = 9")).toEqual(["1"]);
   });
 
+  test("is not scanned by a query thread", async () => {
+    const { server, b } = await setUp(TABLE, "insert into t select i, i from generate_series(1, 3) i");
+    const a = await server.connect(server.newServer(3, {}, "threads"));
+    await a.run("begin isolation level repeatable read; select 1 from t");
+    await b.run("update t set a = 9 where id = 1");
+    await a.run("create index on t (a)");
+    expect(await a.run("select id from t where a = 1")).toEqual(["1"]);
+  });
+
   const planOf = async (session: TestSession, table: string): Promise<string> =>
     (await session.run(`explain select * from ${table} where a = 1`)).join();
 

@@ -607,6 +607,7 @@ export class StatementRunner implements StatementServices {
           ...withoutPrivileges(this.setup.context(block, catalog, types)),
           routineAuthority: "UpdateStmt" in statement.node ? this.session.roles.authority : undefined,
           hasStoredParameters: true,
+          ...(isLatest && { unscannableIndexes: undefined }), // they match the newest rows
         };
         const planned = planStatement(statement, 0, context, this.session.services.plans);
         const latest = isLatest ? block.transaction.statement(isLatest) : undefined;

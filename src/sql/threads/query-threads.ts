@@ -78,6 +78,7 @@ export class QueryThreads implements HeavyQueries {
       !plan.isWriting &&
       !plan.usesSession &&
       options.rowsRequested === undefined &&
+      (execution.block.state.draft?.unscannableIndexes?.size ?? 0) === 0 && // a thread plans the query again
       execution.owner.services.plans.mayCache(statement.text);
     return isMovable ? new MovableQuery(this.#shared, plan, statement, execution, options) : plan.run(execution);
   }
