@@ -4,7 +4,7 @@ import { assert } from "../../base/assert.ts";
 import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import { partitionOfStorage } from "../catalog/partitions.ts";
+import { descendantsOf, partitionOfStorage } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { ChangeExecution, ChangeSession } from "../dml/change-execution.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
@@ -198,8 +198,9 @@ export class StatementChanges implements ChangeSession {
   get runLatest(): ChangeSession["runLatest"] {
     if (this.#scope.block.level !== "repeatable-read") return undefined;
     return async (table, sql, parameters, types) => {
-      // The lock ensures that the table is unchanged since the snapshot, so the catalog is valid for both reads.
-      await this.lockForWrites(table);
+      // The locks ensure that the table and its partitions are unchanged since the snapshot, so the catalog is valid
+      // for both reads.
+      for (const each of [table, ...descendantsOf(this.#scope.catalog, table)]) await this.lockForWrites(each);
       return await this.#inner.runInside(sql, parameters, types, this.#outer(), true);
     };
   }
