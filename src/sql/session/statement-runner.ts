@@ -17,6 +17,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import { BytesError } from "../../base/bytes.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import type { DirectResult, ParameterReader, StatementDescription } from "../contract/sql-session.ts";
@@ -419,7 +420,7 @@ export class StatementRunner implements StatementServices {
   }
 
   /** Called after an error that a newer catalog might not cause. */
-  *#checkCurrent(block: TransactionBlock, catalog: CatalogVersion): Coroutine<void> {
+  *#checkCurrent(block: TransactionBlock, catalog: SessionExecution["catalog"]): Coroutine<void> {
     if (block.state.draft === undefined && (yield* awaited(this.setup.current(block))).version !== catalog.version)
       throw new CatalogOutdated("planned with an old catalog");
   }
@@ -509,6 +510,17 @@ export class StatementRunner implements StatementServices {
       yield* awaited(rows.close());
       yield* discardExecution(execution, error);
       if (isRunning && mayBeSpurious(error)) yield* recheckCatalog(execution);
+      if (isRunning && error instanceof BytesError) yield* this.#retryIfOutdated(execution);
+      throw error;
+    }
+  }
+
+  /** The newest version of a row may have an enum label that was added while the statement waited for its lock. */
+  *#retryIfOutdated(execution: SessionExecution): Coroutine<void> {
+    try {
+      yield* this.#checkCurrent(execution.block, execution.catalog);
+    } catch (error) {
+      yield* discardExecution(execution, error);
       throw error;
     }
   }
