@@ -297,7 +297,10 @@ export type TransactionStep =
 export interface Ingest {
   readonly type: "ingest";
   readonly batch: IngestBatch;
-  /** The snapshot at which the statement has read the rows. Required if a row has `isUnchanged`. */
+  /**
+   * The snapshot at which the statement has read the rows. At READ COMMITTED and with `isLatest`, it is required if a
+   * row has `isUnchanged`. Otherwise that rule refers to the transaction's snapshot.
+   */
   readonly at?: Timestamp | undefined;
   /** The snapshot is the statement's own, so changed rows are reported at every level. */
   readonly isLatest?: boolean;

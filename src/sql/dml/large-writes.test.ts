@@ -135,6 +135,31 @@ test.each(["index", "unique index"])(
   },
 );
 
+describe.each([1, 3_000])("write-stream/unchanged: an INSERT of %i rows", (count) => {
+  test.each([
+    ["read committed", "delete from t", /^INSERT/],
+    ["repeatable read", "delete from t", /^40001/],
+    ["serializable", "delete from t", /^40001/],
+    ["repeatable read", "update t set id = 0", /^40001/],
+    ["repeatable read", "insert into t values (0)", /^23505/],
+  ])("at %s, after a concurrent %s", async (level, concurrent, outcome) => {
+    const { server, session: a } = await open();
+    const b = await server.connect();
+    await b.run("create table t (id int primary key, v text); create index on t (v); insert into t values (1, 'old')");
+    await a.run(`begin isolation level ${level}; select 1 from t where id = 99`);
+    await b.run(concurrent);
+    expect((await a.run(`insert into t select i, 'new' from generate_series(1, ${count}) i`))[0]).toMatch(outcome);
+  });
+
+  test("takes the keys that its own transaction has deleted", async () => {
+    const { session } = await open();
+    const insert = `insert into t select generate_series(1, ${count})`;
+    await session.run(`create table t (id int primary key); ${insert}`);
+    const results = await session.run(`begin isolation level repeatable read; delete from t; ${insert}; commit`);
+    expect(results).toEqual(["BEGIN", `DELETE ${count}`, `INSERT 0 ${count}`, "COMMIT"]);
+  });
+});
+
 describe("copy-lines/same-rows", () => {
   const TABLE = `create table t (id int8 primary key, s varchar(5) not null, n numeric(6, 2), j jsonb, c char(300), x int,
       check (n <> 13), check (1 / (id - 14) < 2 and s <> 'né'));
@@ -343,6 +368,23 @@ describe("target-stream/recheck", () => {
     await b.run("commit");
     expect(await server.until(result)).toEqual([tag]);
     expect(await b.run("select count(*), max(n) from t")).toEqual([left]);
+  });
+
+  test.each([
+    ["update t set n = n + 1 where e is not null", /^UPDATE 12$/],
+    ["insert into t values (7) on conflict (id) do update set n = 1 returning e", /^new$/],
+  ])("the newest row has an enum label that was added during the wait: %s", async (sql, outcome) => {
+    const { server, a, b } = await setUp();
+    const c = await server.connect();
+    await b.run("create type e as enum ('old'); alter table t add e e default 'old'");
+    await b.run("begin; update t set k = 50 where id = 7");
+    await a.run("begin");
+    const result = a.start(sql);
+    await server.cluster.pass(30);
+    expect(await c.run("alter type e add value 'new'")).toEqual(["ALTER TYPE"]);
+    expect(await b.run("update t set e = 'new' where id = 7; commit")).toEqual(["UPDATE 1", "COMMIT"]);
+    expect((await server.until(result)).join()).toMatch(outcome);
+    expect(await a.run("select max(n) from t")).toEqual(["1"]);
   });
 
   const withTrigger = (body: string): string =>

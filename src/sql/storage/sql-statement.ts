@@ -51,7 +51,6 @@ interface StatementContext extends WriteContext {
     readonly validatesReads: boolean;
   };
   readonly keyBytesMax: number;
-  readonly isReadCommitted: boolean;
   readonly plainRows: number;
 }
 

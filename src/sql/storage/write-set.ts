@@ -28,6 +28,7 @@ export type StepSuccess = Exclude<StepResult, { readonly type: "failed" | "rejec
 export interface WriteContext {
   readonly lockMs: number;
   readonly isLatest: boolean;
+  readonly isReadCommitted: boolean;
   readonly limits: StreamContext["limits"];
   readonly batchSizes: StreamContext["batchSizes"];
   run(step: TransactionStep): MaybePromise<StepSuccess>;
@@ -175,6 +176,7 @@ export class WriteSet {
       return result.type === "exists" ? result.key : undefined;
     });
     stream.sendsEarly = this.mode === "early";
+    stream.checksChanges = !this.#context.isReadCommitted && !this.#context.isLatest;
     this.#stream = stream;
     this.#clear();
     for (const { key, value, isReplaced, strength } of changes) {

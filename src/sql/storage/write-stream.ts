@@ -6,6 +6,8 @@
  *     that removes nothing may send early, and does so while the keys of a storage ascend.
  * write-stream/unique. Two values for one key are a duplicate. So is an insert of a key that has a value, unless the
  *     statement also removes it.
+ * write-stream/unchanged. Above READ COMMITTED, an insert fails with 40001 if its key was deleted after the snapshot.
+ *     Otherwise the index entries of the deleted row, which the snapshot still has, would lead to the new row.
  * write-stream/bounded. A segment has about `segmentBytes`, however many writes there are.
  *
  * `UPDATE t SET id = id + 1` removes 1 and inserts 2, then removes 2 and inserts 3. The insert of 2 alone would be a
@@ -15,7 +17,7 @@
 import { assert } from "../../base/assert.ts";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { IngestWriter, rowRule } from "../../txn/ingest-writer.ts";
+import { IngestWriter, type RowRule, rowRule } from "../../txn/ingest-writer.ts";
 import type { IngestBatch, TransactionService } from "../../txn/transaction-service.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
 import { ExternalSort, type SortContext, SortedRecords } from "./external-sort.ts";
@@ -29,7 +31,11 @@ export type WriteKind = (typeof WriteKind)[keyof typeof WriteKind];
 
 const STRONG = rowRule({ strength: "update" });
 /** By `WriteKind`. An insert does not wait for foreign keys that refer to an existing row. */
-const RULES = [rowRule({ strength: "no-key-update", isAbsent: true }), STRONG, rowRule({ strength: "no-key-update" })];
+const rulesOf = (isUnchanged: boolean): readonly RowRule[] => [
+  rowRule({ strength: "no-key-update", isAbsent: true, isUnchanged }),
+  STRONG,
+  rowRule({ strength: "no-key-update" }),
+];
 /** The next segment is encoded while these are in flight. */
 const PENDING_MAX = 2;
 /** About a millisecond of merging and encoding. */
@@ -59,6 +65,8 @@ interface Lane {
 export class WriteStream {
   /** write-stream/order-independent: set if the statement only inserts. */
   sendsEarly = false;
+  /** write-stream/unchanged: set if the statement reads at its transaction's snapshot. */
+  checksChanges = false;
   readonly #context: StreamContext;
   readonly #ingest: (batch: IngestBatch) => Promise<Uint8Array | undefined>;
   readonly #lanes = new Map<number, Lane>();
@@ -155,7 +163,7 @@ export class WriteStream {
     const { kernels, batchSizes } = this.#context;
     const capacity = Math.ceil(1.5 * batchSizes.segmentBytes);
     const rowsMax = this.sendsEarly ? Number.POSITIVE_INFINITY : batchSizes.segmentRows;
-    const encoder = new SegmentEncoder(records, () => new IngestWriter(kernels, capacity));
+    const encoder = new SegmentEncoder(records, rulesOf(this.checksChanges), () => new IngestWriter(kernels, capacity));
     for (;;) {
       const state = encoder.encode(Math.min(PAUSE_BYTES, segmentBytes));
       if (state instanceof Promise) await state;
@@ -189,6 +197,7 @@ export class WriteStream {
 /** Combines the writes of each key (write-stream/order-independent), and encodes them. */
 class SegmentEncoder {
   readonly #records: SortedRecords;
+  readonly #rules: readonly RowRule[];
   readonly #newWriter: () => IngestWriter;
   #writer: IngestWriter | undefined;
   /** The result of `records.next()`, if the encoder had to wait for it. */
@@ -202,8 +211,9 @@ class SegmentEncoder {
   #valueEnd = 0;
   #hasRemoval = false;
 
-  constructor(records: SortedRecords, newWriter: () => IngestWriter) {
+  constructor(records: SortedRecords, rules: readonly RowRule[], newWriter: () => IngestWriter) {
     this.#records = records;
+    this.#rules = rules;
     this.#newWriter = newWriter;
   }
 
@@ -266,7 +276,7 @@ class SegmentEncoder {
   #write(bytes: Uint8Array): void {
     const writer = (this.#writer ??= this.#newWriter());
     if (this.#kind === WriteKind.remove) return writer.delete(bytes, this.#keyStart, this.#keyEnd, STRONG);
-    const rule = this.#hasRemoval ? STRONG : RULES[this.#kind];
+    const rule = this.#hasRemoval ? STRONG : this.#rules[this.#kind];
     assert(rule !== undefined, "a record has the kind of a write");
     writer.put(bytes, this.#keyStart, this.#keyEnd, bytes, this.#keyEnd, this.#valueEnd, rule);
   }

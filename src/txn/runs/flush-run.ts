@@ -122,7 +122,7 @@ export class FlushRun {
     const { buffer, options, snapshot } = this.#state;
     assert(buffer.size === 0, "an ingest follows the flush of all earlier writes");
     const reportsChanged = options.level === "read-committed" || isLatest;
-    const since = at === undefined ? TIMESTAMP_ZERO : reportsChanged ? at : snapshot;
+    const since = reportsChanged ? (at ?? TIMESTAMP_ZERO) : snapshot;
     const firstSequence = this.#runs.sequenceOf(buffer.position);
     this.#runs.willFlush(buffer.position + 1, 0);
     const rows = ingestedRows(batch, { firstSequence, since, reportsChanged }, options.kernels);
