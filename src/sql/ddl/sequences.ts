@@ -154,7 +154,7 @@ export async function alteredSequence(
   }
   const at = restart.arg === undefined ? undefined : String(numberOf(restart.arg));
   if (at !== undefined) checkBounds(BigInt(at));
-  ddl.change.discardStorage(sequence.storage);
+  await discardSequenceStorage(ddl, sequence);
   const { restartAt: _, ...plain } = changed;
   return { ...plain, storage: await ddl.change.newStorage(), ...(at === undefined ? {} : { restartAt: at }) };
 }
@@ -164,11 +164,17 @@ export async function alteredSequence(
  * storage, and the old one keeps its position.
  */
 async function reversed(ddl: DdlContext, sequence: Sequence, changed: Sequence): Promise<Sequence> {
+  await discardSequenceStorage(ddl, sequence);
   const { last, isCalled } = await ddl.sequences.state(sequence);
-  ddl.change.discardStorage(sequence.storage);
   const moved = { ...changed, storage: await ddl.change.newStorage() };
   await ddl.sequences.set(moved, last, isCalled);
   return moved;
+}
+
+/** sequence/current-storage. Call it before the sequence gets a new storage. */
+export async function discardSequenceStorage({ change }: DdlContext, sequence: Sequence): Promise<void> {
+  await change.blockWriters(sequence);
+  change.discardStorage(sequence.storage);
 }
 
 /** Resolves OWNED BY. Returns undefined if the statement has no such clause. */

@@ -11,6 +11,7 @@ import { changing } from "../dml/change-execution.ts";
 import { SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { discardSequenceStorage } from "./sequences.ts";
 import { withNewStorage } from "./table-changes.ts";
 
 export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promise<string> {
@@ -58,7 +59,7 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
     for (const sequence of ddl.change.catalog.objects()) {
       if (sequence.kind !== "sequence" || sequence.ownedBy?.table !== table.oid) continue;
       ddl.authority.requireOwner(sequence);
-      ddl.change.discardStorage(sequence.storage);
+      await discardSequenceStorage(ddl, sequence);
       const { restartAt: _, ...plain } = sequence;
       ddl.change.put({ ...plain, storage: await ddl.change.newStorage() });
     }

@@ -45,6 +45,11 @@ export interface CheckedCatalog {
   readonly version: number | undefined;
 }
 
+/** A table, or the storage of a sequence (sequence/current-storage). */
+export interface Lockable {
+  readonly rows: { readonly storage: number };
+}
+
 interface ReadOptions extends LockedReadOptions {
   readonly isByKey: boolean;
   /** The statement may not need all rows if it reads more keys. */
@@ -247,19 +252,19 @@ export class CheckedStatement implements StatementWrites {
   }
 
   /** catalog/table-lock. Locks each table once per transaction. */
-  lockForWrites(table: Table): MaybePromise<void> {
+  lockForWrites(table: Lockable): MaybePromise<void> {
     if (this.#hasLockedTable(table)) return;
     return andThen(this.guard(table), (isLocked) => (isLocked ? undefined : this.#lockTable(table)));
   }
 
   /** Makes a locked read of no rows, if allowed. Returns true if the table is locked and the statement may write. */
-  guard({ rows }: Table): MaybePromise<boolean> {
+  guard({ rows }: Lockable): MaybePromise<boolean> {
     if (this.#readOptions?.isByKey !== false) return false;
     const lock = { shared: storagePrefix(rows.storage), strength: "update" } as const;
     return andThen(this.#lockedRead([], { ...this.#readOptions, lock }), (found) => found !== undefined);
   }
 
-  #lockTable({ rows }: Table): MaybePromise<void> {
+  #lockTable({ rows }: Lockable): MaybePromise<void> {
     const inner = this.#inner;
     const key = storagePrefix(rows.storage);
     // Locking checks for changes since the snapshot, so a snapshot must exist.
@@ -277,7 +282,7 @@ export class CheckedStatement implements StatementWrites {
     return lease !== undefined && this.#inner.lockUnder(lease, key);
   }
 
-  #hasLockedTable({ rows }: Table): boolean {
+  #hasLockedTable({ rows }: Lockable): boolean {
     const shared = this.#guarded?.lock?.shared;
     return shared !== undefined && equalBytes(shared, storagePrefix(rows.storage));
   }

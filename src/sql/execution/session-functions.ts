@@ -76,7 +76,7 @@ function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promi
   // repeat (sequence/unique-values).
   const next = andThen(execution.checked.check(), () => {
     checkSequence(execution, sequence, "U", "w");
-    return sequencesOf(execution).next(sequence);
+    return andThen(execution.session.lockSequence(sequence), () => sequencesOf(execution).next(sequence));
   });
   return andThen(next, note);
 }
@@ -91,6 +91,7 @@ async function setValue(
   if (!isTemporary(sequence)) checkWritable(execution.owner, execution.block, "setval()");
   await execution.checked.check();
   checkSequence(execution, sequence, "w");
+  await execution.session.lockSequence(sequence);
   await sequencesOf(execution).set(sequence, value as bigint, isCalled);
   if (isCalled) execution.owner.sequenceValues.set(sequence.oid, value as bigint);
   return value;

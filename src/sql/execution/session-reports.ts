@@ -37,8 +37,10 @@ const advisoryLock = ({ key, isShared }: AdvisoryLock, isGranted: boolean): Lock
   isGranted,
 });
 
+/** The table with this storage, or the sequence (sequence/current-storage). */
 const tableOf = (catalog: Catalog | undefined, storage: number): number | undefined =>
-  catalog?.tables().find(({ rows }) => rows.storage === storage)?.oid;
+  catalog?.tables().find(({ rows }) => rows.storage === storage)?.oid ??
+  [...(catalog?.objects() ?? [])].find((it) => it.kind === "sequence" && it.storage === storage)?.oid;
 
 function awaitedLock(session: SessionContext, wait: LockStatus["waits"][number] | undefined): LockReport | undefined {
   const { awaited } = session.advisoryLocks;

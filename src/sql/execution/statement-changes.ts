@@ -5,7 +5,7 @@ import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { descendantsOf, partitionOfStorage } from "../catalog/partitions.ts";
-import type { Table } from "../catalog/relation.ts";
+import { isTemporary, type Sequence, type Table } from "../catalog/relation.ts";
 import type { ChangeExecution, ChangeSession } from "../dml/change-execution.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { mapInOrder } from "../query/run/operator.ts";
@@ -16,7 +16,7 @@ import type { LockWait } from "../storage/statement-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { CapturedChanges } from "./captured-changes.ts";
-import type { CheckedStatement } from "./checked-statement.ts";
+import type { CheckedStatement, Lockable } from "./checked-statement.ts";
 import type { SessionContext, SharedServices } from "./session-context.ts";
 
 /**
@@ -104,10 +104,19 @@ export class StatementChanges implements ChangeSession {
     const sequence = this.#scope.catalog.relationOf(oid);
     assert(sequence?.kind === "sequence", "the sequence of a column exists", { oid });
     const { session } = this.#scope;
-    return andThen(this.#services.sequences.next(sequence), (value) => {
+    const next = andThen(this.lockSequence(sequence), () => this.#services.sequences.next(sequence));
+    return andThen(next, (value) => {
       session.sequenceValues.setNext(oid, value);
       return value;
     });
+  }
+
+  /** sequence/current-storage. A transaction that has changed the catalog has its newest version, and its lock. */
+  lockSequence(sequence: Sequence): MaybePromise<void> {
+    const { block, checked } = this.#scope;
+    if (block.level === "read-committed" || block.state.draft !== undefined || isTemporary(sequence)) return;
+    const lockable = { rows: sequence };
+    if (this.#needsLock(lockable)) return andThen(checked.lockForWrites(lockable), () => this.#locked(lockable));
   }
 
   lockForWrites(table: Table, keys?: readonly Uint8Array[]): MaybePromise<void> {
@@ -162,12 +171,12 @@ export class StatementChanges implements ChangeSession {
     this.#scope.block.countChanges(rows.storage, changed, grown);
   }
 
-  #needsLock({ rows: { storage } }: Table): boolean {
+  #needsLock({ rows: { storage } }: Lockable): boolean {
     const { block } = this.#scope;
     return block.state.draft?.storageIds.has(storage) !== true && !block.state.lockedTables.has(storage);
   }
 
-  #locked({ rows }: Table): void {
+  #locked({ rows }: Lockable): void {
     const { block } = this.#scope;
     block.state = { ...block.state, lockedTables: new Set(block.state.lockedTables).add(rows.storage) };
   }

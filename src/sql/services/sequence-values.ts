@@ -8,6 +8,9 @@
  * sequence/set-everywhere. Once setval has returned, no node uses an earlier block. A node uses its block only for
  *     `LEASE_MS` after it has read that there was no later setval. setval waits that long if another node may have one.
  *     Those blocks stay counted until it has waited, so an overlapping setval waits too.
+ * sequence/current-storage. Above READ COMMITTED, a transaction's catalog may name a storage that RESTART has replaced.
+ *     So the transaction locks the storage like a table (catalog/table-lock) before its first nextval or setval. It
+ *     fails with 40001 if the storage was replaced after its snapshot, and a later RESTART waits for it.
  * sequence/private-in-ddl. A sequence created by a DDL statement counts in memory until that statement ends. No other
  *     transaction can see it, so a new serial column needs no commit for its values, has no gap after them, and leaves
  *     nothing behind if the statement fails.

@@ -48,7 +48,9 @@ function scripted({ splits, options }: IsolationSetup): ScriptedServer {
         run: async (sql) => {
           const [result = ""] = await session.start(sql);
           // The tag as clients show it.
-          const short = result.replace(/^INSERT 0 /, "INSERT ").replace(/^(CREATE|ALTER|DROP|LOCK|REFRESH|TRUNCATE) .*/, "$1");
+          const short = result
+            .replace(/^INSERT 0 /, "INSERT ")
+            .replace(/^(CREATE|ALTER|DROP|LOCK|REFRESH|TRUNCATE) .*/, "$1");
           return short === "" ? "no rows" : short.replaceAll("\n", " ");
         },
       };
