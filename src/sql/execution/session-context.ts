@@ -53,8 +53,6 @@ import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
 /** The components shared by all sessions of a node. */
 export interface SharedServices extends SqlServerOptions {
   readonly roles: SqlRoleStore;
-  /** The names of the committed roles. */
-  readonly userNames: () => readonly string[];
   readonly store: CatalogStore;
   readonly leases: CatalogLeases;
   readonly analyzer: Analyzer;

@@ -13,7 +13,6 @@ import { CatalogLeases } from "../catalog/catalog-leases.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
 import { MemoryRoles } from "../catalog/memory-roles.ts";
-import { RoleCatalog } from "../catalog/roles.ts";
 import type { ActivityRequest, SessionCounts } from "../contract/activity.ts";
 import type { JobSession } from "../contract/job-session.ts";
 import { outlineOf, type RelationOutline } from "../contract/outline.ts";
@@ -89,7 +88,6 @@ export class LocalSqlServer implements SqlServer {
     this.#services = {
       ...options,
       roles,
-      userNames: () => new RoleCatalog(roles, undefined, undefined).list().map(({ name }) => name),
       store,
       leases,
       analyzer,

@@ -85,6 +85,20 @@ describe("query-thread/same-snapshot", () => {
     expect(moved()).toBe(3);
   });
 
+  test("a query stays on the main thread if only the thread's plan would need the session", async () => {
+    const { client } = await setUp();
+    await client.run(`create schema app; create function app.g(x int) returns int language sql immutable as 'select x + 1';
+      create function app.f(x int) returns int language sql immutable as 'select app.g(x) * 2'`);
+    expect(await client.run("select sum(app.f(id)) from t")).toEqual(["1720"]);
+  });
+
+  test("the thread sees the roles that the transaction has created", async () => {
+    const { client, moved } = await setUp();
+    await client.run("begin; create role r1");
+    expect(await client.run("select count(to_regrole('r' || id)) from t")).toEqual(["1"]);
+    expect(moved()).toBe(1);
+  });
+
   test("clock_timestamp() in a thread increases from the start of the statement", async () => {
     const { client, moved } = await setUp();
     const times = "select clock_timestamp() as at from t";

@@ -289,7 +289,7 @@ class MovableQuery implements QueryRows {
   /** Returns undefined if the parse tree is too deep to serialize. */
   #request(): QueryRequest | undefined {
     const { owner, environment, memoryBytesMax, batchSizes, loops, temporaryFiles } = this.#execution;
-    const { pool, steps, userNames } = owner.services;
+    const { pool, steps } = owner.services;
     const { transactionTimestamp, statementTimestamp, settings } = environment;
     const unlimited = Number.POSITIVE_INFINITY;
     let tree: string;
@@ -307,7 +307,7 @@ class MovableQuery implements QueryRows {
       formats: this.#formats,
       searchPath: owner.roles.authority.usablePath(this.#execution.catalog, owner.runner.setup.path),
       user: owner.user,
-      userNames: userNames(),
+      userNames: owner.roles.catalog.list().map(({ name }) => name),
       database: { oid: owner.database.oid, name: owner.database.name },
       statistics: this.#statistics(),
       ...{ settings, transactionTimestamp, statementTimestamp, batchSizes, loops },

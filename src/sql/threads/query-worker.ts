@@ -252,7 +252,8 @@ class WorkerQuery implements Calls {
     const statement = { node: JSON.parse(tree) as Node, text, inner: tree }; // the main thread has parsed it
     try {
       const planned = planStatement(statement, 0, context, plans);
-      if (planned.type !== "query") return undefined;
+      // Without the user's privileges, a function may not be inlined that was in the main thread's plan.
+      if (planned.type !== "query" || planned.plan.usesSession) return undefined;
       return planned.plan.columns.map(({ type }) => type.oid).join() === columnTypes.join() ? planned.plan : undefined;
     } catch (error) {
       if (error instanceof SqlError) return undefined;
