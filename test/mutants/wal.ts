@@ -188,10 +188,11 @@ export const walMutants: readonly Mutant[] = [
   },
   {
     name: "torn-tail-left-on-the-disk",
-    engine: "wal",
+    engine: "unit",
     invariant: "wal/torn-tail",
+    test: "src/storage/wal/wal.test.ts",
     edits: [{ file: recovery, find: "await file.write([new Uint8Array(last.end - from)], from);", replace: "" }],
-    why: "truncated records reappear after the second restart",
+    why: "truncated records stay on the disk, and the next start finds them again",
   },
   {
     name: "undecided-records-not-made-durable",
