@@ -373,6 +373,7 @@ describe("target-stream/recheck", () => {
   test.each([
     ["update t set n = n + 1 where e is not null", /^UPDATE 12$/],
     ["insert into t values (7) on conflict (id) do update set n = 1 returning e", /^new$/],
+    ["with u as (insert into t values (7) on conflict (id) do update set n = 1 returning e) table u", /^new$/],
   ])("the newest row has an enum label that was added during the wait: %s", async (sql, outcome) => {
     const { server, a, b } = await setUp();
     const c = await server.connect();

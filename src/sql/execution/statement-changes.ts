@@ -209,7 +209,10 @@ export class StatementChanges implements ChangeSession {
     return async (table, sql, parameters, types) => {
       // The locks ensure that the table and its partitions are unchanged since the snapshot, so the catalog is valid
       // for both reads.
-      for (const each of [table, ...descendantsOf(this.#scope.catalog, table)]) await this.lockForWrites(each);
+      for (const each of [table, ...descendantsOf(this.#scope.catalog, table)]) {
+        await this.lockForWrites(each);
+        await this.spend(0);
+      }
       return await this.#inner.runInside(sql, parameters, types, this.#outer(), true);
     };
   }

@@ -406,3 +406,14 @@ describe("an index that is built after the transaction's snapshot (catalog/index
     expect(await planOf(a, "temp")).toContain("using j");
   });
 });
+
+test("a foreign key check that meets an enum label newer than the snapshot is a conflict", async () => {
+  const { a, b } = await setUp(
+    "create type e as enum ('a'); create table p (k e primary key); create table c (k e references p)",
+    "insert into p values ('a')",
+  );
+  await a.run("begin isolation level repeatable read; select count(*) from p");
+  await b.run("alter type e add value 'b'");
+  await b.run("insert into p values ('b'); insert into c values ('b')");
+  expect((await a.run("delete from p")).join()).toMatch(/^40001 /);
+});

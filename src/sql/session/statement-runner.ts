@@ -59,7 +59,7 @@ import { addsOnlyChecks, alterTableOnline, type Definition } from "../schema-cha
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { changeOnline } from "../schema-change/online-change.ts";
 import { reindexOnline } from "../schema-change/reindex-online.ts";
-import { hasState, readOnly, SqlError } from "../sql-error.ts";
+import { concurrentUpdate, hasState, readOnly, SqlError } from "../sql-error.ts";
 import { type Prepared, runOfRows, type StatementRun } from "../state/portal.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
@@ -472,14 +472,17 @@ export class StatementRunner implements StatementServices {
     }
     if (plan.isWriting) checkWritable(this.session, execution.block, "SELECT FOR UPDATE");
     const all = new BufferedRows(execution, columns);
+    let isRunning = true;
     try {
       yield* all.collect(rows);
+      isRunning = false;
       if (isUnverified(plan, execution)) yield* awaited(execution.checked.check());
       yield* awaited(all.flush());
       yield* awaited(this.finish(execution));
     } catch (error) {
       yield* awaited(all.close());
       yield* discardExecution(execution, error);
+      if (isRunning && error instanceof BytesError) yield* this.#retryIfOutdated(execution);
       throw error;
     }
     return all.toRun(columns, "SELECT");
@@ -634,6 +637,8 @@ export class StatementRunner implements StatementServices {
         } catch (error) {
           if (planned.type === "query")
             await andThen(rows.close(), () => runCoroutine(discardExecution(execution, error)));
+          // The newest rows may have an enum label that the snapshot's catalog lacks.
+          if (isLatest && error instanceof BytesError) throw concurrentUpdate({ cause: error });
           const mayReread = error instanceof RowChanged && (block.level === "read-committed" || isLatest);
           if (!mayReread && !(error instanceof CatalogOutdated)) throw error;
           attempts.prepareRetry(error, block, this.setup.knownCatalog(block));
