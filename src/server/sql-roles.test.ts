@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { SessionPermissions } from "../protocols/pg/sql-permissions.ts";
 import { MemoryRoles } from "../sql/catalog/memory-roles.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import { MemoryServer } from "../sql/session/testing/memory-server.ts";
@@ -409,6 +410,26 @@ test("a demoted administrator loses its sessions, although it keeps the permissi
   await node.administer("users/demoted/revoke", { admin: true });
   for (const client of clients) expect.soft(await run(client, "select user")).toMatch(/^57P01$|not queryable/);
   expect(await run(await node.connectSql("demoted"), "set role root")).toBe("42501");
+});
+
+test.each([
+  ["lowered", { admin: true }],
+  ["excluded", { permissions: permissionsOf(["connect database:althing"]) }],
+])("the session of %s ends after a revocation during a change of its own role", async (name, revoked) => {
+  await node.addUser(name, "connect database:althing");
+  if ("admin" in revoked) await node.administer(`users/${name}/grant`, revoked);
+  const { access } = node.server.node;
+  const verifier = await run(admin, `select rolpassword from pg_authid where rolname = '${name}'`);
+  const principal = access.withPassword(access.principalOf(name), verifier);
+  const permissions = new SessionPermissions(access, principal, "althing");
+  expect(permissions.hasPassword).toBe(true);
+  const states: string[] = [];
+  onTestFinished(permissions.watch(({ sqlState }) => states.push(sqlState)));
+  await permissions.changeUsers([{ name, before: undefined, after: undefined }], async () => {
+    await node.administer(`users/${name}/revoke`, revoked);
+    return false;
+  });
+  expect(states).toEqual(["57P01"]);
 });
 
 test("role-changes/guests-stay-guests, authenticate/guest-passwords: a guest's role is a guest too", async () => {

@@ -12,6 +12,7 @@ export class SessionPermissions implements SqlPermissions {
   readonly #access: Authorizer;
   #principal: Principal;
   #watching: { readonly onRevoked: () => void; stop: () => void } | undefined;
+  #wasAdministrator = false;
   readonly #database: Extract<Resource, { readonly name: string }>;
   /** The actions that the session has performed on its database. */
   readonly #used = new Set<SqlAction>();
@@ -61,8 +62,7 @@ export class SessionPermissions implements SqlPermissions {
       if (!(await apply())) return false;
     } finally {
       if (own !== undefined) this.#principal = this.#access.withPassword(this.#principal, own.after?.verifier);
-      if (own !== undefined && this.#watching !== undefined)
-        this.#watching.stop = this.#subscribe(this.#watching.onRevoked);
+      if (own !== undefined) this.#resumeWatch();
     }
     for (const { name, before, after } of changes) {
       const action = before === undefined ? "user.create" : after === undefined ? "user.delete" : "user.alter";
@@ -94,6 +94,7 @@ export class SessionPermissions implements SqlPermissions {
   watch(onRevoked: (error: SqlError) => void): () => void {
     const revoked = (): void =>
       onRevoked(new SqlError("57P01", "terminating connection because its credentials or permissions were revoked"));
+    this.#wasAdministrator = this.#isAdministrator;
     this.#watching = { onRevoked: revoked, stop: this.#subscribe(revoked) };
     return () => {
       this.#watching?.stop();
@@ -101,15 +102,25 @@ export class SessionPermissions implements SqlPermissions {
     };
   }
 
+  #resumeWatch(): void {
+    const watching = this.#watching;
+    if (watching === undefined) return;
+    // A new watch reports an invalid credential, but not the permissions that were revoked before it began.
+    if (this.#access.isAuthenticated(this.#principal) && !this.#isStillAllowed()) watching.onRevoked();
+    else watching.stop = this.#subscribe(watching.onRevoked);
+  }
+
   #subscribe(onRevoked: () => void): () => void {
-    const isAdministrator = (): boolean =>
-      this.client === "user" && this.#access.isAdministrator({ ...this.#principal, restrictions: [] });
-    let wasAdministrator = isAdministrator();
-    const isAllowed = (): boolean => {
-      if (wasAdministrator && !isAdministrator()) return false;
-      wasAdministrator = isAdministrator();
-      return [...this.#used].every((action) => this.#access.allow(this.#principal, action, this.#database));
-    };
-    return this.#access.watch(this.#principal, isAllowed, onRevoked);
+    return this.#access.watch(this.#principal, () => this.#isStillAllowed(), onRevoked);
+  }
+
+  #isStillAllowed(): boolean {
+    if (this.#wasAdministrator && !this.#isAdministrator) return false;
+    this.#wasAdministrator = this.#isAdministrator;
+    return [...this.#used].every((action) => this.#access.allow(this.#principal, action, this.#database));
+  }
+
+  get #isAdministrator(): boolean {
+    return this.client === "user" && this.#access.isAdministrator({ ...this.#principal, restrictions: [] });
   }
 }
