@@ -24,7 +24,7 @@ export function eventMetrics({
     {
       name: "althing_events_failing_subscriptions",
       type: "gauge",
-      help: "Subscriptions whose last delivery has failed. Only the leader delivers events.",
+      help: "Subscriptions whose last delivery or permission check has failed. Only the leader delivers events.",
       samples: [{ value: failing.length }],
     },
   ];

@@ -12,9 +12,12 @@ import { ChangeLogs } from "../database/changes/change-logs.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { CHANGED_ENTRY, Subscriptions } from "../node/events/subscriptions.ts";
-import { checkOwner } from "../protocols/api/subscription-access.ts";
+import { authorizeTableLog } from "../node/events/table-logs.ts";
+import { checkOwner, sqlClientOf } from "../protocols/api/subscription-access.ts";
 import type { AnySaga } from "../saga/saga.ts";
 import { type FileEvent, openEngine, saga, type TableEvent } from "../saga.ts";
+import type { SqlServer } from "../sql/contract/sql-session.ts";
+import { SqlError } from "../sql/sql-error.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
 
 const WAIT = { timeout: 40_000 };
@@ -44,6 +47,8 @@ function cli({ token }: Account, ...args: readonly string[]): ReturnType<typeof 
   vi.stubEnv("ALTHING_TOKEN", token);
   return runInProcess(["events", ...args, "--endpoints", node.endpoint]).finally(() => vi.unstubAllEnvs());
 }
+
+const sqlServer = (): SqlServer => node.server.sql ?? expect.unreachable();
 
 const recorder = <E>(name: string, options: Parameters<typeof saga<E>>[1], seen: E[]): AnySaga =>
   saga<E, void>(name, options, async (ctx, event) => void (await ctx.step("record", () => seen.push(event))));
@@ -303,6 +308,56 @@ describe("on", () => {
     expect(await subscribe()).toBe(200);
     await client.sql`insert into ike values (1)`;
     await vi.waitFor(async () => expect([await failure(), await runs()]).toEqual(["", 1]), WAIT);
+  });
+
+  test("a check of the owner is not subject to its CONNECTION LIMIT", async () => {
+    const { failure, runs } = await partitioned("lim");
+    await client.sql.exec("alter role lim connection limit 0");
+    await client.sql`insert into lim values (1)`;
+    await vi.waitFor(async () => expect((await failure()) !== "" || (await runs()) > 0).toBe(true), WAIT);
+    expect([await failure(), await runs()]).toEqual(["", 1]);
+  });
+
+  test("a check of the owner does not count against its CONNECTION LIMIT", async () => {
+    await node.addUser("lia", "connect,read,ddl database:althing");
+    await client.sql.exec("alter role lia connection limit 1");
+    const { access } = node.server.node;
+    const open: SqlServer["open"] = async (options) => {
+      const session = await sqlServer().open(options);
+      onTestFinished(() => session.close());
+      await node.connectSql("lia");
+      return session;
+    };
+    const owner = sqlClientOf(access, access.principalOf("lia"));
+    expect(await authorizeTableLog({ open }, owner, "althing", "none", [])).toBe(false);
+    await expect(node.connectSql("lia")).rejects.toMatchObject({ code: "53300" });
+  });
+
+  test("an idle subscription is not failing while its owner cannot be checked", async () => {
+    const { failure } = await partitioned("una");
+    const sql = sqlServer();
+    const open = sql.open.bind(sql);
+    const failures: string[] = [];
+    const spy = vi.spyOn(sql, "open").mockImplementation(async (options) => {
+      if (options.user !== "una") return await open(options);
+      failures.push(await failure());
+      throw new SqlError("57P03", "not now");
+    });
+    onTestFinished(() => spy.mockRestore());
+    await vi.waitFor(() => expect(failures.length).toBeGreaterThan(1), WAIT);
+    expect(failures.slice(0, 2)).toEqual(["", ""]);
+  });
+
+  test("feed/written-under-policies: the events of a dropped database need read too", async () => {
+    await node.addUser("dora", "connect,ddl database:dropped");
+    await node.addUser("dirk", "connect,ddl,read database:dropped");
+    const { access } = node.server.node;
+    const authorize = (user: string, hasRowSecurity?: true) =>
+      authorizeTableLog(sqlServer(), sqlClientOf(access, access.principalOf(user)), "dropped", "log", [
+        { oid: 20_000, name: "secret", hasRowSecurity },
+      ]);
+    expect([await authorize("dora"), await authorize("dirk", true)]).toEqual([false, false]);
+    await expect(authorize("dora", true)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
   });
 
   test("event-access/withheld-backlog: a revocation is detected during a pause of the delivery", async () => {

@@ -5,7 +5,8 @@
  * event-dispatch/isolated. Each subscription has its own log and its own task, so one that fails or hangs delays no
  *     other. Its backlog is bounded by the limit of its log.
  */
-import { AlthingError, messageOf } from "../../base/errors.ts";
+import { AssertionError } from "../../base/assert.ts";
+import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { LogPage } from "../../database/changes/change-logs.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
@@ -85,7 +86,7 @@ export class EventDispatcher {
     onChange();
   }
 
-  /** The names of the subscriptions whose last delivery by this node has failed. */
+  /** The names of the subscriptions whose last delivery or check of the owner by this node has failed. */
   get failing(): readonly string[] {
     return [...this.#deliveries.values()].flatMap((it) => (it.failure === undefined ? [] : [it.subscription.name]));
   }
@@ -204,13 +205,15 @@ export class EventDispatcher {
     if (!isRecent) delivery.recheckMs = beganMs + RECHECK_MS;
   }
 
-  /** Only for the state of the subscription. The next event is checked regardless. */
+  /** Only for the state of the subscription, so only a denial counts. The next event is checked regardless. */
   async #checkIdle(delivery: Delivery): Promise<void> {
     const { subscription, recheckMs, idleRecheckMs } = delivery;
     const { ports, checkOwner } = this.#options;
     const beganMs = ports.clock.monotonicMs();
     if (subscription.type !== "saga" || beganMs < Math.max(recheckMs, idleRecheckMs)) return;
-    await checkOwner(subscription, []);
+    await checkOwner(subscription, []).catch((error: unknown) => {
+      if (hasCode(error, "ACCESS_DENIED") || error instanceof AssertionError) throw error;
+    });
     delivery.idleRecheckMs = beganMs + RECHECK_MS;
   }
 

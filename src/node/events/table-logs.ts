@@ -22,9 +22,11 @@ async function inSession<T>(
   client: TableClient,
   database: string,
   work: (session: SqlSession) => Promise<T>,
+  { isAccessCheck = false } = {},
 ) {
+  const { user } = client;
   const permissions = client.permissionsOf(database);
-  const session = await sql.open({ user: client.user, database, settings: new Map(), listener, permissions });
+  const session = await sql.open({ user, database, settings: new Map(), listener, permissions, isAccessCheck });
   try {
     return await work(session);
   } finally {
@@ -55,10 +57,16 @@ export function authorizeTableLog(
   log: string,
   written: readonly WrittenTable[],
 ): Promise<boolean> {
-  return inSession(sql, client, database, (it) => it.subscriptions.authorize(log, written)).catch((error: unknown) => {
-    if (!hasState(error, "3D000")) throw translated("subscribe to the table", error);
-    return false; // the database was dropped
-  });
+  return inSession(sql, client, database, (it) => it.subscriptions.authorize(log, written), { isAccessCheck: true })
+    .catch((error: unknown) => {
+      if (!hasState(error, "3D000")) throw error;
+      // The database was dropped. feed/written-under-policies: `ddl` counts as ownership only together with `read`.
+      if (written.some((it) => it.hasRowSecurity)) client.permissionsOf(database)?.require("read", database);
+      return false;
+    })
+    .catch((error: unknown) => {
+      throw translated("subscribe to the table", error);
+    });
 }
 
 /** Fails with NOT_FOUND, ACCESS_DENIED, and with CONFLICT while the slot has a consumer. */

@@ -48,6 +48,8 @@ export interface SqlSessionOptions {
   readonly connection?: ClientConnection;
   /** Results may have rows that are already in the wire format (`ENCODED_ROW`). Default false. */
   readonly acceptsDataRows?: boolean;
+  /** The node only checks the user's privileges. CONNECTION LIMIT neither limits nor counts it. Default false. */
+  readonly isAccessCheck?: boolean;
   /** Default: the session may do everything, as an application in the node's own process may. */
   readonly permissions?: SqlPermissions | undefined;
 }

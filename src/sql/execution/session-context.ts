@@ -97,6 +97,7 @@ export interface SessionContext {
   readonly permissions: SqlPermissions | undefined;
   readonly listener: SqlListener;
   readonly acceptsDataRows: boolean;
+  readonly isAccessCheck: boolean;
   readonly runner: StatementServices;
   readonly environment: SqlEnvironment;
   readonly budget: Budget;

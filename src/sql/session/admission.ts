@@ -4,14 +4,16 @@ import type { SessionContext } from "../execution/session-context.ts";
 import { SqlError } from "../sql-error.ts";
 
 /** Fails with 28000, 42501 or 53300. `others`: the open sessions of this node. */
-export function checkAdmission({ roles, database }: SessionContext, others: Iterable<SessionContext>): void {
+export function checkAdmission(session: SessionContext, others: Iterable<SessionContext>): void {
+  const { roles, database, isAccessCheck } = session;
   const { login, catalog } = roles;
   const authority = roles.authorityOf(login);
   const { canLogin, connectionLimit, origin } = authority.role;
   if (login === catalog.implicitUser) return;
   if (!canLogin) throw new SqlError("28000", `role "${login}" is not permitted to log in`);
   if (authority.isSuperuser) return;
-  if (connectionLimit >= 0 && [...others].filter((other) => other.roles.login === login).length >= connectionLimit)
+  const isCounted = (other: SessionContext): boolean => other.roles.login === login && !other.isAccessCheck;
+  if (connectionLimit >= 0 && !isAccessCheck && [...others].filter(isCounted).length >= connectionLimit)
     throw new SqlError("53300", `too many connections for role "${login}"`);
   if (origin === "cluster" || authority.has(ownedDatabase(database), "c")) return;
   throw new SqlError("42501", `permission denied for database "${database.name}"`, {

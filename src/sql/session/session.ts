@@ -75,6 +75,7 @@ export class Session implements SqlSession, SessionContext {
   readonly permissions: SqlPermissions | undefined;
   readonly listener: SqlListener;
   readonly acceptsDataRows: boolean;
+  readonly isAccessCheck: boolean;
   readonly runner: StatementRunner;
   readonly advisoryLocks: AdvisoryLocks;
   readonly activity: SessionActivity;
@@ -114,6 +115,7 @@ export class Session implements SqlSession, SessionContext {
     this.roles = new SessionRoles(this, services.roles, options.user);
     this.listener = options.listener;
     this.acceptsDataRows = options.acceptsDataRows === true;
+    this.isAccessCheck = options.isAccessCheck === true;
     this.processId = identity.processId;
     this.cancelKey = identity.cancelKey;
     this.#closed = identity.closed;
