@@ -1,7 +1,10 @@
-/** What statements report after a change of leaders, which loses locks (isolation/key-exists). */
-import { expect, test } from "vitest";
+/** What statements and commits report after a change of leaders, which loses locks (row-lock/lost-lock). */
+import { describe, expect, test } from "vitest";
+import { compareBytes } from "../../base/bytes.ts";
 import { timestamp } from "../../base/timestamp.ts";
-import { MemoryServer } from "./testing/memory-server.ts";
+import { requestedLocks } from "../../txn/testing/memory-link.ts";
+import { storagePrefix } from "../storage/row-keys.ts";
+import { MemoryServer, type TestSession } from "./testing/memory-server.ts";
 
 const TABLE = "CREATE TABLE t (id int PRIMARY KEY, name text UNIQUE, n int)";
 const RUN_AGAIN = "40001 could not serialize access due to concurrent update";
@@ -76,3 +79,44 @@ test.each(["DELETE FROM t", "UPDATE t SET n = 5"])(
     expect((await first.run(`${change}; COMMIT`)).at(-1)).toMatch(/^40001 /);
   },
 );
+
+/** Runs `sql`, and then releases the locks of its transaction on the keys of tables and their rows, but no others. */
+async function runAndLoseLocks({ cluster }: MemoryServer, session: TestSession, sql: string): Promise<void> {
+  const { link } = cluster;
+  link.readsNow = false;
+  const before = link.sent.length;
+  expect((await session.run(sql)).at(-1)).not.toMatch(/^\d\w{4} /);
+  for (const { key, transaction } of link.sent.slice(before).flatMap(requestedLocks))
+    if (compareBytes(key, storagePrefix(1)) >= 0 && compareBytes(key, storagePrefix(100)) < 0)
+      link.send(key, { type: "unlock", transaction, keys: [key] }, 1_000, () => undefined);
+}
+
+async function withParents() {
+  const server = new MemoryServer();
+  const [first, second] = [await server.connect(), await server.connect()];
+  await first.run(`CREATE TABLE p (id int PRIMARY KEY, n int); INSERT INTO p VALUES (1, 0), (2, 0);
+    CREATE TABLE c (id int PRIMARY KEY, p int); INSERT INTO c VALUES (1, 1);
+    CREATE TABLE one (id int PRIMARY KEY REFERENCES p)`);
+  return { server, first, second };
+}
+
+describe.each(["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])("row-lock/lost-lock at %s", (level) => {
+  test.each([
+    ["ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p", "DELETE FROM p WHERE id = 1", "DELETE 1"],
+    ["CREATE INDEX ON c (p)", "INSERT INTO c VALUES (2, 2)", "INSERT 0 1"],
+    ["TRUNCATE c", "INSERT INTO c VALUES (2, 2)", "INSERT 0 1"],
+    ["DELETE FROM p WHERE id = 2", "INSERT INTO one VALUES (2)", "INSERT 0 1"],
+  ])("%s does not commit after %s", async (own, other, tag) => {
+    const { server, first, second } = await withParents();
+    await runAndLoseLocks(server, first, `BEGIN ISOLATION LEVEL ${level}; ${own}`);
+    expect(await second.run(other)).toEqual([tag]);
+    expect(await first.run("COMMIT")).toEqual([expect.stringMatching(/^40001 /)]);
+  });
+});
+
+test("row-lock/lost-lock: SERIALIZABLE commits without its locks if it validates all that it has read", async () => {
+  const { server, first } = await withParents();
+  const changes = "UPDATE p SET n = 1; DELETE FROM c WHERE id = 1; INSERT INTO one VALUES (1); NOTIFY changed";
+  await runAndLoseLocks(server, first, `BEGIN ISOLATION LEVEL SERIALIZABLE; ${changes}`);
+  expect(await first.run("COMMIT")).toEqual(["COMMIT"]);
+});

@@ -6,6 +6,8 @@
  *     of that first grant. The commit checks both. A lock can be lost with its tablet's leader and taken again, and
  *     another transaction may have written the key in between. A later grant with the same number proves that the lock
  *     was not lost, and its version replaces the first: `key-share` allowed the intervening writes.
+ * held-locks/guard-key. A key that has no value, and is locked and deleted, guards other keys, as a table's key does.
+ *     Its other holders need not write it, so at every isolation level the lock must have been held continuously.
  *
  * Example: T1 locks a, whose newest version is 10. The leader of a's tablet dies, and the lock with it. T2 writes a at
  * 15. T1 locks a again, and the grant says 15. T1 keeps 10: its commit finds the version 15 and fails. Had it
@@ -13,6 +15,9 @@
  *
  * Example of an upgrade: T1 locks a with `key-share` at version 10, and T2 updates a at 15. T1 upgrades to
  * `no-key-update` under the same number, and reads version 15. Had it kept 10, its commit would fail spuriously.
+ *
+ * Without held-locks/guard-key: a SERIALIZABLE T1 locks table p, and validates a new foreign key against p's newest
+ * rows, which are not in its read set. The lock is lost, and T2 deletes a parent. T1 commits, and leaves an orphan.
  */
 import { compareBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
@@ -62,6 +67,9 @@ type Grant = Pick<HeldLock, "seen" | "grant"> & { readonly value?: Uint8Array | 
 
 /** The grant number of a lock that no tablet knows, because the transaction has it under a lease. */
 const LEASED = 0;
+
+const deletedNames = (writes: readonly Write[]): ReadonlySet<string> =>
+  new Set(writes.flatMap(({ key, value }) => (value === undefined ? [keyName(key)] : [])));
 
 export class HeldLocks {
   #changes: LockChange[] = [];
@@ -225,10 +233,12 @@ export class HeldLocks {
   toCheck(writes: readonly Write[], snapshot: Timestamp | undefined, mustHold: boolean): CommitWork["locks"] {
     if (this.count === 0 && snapshot === undefined) return [];
     const checks = new Map<string, LockedKey>();
-    for (const { name, key, strength, seen, grant } of this.#byName.values()) {
+    const deleted = mustHold ? undefined : deletedNames(writes);
+    for (const { name, key, strength, seen, grant, reported } of this.#byName.values()) {
       if (grant === LEASED) continue;
+      const isGuard = reported?.exists === false && deleted?.has(name) === true; // held-locks/guard-key
       // `table-share` excludes holders that never write the key, so its version would not show that it was lost.
-      const isContinuous = mustHold || (strength === "table-share" && writes.length > 0);
+      const isContinuous = mustHold || isGuard || (strength === "table-share" && writes.length > 0);
       checks.set(name, isContinuous ? { key, strength, seen, grant } : { key, strength, seen });
     }
     if (snapshot !== undefined) {

@@ -371,7 +371,7 @@ export class TransactionState {
       transaction: this.id,
       anchor: this.#anchor,
       writes,
-      // isolation/no-lost-update. SERIALIZABLE validates all its reads instead, so a lost lock does not matter.
+      // isolation/no-lost-update. SERIALIZABLE validates its reads instead, so most locks may have been lost.
       locks: this.locks.toCheck(
         writes,
         level === "repeatable-read" ? this.snapshot : undefined,

@@ -10,8 +10,8 @@
  *     whenever a lock on that key is requested. So a new leader misses no intent.
  * row-lock/one-response. Every request gets one response, also when the leader stops or the tablet loses the key.
  * row-lock/lost-lock. A lock is lost with its leader, when its gateway is unresponsive, and when its key moves to
- *     another tablet. A transaction that relied on it cannot commit, except at SERIALIZABLE, which validates all its
- *     reads anyway.
+ *     another tablet. A transaction that relied on it cannot commit, except at SERIALIZABLE, which validates its
+ *     reads anyway, if the lock guards no other keys (held-locks/guard-key).
  * row-lock/arbiter. A request with `isArbiter` for a key that has a value is a soft edge (deadlock/soft-edge). It waits
  *     because the holder may delete the key, but the holder may also have only locked it. In a cycle it is rejected
  *     with `exists`.
