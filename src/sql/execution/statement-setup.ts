@@ -285,8 +285,12 @@ export class StatementSetup {
   ): SessionExecution {
     const session = this.#session;
     const { services, settings } = session;
+    const { draft } = block.state;
+    // row-lock/lost-lock: another transaction has committed the draft's version, so this one cannot commit.
+    if (draft !== undefined && (services.store.newest(session.database.oid)?.version ?? 0) >= draft.committedVersion)
+      throw concurrentUpdate();
     const statement = given ?? block.transaction.statement();
-    const isFixed = block.state.draft !== undefined || given !== undefined || block.past !== undefined;
+    const isFixed = draft !== undefined || given !== undefined || block.past !== undefined;
     const version = isFixed ? undefined : catalog.version;
     const checked = new CheckedStatement(statement, { header: this.header, version });
     const environment = this.environment(block, catalog);

@@ -120,3 +120,28 @@ test("row-lock/lost-lock: SERIALIZABLE commits without its locks if it validates
   await runAndLoseLocks(server, first, `BEGIN ISOLATION LEVEL SERIALIZABLE; ${changes}`);
   expect(await first.run("COMMIT")).toEqual(["COMMIT"]);
 });
+
+test.each(["SELECT * FROM t", "SELECT * FROM t WHERE id = 1", "INSERT INTO t VALUES (2)", "CREATE TABLE v ()"])(
+  "catalog/serialized-ddl: %s fails once the node knows that the catalog's lock was lost",
+  async (sql) => {
+    const server = new MemoryServer();
+    const [first, second] = [await server.connect(), await server.connect()];
+    await first.run(`${TABLE}; INSERT INTO t VALUES (1, 'a', 0)`);
+    await first.run("BEGIN; SAVEPOINT s; CREATE TABLE u ()");
+    server.cluster.link.changeLeaders();
+    expect(await second.run("TRUNCATE t")).toEqual(["TRUNCATE TABLE"]);
+    expect(await first.run(sql)).toEqual([RUN_AGAIN]);
+    expect(await first.run("ROLLBACK TO s; SELECT count(*) FROM t; COMMIT")).toEqual(["ROLLBACK", "0", "COMMIT"]);
+  },
+);
+
+test("catalog/serialized-ddl: cursors and loops continue after the commit of their own schema change", async () => {
+  const session = await new MemoryServer().connect();
+  const results = await session.run(`BEGIN;
+    CREATE FUNCTION f(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT n FROM generate_series(1, 1)); END';
+    DECLARE c CURSOR WITH HOLD FOR SELECT f(n) FROM generate_series(1, 3) n; FETCH c; COMMIT; FETCH ALL c`);
+  expect(results.slice(-3)).toEqual(["1", "COMMIT", "2\n3"]);
+  const loop = `DO $$ DECLARE i int; BEGIN CREATE TABLE u (); FOR i IN SELECT f(n) FROM generate_series(1, 300) n LOOP
+    IF f(i) < 4 THEN EXECUTE format('CREATE TABLE t%s ()', f(i)); COMMIT; PERFORM f(i); END IF; END LOOP; END $$`;
+  expect(await session.run(loop)).toEqual(["DO"]);
+});
