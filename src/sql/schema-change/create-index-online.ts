@@ -28,9 +28,10 @@ import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes
 import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
-import { isRaised, SqlError } from "../sql-error.ts";
+import { concurrentUpdate, isRaised, SqlError } from "../sql-error.ts";
 import { newestChunks } from "../storage/large-values.ts";
 import { tableRange } from "../storage/row-keys.ts";
+import type { StoredValues } from "../storage/statement-reads.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { duplicateInIndex } from "./stored-rows.ts";
 
@@ -136,10 +137,24 @@ async function fill(
   for (const [i, entry] of entries.slice(0, count).entries()) {
     const stored = found[i];
     const isOther = stored === undefined ? !writes.insert(entry.key, entry.value) : !equalBytes(stored, entry.value);
-    if (isOther) throw duplicateInIndex(entry, table, execution);
+    if (!isOther) continue;
+    await checkUnchanged(locked, rows, execution);
+    throw duplicateInIndex(entry, table, execution);
   }
   const [busyEntry, busyRow] = [entries[count], filled < locked.length ? undefined : keys[filled]];
   const next = { storage, after: keys[(busyEntry?.row ?? filled) - 1] ?? after };
   if (busyEntry !== undefined) return { ...next, busy: { key: busyEntry.key, strength: "update" } };
   return busyRow === undefined ? next : { ...next, busy: { key: busyRow, strength: "share" } };
+}
+
+/** row-lock/lost-lock. Fails with 40001 if a locked row has changed. No commit checks the locks of a failed batch. */
+async function checkUnchanged(
+  keys: readonly Uint8Array[],
+  rows: StoredValues,
+  { statement }: SessionExecution,
+): Promise<void> {
+  for (const [i, newest] of (await statement.getNewest(keys)).entries()) {
+    const row = rows[i];
+    if (row !== undefined && (newest === undefined || !equalBytes(newest, row))) throw concurrentUpdate();
+  }
 }

@@ -407,6 +407,23 @@ test("it is retried if it has lost its locks during a round", async () => {
   expect([await ends(), await b.run("select sum(n) from t")]).toEqual(["ALTER TABLE", ["6"]]);
 });
 
+test("row-lock/lost-lock: a backfill reports no duplicate for a row that has changed under its lost lock", async () => {
+  const server = new MemoryServer();
+  const { link } = server.cluster;
+  const [a, b] = [await server.connect(), await server.connect()];
+  await b.run(`create function f(n int) returns int immutable language plpgsql
+      as 'begin if current_setting(''application_name'') = ''slow'' then perform pg_sleep(1); end if; return n; end';
+    create table u (id int primary key, n int); insert into u values (1, 1)`);
+  const created = a
+    .start("set application_name = slow")
+    .then(() => a.start("create unique index concurrently on u (f(n))"));
+  await server.cluster.pass(500); // it has read row 1
+  link.changeLeaders();
+  expect(await b.run("update u set n = 2; insert into u values (2, 1)")).toEqual(["UPDATE 1", "INSERT 0 1"]);
+  expect(await server.until(created)).toEqual(["CREATE INDEX"]);
+  expect(await b.run("select id from u where f(n) = 1; select id from u where f(n) = 2")).toEqual(["2", "1"]);
+});
+
 test("catch-up/same-catalog: it is retried if it has lost the catalog, and reads no row of a newer shape", async () => {
   const { server, b, starts } = await setUp();
   const { link } = server.cluster;
