@@ -154,6 +154,8 @@ export const lockAndBatchMutants: readonly Mutant[] = [
         find: "while (this.#reserving.has(storage)) await this.#reserving.get(storage)?.catch(() => undefined);",
         replace: "",
       },
+      // The expiry of the late block's lease would prevent it too.
+      { file: "src/sql/services/sequence-values.ts", find: "if (calledMs > block.untilMs)", replace: "if (false)" },
     ],
     why: "values from before setval are handed out after it",
   },
