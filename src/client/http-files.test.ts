@@ -180,6 +180,7 @@ describe("HttpFiles", () => {
       expect(await files.text(`box/${name}`)).toBe(name);
       expect((await files.stat(`box/${name}`)).metadata).toEqual({ name });
     }
+    expect(await files.text("box/a/../b", { from: 5, to: Number.MAX_SAFE_INTEGER })).toBe("b");
     await files.write("box/empty", "");
     expect(await files.text("box/empty")).toBe("");
     expect(await files.text("box/empty", { from: 5, to: 6 })).toBe("");

@@ -193,7 +193,8 @@ export class HttpFiles implements FileService {
   }
 
   #get({ path, from = 0, to, ifMatch }: ReadRequest, signal: AbortSignal | undefined): Promise<HttpResponse> {
-    const range = from === 0 && to === undefined ? {} : { range: `bytes=${from}-${to === undefined ? "" : to - 1}` };
+    const last = to === undefined || to > 1e15 ? "" : to - 1; // a node reads at most 15 digits
+    const range = from === 0 && to === undefined ? {} : { range: `bytes=${from}-${last}` };
     const headers = { ...range, ...matchHeader(ifMatch) };
     const options = { idempotent: true, readOnly: true, retryForMs: this.#retryForMs, signal };
     return this.#failover.run(options, async (url) => {

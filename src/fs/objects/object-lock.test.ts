@@ -129,6 +129,12 @@ test("object-lock/permanent: the lock needs versioning, and neither can be turne
   expect(await world.outcome(disabling)).toBe("invalid-bucket-state");
   const defaultRetention = { mode: "compliance", count: 101, unit: "years" } as const;
   expect(await world.configure({ objectLock: { defaultRetention } })).toBe("invalid-retention");
+  for (const rule of [
+    { mode: "compliance", count: 30 },
+    { mode: "compliance", unit: "days" },
+    { mode: "GOVERNANCE", count: 1, unit: "years" },
+  ])
+    expect(await world.configure({ objectLock: { defaultRetention: rule as never } })).toBe("invalid-retention");
 });
 
 test("a default retention applies to every new version immediately, also on a node that has cached the bucket", async () => {

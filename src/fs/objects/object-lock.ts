@@ -139,8 +139,16 @@ export function checkLockSettings(
       ? invalid("enable object lock", "versioning must be enabled first")
       : invalid("suspend versioning", "the bucket has object lock");
   }
-  const { count = 1, unit = "days" } = objectLock.defaultRetention ?? {};
-  if (Number.isInteger(count) && count >= 1 && count <= RETENTION_MAX[unit]) return;
-  const why = `it must be from 1 to ${RETENTION_MAX[unit]} ${unit}; nothing was changed`;
-  throw new ObjectStoreError("invalid-retention", `Cannot set the default retention of ${bucket}: ${why}`);
+  const why = objectLock.defaultRetention === undefined ? undefined : problemOf(objectLock.defaultRetention);
+  if (why === undefined) return;
+  const message = `Cannot set the default retention of ${bucket}: ${why}; nothing was changed`;
+  throw new ObjectStoreError("invalid-retention", message);
+}
+
+/** An embedded caller's rule has passed no decoder, and a retention cannot be shortened later. */
+function problemOf({ mode, count, unit }: DefaultRetention): string | undefined {
+  if (!["governance", "compliance"].includes(mode)) return 'its mode must be "governance" or "compliance"';
+  if (!Object.hasOwn(RETENTION_MAX, unit)) return 'its unit must be "days" or "years"';
+  if (Number.isInteger(count) && count >= 1 && count <= RETENTION_MAX[unit]) return undefined;
+  return `it must be from 1 to ${RETENTION_MAX[unit]} ${unit}`;
 }
