@@ -27,6 +27,19 @@ beforeEach(async () => {
 afterEach(() => world.close());
 
 describe("Files", () => {
+  it("rejects missing values that would disable a protection or drop data", async () => {
+    await files.write("notes/a", "old");
+    const calls = [null as never, ""].flatMap((missing) => [
+      () => files.write("notes/a", "new", { ifMatch: missing }),
+      () => files.copy("notes/a", "notes/b", { ifMatch: missing }),
+      () => files.append("notes/a", "new", { token: missing }),
+    ]);
+    for (const call of calls) await expect(call()).rejects.toMatchObject({ code: "REQUEST_INVALID" });
+    await expect(files.enableObjectLock("notes", undefined as never)).rejects.toThrow("a default retention or null");
+    await expect(files.setErasureCoding("notes", undefined as never)).rejects.toThrow("a layout or null");
+    expect(await files.text("notes/a")).toBe("old");
+  });
+
   it("reads what was written, as text, JSON, bytes and a stream, whole or in part", async () => {
     await files.write("notes/a.json", '{"a":"ü"}', { contentType: "application/json", metadata: { by: "Mona" } });
     expect(await files.text("notes/a.json")).toBe('{"a":"ü"}');

@@ -175,6 +175,7 @@ export class Files {
    * Fails with CONFLICT if the cluster has too few nodes or zones for the layout.
    */
   async setErasureCoding(bucket: string, layout: ErasureLayout | null, options?: WaitOptions): Promise<void> {
+    checkGiven(`set the erasure coding of ${bucket}`, "a layout", layout);
     await this.#call("erasure", { bucket, layout }, options);
   }
 
@@ -199,6 +200,7 @@ export class Files {
     defaultRetention: ObjectLock["defaultRetention"],
     options?: WaitOptions,
   ): Promise<void> {
+    checkGiven(`enable object lock for ${bucket}`, "a default retention", defaultRetention);
     await this.#call("object-lock", { bucket, defaultRetention }, options);
   }
 
@@ -265,6 +267,7 @@ export class Files {
   async write(path: string, data: FileData, options: WriteOptions = {}): Promise<{ readonly etag: string }> {
     const attributeNames = ["contentType", "metadata", "ifMatch", "createNew", "tx"] as const;
     checkKnownOptions(`write ${path}`, options, [...waitOptionNames, ...attributeNames]);
+    checkText(`write ${path}`, "ifMatch", options.ifMatch);
     const { signal, timeoutMs, tx, ...given } = options;
     const attributes = copyOfArgument(given);
     checkGivenAttributes({ path, ...attributes });
@@ -286,6 +289,7 @@ export class Files {
    */
   async append(path: string, data: FileData, options: AppendOptions = {}): Promise<{ readonly offset: number }> {
     checkKnownOptions(`append to ${path}`, options, [...waitOptionNames, "token"]);
+    checkText(`append to ${path}`, "token", options.token);
     const { token = hexOf(this.#ports.random.bytes(TOKEN_BYTES)) } = options;
     return await this.#within(`append to ${path}`, options, async (call) => {
       for await (const { bytes, isLast } of partsOf(data, () => APPEND_BYTES_MAX)) {
@@ -344,6 +348,7 @@ export class Files {
   /** Copies a file within the cluster. The copy shares the bytes on the disks, so it costs the same for any size. */
   async copy(from: string, to: string, options: WriteChecks & WaitOptions = {}): Promise<void> {
     checkKnownOptions(`copy ${from}`, options, [...waitOptionNames, "ifMatch", "createNew"]);
+    checkText(`copy ${from}`, "ifMatch", options.ifMatch);
     const { signal, timeoutMs, ...checks } = options;
     await this.#send("copy", { from, to, ...checks }, options);
   }
@@ -508,6 +513,21 @@ function checkLimit(action: string, limit: number | null): void {
   if (limit === null || (Number.isSafeInteger(limit) && limit >= 0)) return;
   const why = `${String(limit)} is neither a non-negative integer nor null; nothing was changed`;
   throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${why}`);
+}
+
+/** A request without the setting only reads it. */
+function checkGiven(action: string, what: string, setting: unknown): void {
+  if (setting !== undefined) return;
+  throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: pass ${what} or null; nothing was changed`);
+}
+
+/** A missing header or column gives null or `""`. That would be no condition, or the same token for every call. */
+function checkText(action: string, name: string, text: unknown): void {
+  if (text === undefined || (typeof text === "string" && text !== "")) return;
+  throw new AlthingError(
+    "REQUEST_INVALID",
+    `Cannot ${action}: ${name} must be a non-empty string; nothing was changed`,
+  );
 }
 
 const signalOf = ({ signal }: WaitOptions): FileCallOptions => (signal === undefined ? {} : { signal });
