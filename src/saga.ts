@@ -26,7 +26,7 @@
 
 import { AlthingError, messageOf } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
-import { checkKnownOptions } from "./base/known-options.ts";
+import { checkKnownOptions, isAtLeast } from "./base/known-options.ts";
 import { notify } from "./base/notify.ts";
 import { credentialsByEndpoints } from "./client/credentials.ts";
 import { loadTracing } from "./client/sagas/open-telemetry.ts";
@@ -182,11 +182,11 @@ async function open(
   if (twice !== undefined) {
     throw new AlthingError("REQUEST_INVALID", `Cannot open the engine: the saga ${twice} is there twice`);
   }
-  if (!(maxRuns >= 1))
+  if (!isAtLeast(maxRuns, 1))
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: maxRuns must be a number of at least 1");
-  if (!(retentionMs >= 0))
+  if (!isAtLeast(retentionMs, 0))
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: retentionMs must be a number of at least 0");
-  if (!(shutdownTimeoutMs >= 0))
+  if (!isAtLeast(shutdownTimeoutMs, 0))
     throw new AlthingError(
       "REQUEST_INVALID",
       "Cannot open the engine: shutdownTimeoutMs must be a number of at least 0",
@@ -196,7 +196,7 @@ async function open(
   const tracing = settings.tracing === false ? undefined : await loadTracing();
   checkQueues(queues);
   const { evictAfterMs = EVICT_AFTER_MS } = settings;
-  if (typeof evictAfterMs !== "number" || !(evictAfterMs >= 0))
+  if (!isAtLeast(evictAfterMs, 0))
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: evictAfterMs must be a number of at least 0");
   const { namespace = DEFAULT_NAMESPACE } = settings;
   checkNamespace(namespace, typeof source === "string");

@@ -6,7 +6,7 @@
  */
 
 import { AlthingError } from "../base/errors.ts";
-import { checkKnownOptions, checkNoOptions } from "../base/known-options.ts";
+import { checkKnownOptions, checkNoOptions, isAtLeast } from "../base/known-options.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import { defaultLimits } from "../config/limits.ts";
 import { isEmptyRange, type KeyRange, prefixRange, successor } from "../keyspace/key-range.ts";
@@ -251,7 +251,7 @@ function lockOf(action: string, { lock, waitMs }: LockOptions): LockOptions {
   }
   if (waitMs === undefined) return lock === undefined ? {} : { lock };
   if (lock === undefined) throw invalid(action, "waitMs is the timeout of a lock, and no lock is given");
-  if (!(waitMs >= 0)) throw invalid(action, "waitMs must be a number of at least 0");
+  if (!isAtLeast(waitMs, 0)) throw invalid(action, "waitMs must be a number of at least 0");
   return { lock, waitMs };
 }
 

@@ -47,6 +47,17 @@ it.each([
   expect(() => saga("a", steps)).toThrow(`there is no option ${given} (did you mean ${hint}?)`);
 });
 
+it.each([null, "", "60000"] as never[])("%j is not taken for a number", async (value) => {
+  expect(() => saga("a", { deadlineMs: value }, () => Promise.resolve())).toThrow("deadlineMs must be");
+  for (const name of ["maxAttempts", "initialDelayMs", "maxDelayMs"])
+    expect(() => saga("a", [{ name: "a", action: nothing, retry: { [name]: value } }])).toThrow(name);
+  const db = memoryDatabase();
+  for (const name of ["retentionMs", "shutdownTimeoutMs", "maxRuns"])
+    await expect(openEngine({ db }, { [name]: value })).rejects.toThrow(`${name} must be`);
+  const queues = { mail: { rate: { count: 10, perMs: value } } };
+  await expect(openEngine({ db }, { queues })).rejects.toThrow("rate.perMs must be");
+});
+
 it("a step with maxAttempts aborts its run after the last attempt", async () => {
   let attempts = 0;
   const fail = (): Promise<never> => Promise.reject(new Error(`attempt ${++attempts}`));

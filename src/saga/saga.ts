@@ -3,7 +3,7 @@
  * Source  Garcia-Molina & Salem 1987 (Sagas).
  */
 
-import { checkKnownOptions } from "../base/known-options.ts";
+import { checkKnownOptions, isAtLeast, isPositive } from "../base/known-options.ts";
 import { DEPTH_MAX } from "./chain-depth.ts";
 import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
 import type { ErrorClass } from "./error-record.ts";
@@ -91,8 +91,8 @@ export function saga<I>(
   if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
     throw invalid(doing, `version must be an integer from 1 to ${VERSION_MAX}`);
   }
-  if (deadlineMs !== undefined && !(deadlineMs > 0)) throw invalid(doing, "deadlineMs must be a number above 0");
-  if (typeof maxDepth !== "number" || !(maxDepth >= 1)) throw invalid(doing, "maxDepth must be a number of at least 1");
+  if (deadlineMs !== undefined && !isPositive(deadlineMs)) throw invalid(doing, "deadlineMs must be a number above 0");
+  if (!isAtLeast(maxDepth, 1)) throw invalid(doing, "maxDepth must be a number of at least 1");
   if (!Array.isArray(errors) || !errors.every(isErrorClass)) throw invalid(doing, "errors must list classes of Error");
   if (new Set(errors.map((one: ErrorClass) => one.name)).size < new Set(errors).size)
     throw invalid(doing, "two classes in errors have the same name");

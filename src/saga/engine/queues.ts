@@ -6,7 +6,7 @@
  */
 
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
-import { checkKnownOptions } from "../../base/known-options.ts";
+import { checkKnownOptions, isAtLeast } from "../../base/known-options.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { Admitter, type AdmitterOptions } from "../admission/admitter.ts";
 import { invalid } from "../failure.ts";
@@ -34,7 +34,7 @@ function checkLimits(doing: string, limits: Limits, others: readonly string[]): 
   const { concurrency = 1, rate = { count: 1, perMs: 1 } } = limits;
   checkKnownOptions(`${doing}: rate`, rate, ["count", "perMs"]);
   const bounds = { concurrency, "rate.count": rate.count, "rate.perMs": rate.perMs };
-  const wrong = Object.entries(bounds).find(([, bound]) => !(bound >= 1));
+  const wrong = Object.entries(bounds).find(([, bound]) => !isAtLeast(bound, 1));
   if (wrong !== undefined) throw invalid(doing, `${wrong[0]} must be a number of at least 1`);
 }
 

@@ -13,7 +13,7 @@
  */
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
-import { checkKnownOptions } from "../../base/known-options.ts";
+import { checkKnownOptions, isAtLeast, isPositive } from "../../base/known-options.ts";
 import { sha256 } from "../../base/sha256.ts";
 import { copyOfArgument } from "../../database/argument-copy.ts";
 import type { Sql } from "../../database/sql-api.ts";
@@ -214,7 +214,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       const { compensate, timeoutMs = ATTEMPT_TIMEOUT_MS, ...rest } = options;
       if (typeof manager?.run !== "function" || typeof manager.settle !== "function" || typeof work !== "function")
         throw invalid(doing, "it needs a transaction manager and a function");
-      if (typeof timeoutMs !== "number" || !(timeoutMs > 0)) throw invalid(doing, "timeoutMs must be a number above 0");
+      if (!isPositive(timeoutMs)) throw invalid(doing, "timeoutMs must be a number above 0");
       checkCompensation(name, compensate);
       const step = atomicStep(this.#host, manager, work, {
         compensate,
@@ -389,7 +389,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
     const map = async (): Promise<readonly R[]> => {
       checkKnownOptions("map", options, ["concurrency"]);
       const { concurrency = CONCURRENCY } = options;
-      if (!(concurrency >= 1)) throw invalid("map", "concurrency must be a number of at least 1");
+      if (!isAtLeast(concurrency, 1)) throw invalid("map", "concurrency must be a number of at least 1");
       const branches = items.map(
         (item, index): BranchWork => [String(index), (ctx) => work(ctx as BranchScope<I>, item, index)],
       );
@@ -453,7 +453,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       checkKnownOptions(doing, options, stepOptions);
       const { compensate, timeoutMs = ATTEMPT_TIMEOUT_MS } = options;
       checkCompensation(name, compensate);
-      if (!(timeoutMs > 0)) throw invalid(doing, "timeoutMs must be a number above 0");
+      if (!isPositive(timeoutMs)) throw invalid(doing, "timeoutMs must be a number above 0");
       if (compensate !== undefined && this.#host.hasPivoted) {
         throw invalid(doing, "a step after the pivot is never compensated; remove `compensate`");
       }

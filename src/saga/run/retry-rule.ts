@@ -4,7 +4,7 @@
  */
 
 import { backoffMs } from "../../base/backoff.ts";
-import { checkKnownOptions } from "../../base/known-options.ts";
+import { checkKnownOptions, isAtLeast } from "../../base/known-options.ts";
 import type { RetryOptions } from "../context.ts";
 import { invalid } from "../failure.ts";
 
@@ -26,8 +26,8 @@ export function retryOf(doing: string, { retry = {} }: { readonly retry?: RetryO
     initialDelayMs = INITIAL_DELAY_MS,
     maxDelayMs = MAX_DELAY_MS,
   } = retry;
-  if (!(maxAttempts >= 1)) throw invalid(doing, "retry.maxAttempts must be a number of at least 1");
-  if (!(initialDelayMs >= 0 && maxDelayMs >= 0))
+  if (!isAtLeast(maxAttempts, 1)) throw invalid(doing, "retry.maxAttempts must be a number of at least 1");
+  if (!isAtLeast(initialDelayMs, 0) || !isAtLeast(maxDelayMs, 0))
     throw invalid(doing, "retry.initialDelayMs and retry.maxDelayMs must be at least 0");
   // JSON has no infinity
   return { maxAttempts, initialDelayMs, maxDelayMs: Math.min(maxDelayMs, Number.MAX_SAFE_INTEGER) };
