@@ -119,7 +119,7 @@ export function withKnownOptions<T extends object>(
   });
 }
 
-/** A comparison alone would accept null, `""` and numeric strings, as JSON files and environment variables have them. */
+/** A comparison alone would accept null, `""` and numeric strings, which come from JSON and the environment. */
 export const isAtLeast = (value: unknown, least: number): boolean => typeof value === "number" && value >= least;
 
 export const isPositive = (value: unknown): boolean => typeof value === "number" && value > 0;

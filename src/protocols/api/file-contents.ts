@@ -251,6 +251,7 @@ function targetOf(url: RequestUrl, request: IncomingMessage): WriteTarget {
   const origin = headers["x-althing-origin"]?.toString();
   if (origin !== undefined && !isOrigin(origin)) throw writeError(path, "x-althing-origin must be the id of a run");
   const traced = origin === undefined ? {} : { origin };
+  if (token === "") throw new AlthingError("REQUEST_INVALID", `Cannot append to ${path}: its token is empty`);
   if (token !== null) return { type: "append", path, token, ...traced };
   if (upload !== null) {
     const part = Number(query.get("part"));
