@@ -195,6 +195,16 @@ export const walMutants: readonly Mutant[] = [
     why: "truncated records stay on the disk, and the next start finds them again",
   },
   {
+    name: "torn-record-hides-later-ones",
+    engine: "wal",
+    invariant: "wal/torn-tail",
+    edits: [
+      { file: recovery, find: "await file.write([new Uint8Array(last.end - from)], from);", replace: "" },
+      { file: recovery, find: "isIntact) && isIntact ? end", replace: "isIntact) ? end" },
+    ],
+    why: "a torn record stays, and the next scan skips the records that were written over its body",
+  },
+  {
     name: "undecided-records-not-made-durable",
     engine: "wal",
     invariant: "wal/torn-tail",
