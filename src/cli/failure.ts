@@ -155,3 +155,9 @@ export const emptyPrefix = (all: string): CliFailure =>
   new CliFailure("usage", "Cannot delete with an empty prefix; nothing was deleted", {
     next: `if that is intended, use ${all}`,
   });
+
+/** An unset shell variable must not select every key before the end. */
+export const emptyStart = (instead: string): CliFailure =>
+  new CliFailure("usage", "Cannot delete a range with an empty start; nothing was deleted", {
+    next: `to delete every key before the end, use ${instead}`,
+  });

@@ -6,7 +6,7 @@ import { apiClient } from "../api-client.ts";
 import type { ValueForm } from "../choices.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { showBytesOf } from "../etcd/text.ts";
-import { CliFailure, emptyPrefix } from "../failure.ts";
+import { CliFailure, emptyPrefix, emptyStart } from "../failure.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { anyResponse, beginResponse, type ResultJson, type RowJson, resultsResponse } from "../keyspace/responses.ts";
 import { valueBytes, valueInput } from "../keyspace/value-text.ts";
@@ -78,6 +78,7 @@ export async function remove(
   options: DbDeleteOptions,
 ): Promise<void> {
   if (arg === "" && options.prefix === true) throw emptyPrefix(`'""' --prefix`);
+  if (arg === "" && end !== undefined) throw emptyStart(`'""' END`);
   const range = rangeOf(arg, end, options);
   const client = await apiClient(context, options);
   let deleted = 1;

@@ -246,6 +246,8 @@ export async function get(
 ): Promise<ExitName> {
   const { signal } = context;
   const [sources, target] = args.length === 1 ? [args, "."] : [args.slice(0, -1), args.at(-1) ?? "."];
+  if (target === "")
+    throw new CliFailure("usage", "Cannot fetch files to an empty path", { next: "the current directory is ." });
   const isContainer = target.endsWith("/") || (await stat(target).catch(() => undefined))?.isDirectory() === true;
   if (!isContainer && sources.length > 1) {
     throw new CliFailure("usage", `Cannot fetch several files to ${target}: it is not a directory`, {

@@ -203,6 +203,7 @@ test("put and append store no data under the name of a folder, and get reports s
   await world.objects.append({ bucket: "box", key: "backups/" }, { type: "inline", bytes: Buffer.from("tar") });
   await ok("append", "box/backups/a", "a");
   expect(await run("get", "box/backups/", at("out"))).toMatchObject({ code: 2 });
+  expect((await run("get", "-r", "box/none/", "")).stderr).toContain("to an empty path");
   expect(await run("get", "-r", "box/backups/", at("out"))).toMatchObject({
     code: 1,
     stderr: expect.stringContaining("Cannot fetch box/backups/: it has data"),

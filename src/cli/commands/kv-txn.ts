@@ -23,7 +23,7 @@ import {
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { keyValueColumns, keyValueJson, keyValueRow } from "../etcd/key-values.ts";
 import { keyRange } from "../etcd/range.ts";
-import { CliFailure } from "../failure.ts";
+import { CliFailure, emptyStart } from "../failure.ts";
 import { parseJsonString } from "../json.ts";
 import { readStdinText } from "../stdin.ts";
 
@@ -167,6 +167,7 @@ function parseOperation(line: string): RequestOpInput {
     case "get":
       return { request: { type: "requestRange", value: keyRange(key, second, {}) } };
     case "del":
+      if (key === "" && second !== undefined) throw emptyStart('del "\\u0000" END');
       return { request: { type: "requestDeleteRange", value: keyRange(key, second, {}) } };
     default:
       throw syntaxError(`"${line}" is not an operation`, "put KEY VALUE, get KEY [END] or del KEY [END]");

@@ -13,7 +13,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { keyValueColumns, keyValueJson, keyValueRow } from "../etcd/key-values.ts";
 import { keyRange, type RangeOptions } from "../etcd/range.ts";
 import { showBytesOf } from "../etcd/text.ts";
-import { CliFailure, emptyPrefix } from "../failure.ts";
+import { CliFailure, emptyPrefix, emptyStart } from "../failure.ts";
 import { readValue } from "../stdin.ts";
 
 interface GetOptions extends ClientOptions, RangeOptions {
@@ -186,6 +186,7 @@ export async function del(
 ): Promise<void> {
   const { output } = context;
   if (key === "" && options.prefix === true) throw emptyPrefix("'' --from-key");
+  if (key === "" && end !== undefined) throw emptyStart('kv txn with del "\\u0000" END');
   const range = keyRange(key, end, options);
   const client = await context.client(options);
   const response = await client.unary(kv.deleteRange, { ...range, prevKv: options.prev }, { signal: context.signal });

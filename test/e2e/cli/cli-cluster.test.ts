@@ -64,6 +64,7 @@ describe.each(makes)("against $make", ({ make, open }) => {
     for (const store of ["kv", "db"]) {
       const { code, stderr } = await run(store, "delete", "", "--prefix");
       expect([code, stderr]).toEqual([2, expect.stringContaining("Cannot delete with an empty prefix")]);
+      expect((await run(store, "delete", "", "z")).stderr).toContain("Cannot delete a range with an empty start");
     }
     expect((await run("kv", "delete", "one/", "--prefix")).stdout).toBe("2 deleted\n");
     expect((await run("kv", "delete", "one/", "--prefix")).stdout).toBe("0 deleted\n");
