@@ -249,7 +249,7 @@ describe("rows as input", () => {
     };
     expect(await statusOf(reader)).toBe(200);
     expect(await statusOf(reader, storage + 1), "with the chunks of the next table").toBe(403);
-    expect(await statusOf(await node.addUser("stranger", "read database:althing")), "another database").toBe(403);
+    expect(await statusOf(await node.addUser("neighbor", "read database:althing")), "another database").toBe(403);
     await owner.query("alter table scans enable row level security");
     expect(await statusOf(reader), "with policies").toBe(403);
   });
