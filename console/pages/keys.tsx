@@ -179,7 +179,7 @@ interface KeyPanelProps {
 /** Larger values are truncated and read-only. */
 const EDITABLE_BYTES_MAX = 100_000;
 
-/** Undefined: a text area preserves this byte string. */
+/** Returns undefined if a `<textarea>` preserves this byte string. */
 function readOnlyReasonOf(value: string): string | undefined {
   if (value.length > EDITABLE_BYTES_MAX || nameOf(formatName(value)) !== value)
     return "it is binary or larger than 100 KB";

@@ -118,8 +118,8 @@ const BPCHAR = 1042;
 const NUMERIC = 1700;
 
 /**
- * Returns a text that is the same for equal keys with different spellings: `1.0` and `1.00`, `-0` and `0`, a `citext`
- * in another case, and `char` with other padding. Values of other types, such as intervals and arrays, keep their text.
+ * Returns one string for keys that are equal but written differently: `1.0` and `1.00`, `-0` and `0`, `citext` in
+ * another case, and `char` with other padding. Other types, such as intervals and arrays, are not normalized.
  */
 export function orderingKey({ columns }: ChangedTable, row: TextRow): string {
   const values = columns.map(({ type, typeName }, i) => {

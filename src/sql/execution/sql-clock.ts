@@ -11,6 +11,7 @@
 import type { Clock } from "../../ports/clock.ts";
 import { microsOfTimestamp } from "./wall-micros.ts";
 
+/** 10 ms, less the microsecond that `now` adds to the wall clock. */
 const LEAD_MAX_US = 9_999;
 const UNIX_EPOCH_US = Number(microsOfTimestamp(0));
 
