@@ -1,5 +1,6 @@
 /** Rows and files in one transaction, through the PostgreSQL protocol and the client library. */
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
+import { PassThrough, Readable } from "node:stream";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { connect } from "../client.ts";
 import { collected } from "../database/testing/memory-database.ts";
@@ -58,6 +59,89 @@ test("sql-files/with-commit: a file of several parts appears with its row, and a
   await gone.query("begin");
   await files.write("invoices/lost", data, { tx: gone });
   await gone.end();
+  await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
+});
+
+test("sql-writes/begins-at-once: a stream that ends after the ROLLBACK changes nothing", async () => {
+  await client.files.write("invoices/late", "old");
+  onTestFinished(async () => void (await client.files.remove("invoices/late")));
+  const [tx, source] = [await node.connectSql("ada"), new PassThrough()];
+  await tx.query("begin");
+  const written = client.files.write("invoices/late", source, { tx });
+  await expect(Promise.all([written, tx.query("select 1 / 0")])).rejects.toMatchObject({ code: "22012" });
+  await tx.query("rollback");
+  source.end("new");
+  expect([await stateOf(written), await client.files.text("invoices/late")]).toEqual(["55000", "old"]);
+});
+
+test("sql-writes/begins-at-once: a buffer is sent before a ROLLBACK that follows the call", async () => {
+  const tx = await node.connectSql("ada");
+  await tx.query("begin");
+  await Promise.all([client.files.write("invoices/early", "new", { tx }), tx.query("rollback")]);
+  expect(await client.files.exists("invoices/early")).toBe(false);
+});
+
+test("sql-writes/begins-at-once: a row does not commit while its file waits for the source", async () => {
+  const source = new PassThrough();
+  let written: Promise<unknown> | undefined;
+  const committed = client.sql.transaction(async (tx) => {
+    await tx`insert into invoices values (3)`;
+    written = stateOf(client.files.write("invoices/3", source, { tx }));
+  });
+  expect(await stateOf(committed)).toBe("55000");
+  source.end("new");
+  expect([await written, await client.sql`select from invoices`]).toEqual(["25P01", []]);
+});
+
+test("a source that fails prevents the commit, unless the file is written again or a savepoint undoes it", async () => {
+  const { sql, files } = client;
+  const path = "invoices/failed";
+  const fail = (tx: typeof sql): Promise<unknown> => {
+    const source = new PassThrough();
+    const written = files.write(path, source, { tx });
+    source.destroy(Object.assign(new Error("lost"), { code: "EIO" })); // before the first statement returns
+    return written;
+  };
+  expect(await stateOf(sql.transaction(async (tx) => expect(await stateOf(fail(tx))).toBe("EIO")))).toBe("55000");
+  await sql.transaction(async (tx) => {
+    expect(await stateOf(tx.transaction(fail))).toBe("EIO");
+    expect(await stateOf(files.write(path, 1 as never, { tx }))).toBe("REQUEST_INVALID");
+    expect(await stateOf(files.write(path, new PassThrough(), { tx, signal: AbortSignal.abort() }))).toBe("ABORTED");
+  });
+  expect(await files.exists(path)).toBe(false);
+  await sql.transaction((tx) => fail(tx).catch(() => files.write(path, "again", { tx })));
+  expect(await files.text(path)).toBe("again");
+  await files.remove(path);
+});
+
+test.each(["", "small"])("a stream of %j is stored inline, with its MD5 and its conditions", async (text) => {
+  const { sql, files } = client;
+  const path = "invoices/streamed";
+  const write = (options: object) =>
+    sql.transaction((tx) => files.write(path, Readable.from([text]), { tx, contentType: "a/b", ...options }));
+  const { etag } = await write({ createNew: true });
+  expect([etag, await blobs()]).toEqual([createHash("md5").update(text).digest("hex"), 0]);
+  expect(await files.stat(path)).toMatchObject({ etag, size: text.length, contentType: "a/b" });
+  for (const options of [{ createNew: true }, { ifMatch: "other" }])
+    expect(await stateOf(write(options))).toBe("23514");
+  await write({ ifMatch: etag });
+  await files.remove(path);
+});
+
+test("sql-writes/last-call-wins: concurrent writes of a path do not mix their parts", async () => {
+  const { sql, files } = client;
+  const path = "invoices/mixed";
+  const [first, second] = [Buffer.alloc(2_500_000, "a"), Buffer.alloc(2_500_000, "b")];
+  async function* failing(): AsyncGenerator<Uint8Array> {
+    yield second.subarray(0, 1_500_000);
+    await Promise.reject(new Error("lost"));
+  }
+  const writeBoth = (other: Parameters<typeof files.write>[1]) =>
+    sql.transaction((tx) => Promise.all([first, other].map((data) => stateOf(files.write(path, data, { tx })))));
+  expect([await stateOf(writeBoth(failing())), await files.exists(path)]).toEqual(["55000", false]);
+  expect(await writeBoth(second)).toEqual(["REQUEST_INVALID", "ok"]);
+  expect(second.equals(await files.bytes(path))).toBe(true);
+  await files.remove(path);
   await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
 });
 

@@ -21,26 +21,34 @@ export interface DataPart {
 
 /**
  * Splits the data into parts; `sizeOf` returns the size of the next one. Only the last part is smaller, and there is at
- * least one. Buffers one part and the source's last chunk.
+ * least one. Buffers one part and the source's last chunk. Throws at once if the data cannot be read.
  */
-export async function* partsOf(
-  data: FileData,
+export function partsOf(data: FileData, sizeOf: (index: number) => number): AsyncGenerator<DataPart, void, undefined> {
+  const buffer = bufferOf(data);
+  return buffer === undefined ? partsOfStream(streamOf(data), sizeOf) : partsOfBuffer(buffer, sizeOf);
+}
+
+async function* partsOfBuffer(
+  buffer: Uint8Array,
   sizeOf: (index: number) => number,
 ): AsyncGenerator<DataPart, void, undefined> {
-  const buffer = bufferOf(data);
-  if (buffer !== undefined) {
-    for (let at = 0, i = 0; ; i++) {
-      const end = at + sizeOf(i);
-      const isLast = end >= buffer.length;
-      yield { bytes: buffer.subarray(at, end), isLast };
-      if (isLast) return;
-      at = end;
-    }
+  for (let at = 0, i = 0; ; i++) {
+    const end = at + sizeOf(i);
+    const isLast = end >= buffer.length;
+    yield { bytes: buffer.subarray(at, end), isLast };
+    if (isLast) return;
+    at = end;
   }
+}
+
+async function* partsOfStream(
+  stream: AsyncIterable<Uint8Array | string>,
+  sizeOf: (index: number) => number,
+): AsyncGenerator<DataPart, void, undefined> {
   let chunks: Uint8Array[] = [];
   let length = 0;
   let index = 0;
-  for await (let rest of bytesOf(streamOf(data))) {
+  for await (let rest of bytesOf(stream)) {
     // A full part is yielded only when more data arrives, because only then is it known not to be the last.
     for (let size = sizeOf(index); length + rest.length > size; size = sizeOf(index)) {
       const taken = size - length;
@@ -74,7 +82,7 @@ async function* bytesOf(stream: AsyncIterable<Uint8Array | string>): AsyncGenera
 }
 
 /** Undefined: it is a stream. */
-function bufferOf(data: FileData): Uint8Array | undefined {
+export function bufferOf(data: FileData): Uint8Array | undefined {
   if (typeof data === "string") return utf8(data);
   if (data instanceof Uint8Array) return data;
   return data instanceof ArrayBuffer ? new Uint8Array(data) : undefined;

@@ -1,6 +1,13 @@
-/** The option `tx` of the file API: it calls the SQL functions that change files with a transaction (ADR 174). */
+/**
+ * The option `tx` of the file API: it calls the SQL functions that change files with a transaction (ADR 174).
+ *
+ * sql-writes/begins-at-once. A write sends `put_file` before its first `await`, without data if that needs a wait.
+ *     Otherwise the transaction could commit without the file, or the write could run in autocommit after a ROLLBACK.
+ * sql-writes/last-call-wins. A write sends no further part once a later write of its path has begun on the same `tx`.
+ *     The node would add that part to the file of the later write.
+ */
 import { AlthingError } from "../../base/errors.ts";
-import { type FileData, partsOf } from "./file-data.ts";
+import { bufferOf, type FileData, partsOf } from "./file-data.ts";
 import type { UploadOptions } from "./upload.ts";
 
 /** The `sql` of `sql.transaction` or `ctx.sql`, or a client of the npm package `pg` after BEGIN. */
@@ -34,7 +41,10 @@ function isPool(tx: FileTransaction & { readonly pg?: () => unknown }): boolean 
 
 const partBytesOf = (index: number): number => PART_BYTES * 2 ** Math.floor(index / PARTS_PER_SIZE);
 
-/** Fails with the errors of `tx`. After a failure in a later part, the transaction cannot commit. */
+/** The last write of each path, while it runs. */
+const writesByTransaction = new WeakMap<FileTransaction, Map<string, symbol>>();
+
+/** Fails with the errors of `tx`. After a failure of the source or of a part, the file is incomplete. */
 export async function writeIn(
   tx: FileTransaction,
   path: string,
@@ -43,13 +53,41 @@ export async function writeIn(
 ): Promise<string> {
   const { contentType = null, metadata, ifMatch = null, createNew = false, signal } = options;
   const attributes = [contentType, metadata === undefined ? null : JSON.stringify(metadata), ifMatch, createNew];
-  let result: unknown;
-  for await (const { bytes, isLast } of partsOf(data, partBytesOf)) {
+  const buffer = bufferOf(data);
+  const parts = partsOf(buffer ?? data, partBytesOf);
+  const writes = writesByTransaction.get(tx) ?? new Map<string, symbol>();
+  writesByTransaction.set(tx, writes);
+  const own = Symbol(path);
+  const checkSignal = (): void => {
     if (signal?.aborted === true) throw new AlthingError("ABORTED", `Cannot write ${path}: its signal was aborted`);
-    result = await (result === undefined
-      ? tx.query(PUT, [path, bytes, ...attributes, !isLast])
-      : tx.query(PUT_PART, [path, bytes, !isLast]));
+  };
+  const put = async (bytes: Uint8Array, hasMore: boolean): Promise<unknown> => {
+    checkSignal();
+    writes.set(path, own);
+    return await tx.query(PUT, [path, bytes, ...attributes, hasMore]);
+  };
+  try {
+    if (buffer !== undefined && buffer.length <= PART_BYTES) return etagOf(await put(buffer, false));
+    // Not awaited before the source is read: an error of a Node.js stream without a reader would end the process.
+    const begun = put(new Uint8Array(0), true); // sql-writes/begins-at-once
+    begun.catch(() => undefined);
+    let result: unknown;
+    for await (const { bytes, isLast } of parts) {
+      await begun;
+      checkSignal();
+      if (writes.get(path) !== own) throw replaced(path); // sql-writes/last-call-wins
+      result = await tx.query(PUT_PART, [path, bytes, !isLast]);
+    }
+    return etagOf(result);
+  } finally {
+    if (writes.get(path) === own) writes.delete(path);
   }
+}
+
+const replaced = (path: string): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot write ${path}: a later write with the same tx has replaced it`);
+
+function etagOf(result: unknown): string {
   type Rows = readonly [{ readonly etag: string }];
   const found = result as Rows | { readonly rows: Rows }; // as both drivers return the statements above
   return ("rows" in found ? found.rows : found)[0].etag;
