@@ -211,6 +211,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await save("4");
       expect(await stored()).not.toHaveProperty("kvs");
       await api("/v3/kv/put", { key: btoa("\xff/b"), value: btoa("1\r\n2") });
+      await page.getByRole("button", { name: "a", exact: true }).waitFor({ state: "detached" }); // the rows have moved
       await page.getByRole("button", { name: "b", exact: true }).click();
       await page.getByText("This value is read-only because it contains a carriage return").waitFor();
       expect(await page.getByRole("button", { name: "Save" }).isDisabled()).toBe(true);
