@@ -112,8 +112,8 @@ class Rig {
   }
 
   /** As the kernel writes back a mapping. */
-  writePage(): Promise<unknown> {
-    return this.send("write", message(41, { 0: HANDLE, 16: 1, 20: 1 }));
+  writePage(handle: number = HANDLE): Promise<unknown> {
+    return this.send("write", message(41, { 0: handle, 16: 1, 20: 1 }));
   }
 
   /** Writes a page whose write-back, which `drain` starts, fails with EDQUOT. */
@@ -469,6 +469,19 @@ describe("the mount's file system", () => {
     expect([syncs, rig.completed.at(-1), rig.fileSystem.unreportedFiles]).toEqual([3, "write", 0]);
     await rig.fileSystem.storeMappings(() => Promise.resolve(false));
     expect(rig.fileSystem.unreportedFiles).toBe(1);
+  });
+
+  it("mount/mappings-stored: waits for the pages of a file that are queued behind those of another", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.send("lookup", Buffer.from("b\0"), ROOT_ID);
+    await rig.send("open", message(8, { 0: constants.O_RDWR }), FILE + 1);
+    const queued = [HANDLE, HANDLE + 1, HANDLE + 1];
+    await rig.fileSystem.storeMappings(async () => {
+      const handle = queued.shift();
+      if (handle !== undefined) await rig.writePage(handle);
+      return true;
+    });
+    expect([queued, rig.fileSystem.unreportedFiles]).toEqual([[], 0]);
   });
 
   it("mount/mappings-stored: the sync opens the root without the cluster", async () => {

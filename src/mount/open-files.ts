@@ -14,8 +14,8 @@
  *     mapping arrive after `close`. It ends when it is reported, or when the file is deleted or truncated to 0.
  * mount/denied-at-open. `open` for writing fails if the user may not write the file. Writes are buffered, and many
  *     programs, such as shells, ignore the result of `close`.
- * mount/mappings-stored. Before the connection ends, the kernel writes back the dirty pages of shared mappings. A file
- *     for which that fails, or whose pages keep changing, counts as having lost writes.
+ * mount/mappings-stored. Before the connection ends, the kernel writes back the dirty pages of shared mappings. If
+ *     that fails, or pages keep arriving, every file that could be mapped counts as having lost writes.
  * mount/fenced. When the session is lost, buffered writes are discarded, and the handles of files that were locked or
  *     unlinked fail with EIO. No later session sends a write that was accepted under a lost lock.
  */
@@ -300,17 +300,17 @@ export class OpenFiles {
   }
 
   /**
-   * `syncfs` returns whether it has succeeded. It is repeated until no pages arrive, because older kernels only queue
-   * them (mount/mappings-stored).
+   * `syncfs` returns whether it has succeeded. It is repeated until no pages arrive for any file, because the kernel
+   * sends a limited number at once, and those of one file wait behind those of another (mount/mappings-stored).
    */
   async storeMappings(syncfs: () => Promise<boolean>): Promise<void> {
-    let files = [...this.#files.values()].filter(({ handles }) => [...handles].some(({ isMappable }) => isMappable));
+    const files = [...this.#files.values()].filter(({ handles }) => [...handles].some(({ isMappable }) => isMappable));
     let untilMs: number | undefined;
     while (files.length > 0 && performance.now() < (untilMs ?? Number.POSITIVE_INFINITY)) {
       for (const file of files) file.hasMappedWrites = false;
       if (!(await syncfs())) break;
       await Promise.all(files.map((file) => file.settle()));
-      files = files.filter((file) => file.hasMappedWrites);
+      if (!files.some((file) => file.hasMappedWrites)) return;
       untilMs ??= performance.now() + MAPPINGS_WAIT_MS;
     }
     for (const file of files) file.unreportedError ??= "EIO";

@@ -121,10 +121,13 @@ export class MountPoint {
   /**
    * Makes the kernel write back its dirty pages, after `detach`. Returns the reason if that fails. A child process
    * waits for them, because this one could not be killed while one of its threads did.
+   *
+   * syncfs(2) may only queue the write requests. The root is named twice, because the request that opens it again
+   * follows them in that queue. So if any page was dirty, at least one has arrived when this returns.
    */
   async sync(): Promise<string | undefined> {
     if (this.#root === undefined) return "another program has unmounted the directory";
-    return await run("sync", ["-f", "/proc/self/fd/3"], this.#root.fd);
+    return await run("sync", ["-f", "/proc/self/fd/3", "/proc/self/fd/3"], this.#root.fd);
   }
 
   /** Makes the kernel send a request, from the thread pool. It cannot after an external `umount --lazy`. */

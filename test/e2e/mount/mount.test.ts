@@ -25,6 +25,23 @@ const randomOperations = fileURLToPath(new URL("../lib/mount/random-operations.t
 const terminate = ({ cli: { child } }: Mounted): string =>
   `import select; process = os.pidfd_open(${child.pid}); os.kill(${child.pid}, signal.SIGTERM); select.select([process], [], [])`;
 
+/** Runs the CLI, and delivers the kernel's first FUSE_WRITE late, as the thread pool of a busy machine can. */
+const CLI_WITH_LATE_WRITE = `
+  import fs from "node:fs";
+  import { syncBuiltinESMExports } from "node:module";
+  const { read } = fs;
+  let writes = 0;
+  fs.read = (...args) => {
+    const done = args.pop();
+    read(...args, (error, length, buffer) => {
+      const isLate = length > 40 && buffer.readUInt32LE(4) === 16 && ++writes === 1;
+      if (isLate) setTimeout(done, 500, error, length, buffer);
+      else done(error, length, buffer);
+    });
+  };
+  syncBuiltinESMExports();
+  await import(${JSON.stringify(CLI)});`;
+
 describeWithNeeds("althing mount", needs, () => {
   let scratch: string;
   let cluster: Cluster;
@@ -274,7 +291,9 @@ describeWithNeeds("althing mount", needs, () => {
   });
 
   it("mount/mappings-stored: stores the dirty pages of a shared mapping at SIGTERM", async () => {
-    using mapped = await Mounted.start("data", join(scratch, "mapped"), endpoint);
+    const script = join(scratch, "late-write.mjs");
+    writeFileSync(script, CLI_WITH_LATE_WRITE);
+    using mapped = await Mounted.start("data", join(scratch, "mapped"), endpoint, script);
     await mapped.python(`
       fd = os.open("pages", os.O_CREAT | os.O_RDWR)
       os.ftruncate(fd, 1000000)
