@@ -91,6 +91,11 @@ export class DatabaseTransaction<V> implements Reader<V> {
     this.#calls.afterCommit.push(callback);
   }
 
+  /** Orders concurrent functions that read and then write the same rows, which `names` identify. Not public. */
+  exclusively<R>(names: readonly string[], work: () => Promise<R>): Promise<R> {
+    return this.#calls.exclusively(names, work);
+  }
+
   /** With the access `reserved`, the view also includes the reserved keys (`reserved-rows.ts`). */
   withValues<T>(codec: ValueCodec<T>, access: KeyAccess = this.#access): DatabaseTransaction<T> {
     return new DatabaseTransaction(this.#calls, codec, access);

@@ -100,6 +100,8 @@ export class TransactionCalls {
   #undone: WeakSet<object> | undefined;
   readonly #scope: SavepointScope | undefined;
   #isSavepointStarting = false;
+  /** For each name of `exclusively`, the end of the last work that has it. */
+  #lastWork: Map<string, Promise<void>> | undefined;
   #pending = 0;
   /** The number of calls outside savepoints since the function has returned. */
   #lateCalls = 0;
@@ -163,6 +165,15 @@ export class TransactionCalls {
   /** If `work` throws, rolls back its writes and locks, and rethrows. Savepoints may nest, but not overlap. */
   savepoint<R>(work: () => R | Promise<R>): Promise<R> {
     return this.#tracked(this.#savepoint(work));
+  }
+
+  /** Runs `work` after all earlier work of this attempt that has one of these names. */
+  exclusively<R>(names: readonly string[], work: () => Promise<R>): Promise<R> {
+    const lastWork = (this.#lastWork ??= new Map<string, Promise<void>>());
+    const earlier = names.flatMap((name) => lastWork.get(name) ?? []);
+    const result = earlier.length === 0 ? work() : Promise.all(earlier).then(work);
+    for (const name of names) lastWork.set(name, result.then(ignore, ignore));
+    return this.#tracked(result);
   }
 
   /** Fails with the transaction's failure, or with that of an unawaited call (txn-calls/commit-awaits-all). */

@@ -292,6 +292,20 @@ describe("engine.start(…, { tx })", () => {
     await expect(transaction((tx) => engine.start(echo, 1, { id, tx }))).rejects.toThrow();
   });
 
+  test("concurrent starts in a transaction of the keyspace see each other's keys and ids", async () => {
+    const engine = await engineOf();
+    const runs = await client.db.transaction((tx) =>
+      Promise.all([1, 2, 3].map((n) => engine.start(echo, n, { key: "one at a time", tx }))),
+    );
+    const areQueued = await Promise.all(runs.map(async (run) => (await run.status()).status === "queued"));
+    expect(areQueued).toEqual([false, true, true]);
+    const starts = await client.db.transaction((tx) =>
+      Promise.allSettled([1, 1, 2].map((n) => engine.start(echo, n, { id: "thrice", tx }))),
+    );
+    expect(starts).toMatchObject([{ status: "fulfilled" }, { status: "fulfilled" }, { reason: { code: "CONFLICT" } }]);
+    for (const run of [...runs, engine.run("thrice")]) await run.cancel();
+  });
+
   test("the start options reach the run", async () => {
     const engine = await engineOf();
     const options = { queue: "q", key: "clé", priority: 5 };

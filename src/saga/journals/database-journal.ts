@@ -491,7 +491,12 @@ export class DatabaseJournal implements Journal {
   }
 
   async startIn(tx: DatabaseTransaction<unknown>, header: RunHeader, isNewId: boolean): Promise<RunHeader | undefined> {
-    return await startIn(this.within(tx), header, isNewId);
+    // Concurrent starts in one transaction do not conflict, so each must see the writes of the previous one.
+    const names = [
+      ...(isNewId ? [] : [`run ${header.id}`]),
+      ...(header.key === undefined ? [] : [`key ${header.key}`]),
+    ];
+    return await tx.exclusively(names, () => startIn(this.within(tx), header, isNewId));
   }
 
   /** `seed`: only the run with this seed receives it. */
