@@ -31,7 +31,9 @@ class Pipe {
     this.#chunks = this.#clientEnd[Symbol.asyncIterator]();
     this.serverEnd.once("close", () => {
       this.#writing?.();
-      if (!this.serverEnd.writableEnded) this.#clientEnd.destroy(); // after `end()` the last error is still to be read
+      // After `end()` the last error is still to be read. Node.js 22 passes on no end if writes were still queued.
+      if (this.serverEnd.writableEnded) this.#clientEnd.push(null);
+      else this.#clientEnd.destroy();
     });
   }
 
