@@ -16,6 +16,7 @@ import { S3Error } from "../aws/s3-error.ts";
 import { childOf, childrenOf, onlyChildren, readXml, textOf } from "../aws/xml-reader.ts";
 import { element, field, xmlDocument } from "../aws/xml-writer.ts";
 import { receiveText } from "./body.ts";
+import { testsEncryption } from "./permission.ts";
 import {
   noContent,
   type S3Context,
@@ -107,9 +108,8 @@ export function markHeaders(mark: string | undefined, request: Headers): Headers
 }
 
 /** Whether a policy may ask about encryption in a step of a multipart upload, which only its start has declared. */
-export function inheritsEncryption(operation: string, settings: BucketSettings | undefined): boolean {
-  const policy = settings?.documents["policy"];
-  return policy !== undefined && uploadSteps.includes(operation) && /server-side-encryption/i.test(policy);
+export function inheritsEncryption(operation: string, bucket: string, settings: BucketSettings | undefined): boolean {
+  return uploadSteps.includes(operation) && testsEncryption(bucket, settings);
 }
 
 /** The request as a policy sees it: with the encryption of its upload, or of the object that this has become. */

@@ -70,13 +70,15 @@ test("s3-access/used-values-only: a condition sees the values that the action us
   });
   const Statement = [
     rule("Allow", "s3:GetObject", { StringEquals: { "s3:prefix": "open" } }),
-    rule("Deny", "s3:PutObject", { StringLike: { "s3:x-amz-copy-source": `${bucket}/dir/猫*` } }),
+    rule("Deny", "s3:PutObject", { StringLike: { "s3:x-amz-copy-source": decodeURIComponent(path.slice(1)) } }),
   ];
   await rig.store.changeBucket(bucket, (settings) => ({
     ...settings,
     documents: { policy: JSON.stringify({ Statement }) },
   }));
   expect((await rawCall(rig.endpoint, { path: `${path}?prefix=open` })).status).toBe(403);
+  const hoisted = `/${bucket}/copy?x-amz-copy-source=${encodeURIComponent(`${path}?versionId=null&\nx`)}`;
+  expect((await rawCall(rig.endpoint, { method: "PUT", path: hoisted, key })).status).toBe(403);
   for (const source of [path, path.slice(1), path.replace("dir/", "%64ir%2f"), `${path}?versionId=null`]) {
     const copy = { method: "PUT", path: `/${bucket}/copy`, key, headers: { "x-amz-copy-source": source } };
     expect((await rawCall(rig.endpoint, copy)).status, source).toBe(403);

@@ -218,6 +218,12 @@ export function testsDeclaredValues(bucket: string, settings: BucketSettings | u
   return [...policyOf(text, bucket).keys].some((key) => /^s3:(requestobjecttag|object-lock)/.test(key));
 }
 
+/** Whether the policy has a condition on server-side encryption. */
+export function testsEncryption(bucket: string, settings: BucketSettings | undefined): boolean {
+  const text = settings?.documents["policy"];
+  return text !== undefined && [...policyOf(text, bucket).keys].some((key) => key.includes("server-side-encryption"));
+}
+
 /** Whether the policy has a condition on the tags of objects. */
 export function testsTags(bucket: string, settings: BucketSettings | undefined): boolean {
   const text = settings?.documents["policy"];
@@ -325,7 +331,7 @@ const decoded = (header: string | undefined): string | undefined =>
 function canonicalSource(header: string | undefined): string | undefined {
   if (header === undefined) return undefined;
   try {
-    return decodeURIComponent(header.replace(/\?versionId=.*/, "")).replace(/^\//, "");
+    return decodeURIComponent(header.replace(/\?versionId=.*/s, "")).replace(/^\//, "");
   } catch {
     return header; // the copy fails with InvalidArgument
   }

@@ -191,8 +191,8 @@ export function withAllHoistedHeaders(
   for (const [parameter, value] of query) {
     if (!hoistedHeader.test(parameter)) continue;
     const name = parameter.toLowerCase();
-    // Content-MD5 may be sent unsigned, and must not replace the signed one.
-    if (sent[name] === undefined || name === "content-md5") headers[name] = headerBytes(value);
+    // Headers other than `x-amz-*` may be sent unsigned, and must not replace the signed values.
+    if (sent[name] === undefined || !name.startsWith("x-amz-")) headers[name] = headerBytes(value);
   }
   return headers;
 }

@@ -215,7 +215,7 @@ export class S3Service {
     if (operation.name === "DeleteObjects") return this.#deleteObjects(request, operation, bucket);
     if (operation.name === "PostObject") return this.#postObject(request, operation, bucket);
     if (testsDeclaredValues(request.bucket, settings)) request = await this.#withDeclaredValues(request, operation);
-    const judged = inheritsEncryption(operation.name, settings)
+    const judged = inheritsEncryption(operation.name, request.bucket, settings)
       ? await withUploadEncryption(this.#options, request)
       : request;
     const accesses = accessesOf(operation, request, settings);
@@ -323,7 +323,7 @@ export class S3Service {
     const authorize = async (read: S3Request): Promise<void> => {
       const { request: now, bucket } = await this.#refreshed(read, admitted.bucket);
       const { settings } = bucket;
-      const inherits = inheritsEncryption(operation.name, settings);
+      const inherits = inheritsEncryption(operation.name, now.bucket, settings);
       const judged = inherits ? await withUploadEncryption(this.#options, now) : now;
       for (const access of admitted.accesses) await this.#authorize(judged, access, settings, admitted.checks);
     };

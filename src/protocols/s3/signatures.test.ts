@@ -123,6 +123,15 @@ describe("a valid signature", () => {
     );
   });
 
+  test("in a URL keeps the content headers of its query, although others are sent unsigned", async () => {
+    const path = `/${Bucket}/avatar?Content-Type=image%2Fpng&Content-Disposition=attachment`;
+    const unsigned = { "content-type": "text/html", "content-disposition": "inline" };
+    const tamper = ({ headers }: Request): unknown => Object.assign(headers, unsigned);
+    expect(await outcomeOf({ method: "PUT", path, isPresigned: true, tamper })).toBe(200);
+    const stored = await client.send(new s3.HeadObjectCommand({ Bucket, Key: "avatar" }));
+    expect([stored.ContentType, stored.ContentDisposition]).toEqual(["image/png", "attachment"]);
+  });
+
   test("in a URL carries metadata and response headers that are not ASCII", async () => {
     const [name, ResponseContentDisposition] = ["猫 é", 'attachment; filename="猫 é.txt"'];
     const upload = await getSignedUrl(client, new s3.PutObjectCommand({ Bucket, Key: name, Metadata: { name } }));
