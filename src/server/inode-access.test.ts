@@ -204,6 +204,24 @@ describe("permissions", () => {
     await expect(anna.session.lock(kept, lock)).rejects.toMatchObject(DENIED);
   });
 
+  test("the permission for a bucket does not reach a hidden bucket whose name continues with a slash", async () => {
+    const response = await node.fetch(node.root, "files/remove-bucket", { method: "POST", body: '{"bucket":"box/x"}' });
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining("without a slash")]);
+  });
+
+  test("a revocation ends the download of a deleted file", async () => {
+    const size = 24 * 1024 * 1024; // more than the socket buffers hold
+    const kim = await clientOf(await node.addUser("kim", "read bucket:box/kim/", "write,delete,list bucket:box/kim/"));
+    await node.fetch(node.root, "files/box/kim/big", { method: "PUT", body: Buffer.alloc(size) });
+    const keep = [(await ref("kim/big")).inode];
+    const { kept } = await kim.session.change("unlink", { ...(await entry("kim/big")), keep });
+    const body = JSON.stringify({ bucket, file: kept, from: 0, to: size });
+    const response = await node.fetch(kim.account, "inodes/read", { method: "POST", body });
+    expect(response.status).toBe(200);
+    await node.revoke(kim.account, "read bucket:box/kim/");
+    await expect(response.arrayBuffer().then(() => "complete")).rejects.toThrow("terminated");
+  });
+
   test("inode/all-names-writable: a link does not change a file that has left the prefix", async () => {
     await put("anna/submitted");
     const file = await ref("anna/submitted");

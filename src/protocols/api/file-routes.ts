@@ -11,7 +11,9 @@ import { fields, flag, integer, none, oneOf, parseRequest, type Schema, text } f
 import { accessesOf, type FileGuard } from "./file-guard.ts";
 import type { ApiRoute } from "./route.ts";
 
-const bucket = { bucket: text };
+/** The permission check would take the rest as a prefix, and hidden buckets have a slash in their names. */
+const hasNoSlash = v.check((name: string) => !name.includes("/"), "must be the name of a bucket, without a slash");
+const bucket = { bucket: v.pipe(text, hasNoSlash) };
 const path = { path: text };
 const upload = { path: text, upload: text };
 const checks = { ifMatch: v.exactOptional(text), createNew: v.exactOptional(flag) };

@@ -10,6 +10,7 @@ import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import { type InodeService, WRITE_BYTES_MAX } from "../../fs/inodes/inode-service.ts";
+import type { InodeCaller } from "../../fs/sessions/inode-caller.ts";
 import type { NodeInodes } from "../../fs/sessions/node-inodes.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { HttpAccess } from "../http/http-access.ts";
@@ -66,9 +67,9 @@ export class InodeContents {
     const { inodes, http, guard } = this.#options;
     http.require(principal, "handler", `${name} a file`); // http-access/rule-first
     const body = verified(receive(), response.req.headers);
-    const service = inodes.as(inodeCaller(guard, response.req, principal));
-    if (name === "write") await this.#write(service, body, response);
-    else await this.#read(service, principal, body, response);
+    const caller = inodeCaller(guard, response.req, principal);
+    if (name === "write") await this.#write(inodes.as(caller), body, response);
+    else await this.#read(caller, principal, body, response);
   }
 
   async #write(service: InodeService, body: Uint8Array, response: ServerResponse): Promise<void> {
@@ -89,10 +90,16 @@ export class InodeContents {
     freeIfLarge(body); // not after a failure, because the write may still be running
   }
 
-  async #read(service: InodeService, principal: Principal, body: Uint8Array, response: ServerResponse): Promise<void> {
+  async #read(caller: InodeCaller, principal: Principal, body: Uint8Array, response: ServerResponse): Promise<void> {
     const request = parseRequest(readRequest, jsonOf(body), "read the file");
+    let checkedKey: string | undefined; // for a deleted file, its last name
+    const authorize: InodeCaller["authorize"] = async (access) => {
+      if (access.action === "read") checkedKey = access.key;
+      return (await caller.authorize?.(access)) ?? [];
+    };
+    const service = this.#options.inodes.as(caller.authorize === undefined ? caller : { ...caller, authorize });
     const { bytes, ...found } = await service.read(request);
-    const resource = { type: "bucket", name: request.bucket, prefix: found.path } as const;
+    const resource = { type: "bucket", name: request.bucket, prefix: checkedKey ?? found.path } as const;
     this.#options.http.abortOnRevocation(response, principal, [["read", resource]]);
     const headers = {
       ...BINARY_HEADERS,
