@@ -5,6 +5,7 @@
  * files/visible-when-complete. A file becomes visible when all its bytes have arrived, are durable, and match the
  *     digest that the writer declared. A write that fails before that leaves nothing behind.
  */
+import { allFinished } from "../../base/all-finished.ts";
 import { EMPTY_BYTES, equalBytes, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -257,7 +258,10 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Ha
     remove: async ({ paths, origin }) => {
       const names = paths.map((path) => fileName("remove", path));
       for (let i = 0; i < names.length; i += REMOVALS) {
-        await Promise.all(names.slice(i, i + REMOVALS).map((name) => store.delete(name, { origin })));
+        // After a failure the client retries, and a delete that is still running could remove a newer file.
+        await allFinished(
+          names.slice(i, i + REMOVALS).map(async (name) => void (await store.delete(name, { origin }))),
+        );
       }
       return {};
     },
