@@ -9,6 +9,7 @@
 
 import type { AlterTableCmd, Node } from "@pgsql/types";
 import type { OperatorClass } from "../catalog/operator-classes.ts";
+import { publicationsOf } from "../catalog/publications.ts";
 import type { AccessMethod, CollationId, Column, StorageParameters, Table } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
 import { collationFor } from "../query/bind/collations.ts";
@@ -228,8 +229,14 @@ export function alterTableStorage(ddl: DdlContext, table: Table, command: AlterT
   }
 }
 
-/** SET LOGGED and SET UNLOGGED. A logged table never refers to an unlogged one. */
+/** SET LOGGED and SET UNLOGGED. A logged table never refers to an unlogged one, and no publication lists one. */
 function withLogging(ddl: DdlContext, table: Table, isUnlogged: boolean): Table {
+  const members = publicationsOf(ddl.change.catalog).flatMap((it) => it.members);
+  if (isUnlogged && members.some(({ target }) => target === table.oid)) {
+    throw new SqlError("55000", `cannot change table "${table.name}" to unlogged because it is part of a publication`, {
+      detail: "Unlogged relations cannot be replicated.",
+    });
+  }
   const refers = (child: Table, parent: Table): boolean => referencesOf(child).some((it) => it.parent === parent.oid);
   for (const other of ddl.change.catalog.tables()) {
     if (other.oid === table.oid || (other.isUnlogged === true) === isUnlogged) continue;

@@ -434,6 +434,14 @@ describe("the change feed", () => {
     expect(await last(peek("p"))).toBe("BRIC");
   });
 
+  it("keeps a table logged while a publication lists it", async () => {
+    const { ok, last } = await setUp(`create table t (id int primary key); create table u (id int primary key);
+      create publication p for table t; create publication implied for tables in schema public`);
+    expect(await last("alter table t set unlogged")).toMatch(/^55000 cannot change table "t" to unlogged because/);
+    await ok("alter table t set logged; alter table u set unlogged");
+    await ok("alter publication p drop table t; alter table t set unlogged");
+  });
+
   it("gives a publication only to a role that may create one", async () => {
     const { ok, last } = await setUp("create publication p");
     await ok("create role bob; create role ann in role bob; alter publication p owner to ann; set role ann");
