@@ -4,7 +4,7 @@
  *         implicit casts.
  */
 
-import type { A_Expr, CaseExpr, ColumnRef, Node, SubLink, TypeCast } from "@pgsql/types";
+import type { A_Expr, CaseExpr, ColumnRef, Node, SubLink } from "@pgsql/types";
 import { findCollation } from "../catalog/collations.ts";
 import { findCast } from "../functions/casts.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
@@ -20,7 +20,12 @@ import type { Parent, Term } from "./term.ts";
 
 export function termOf(p: Printer, node: Node, showsCast: boolean): Term {
   const coerced = p.coerced(node);
-  if (isUntyped(node)) return literal(p, node, coerced?.dataType);
+  if (isUntyped(node)) {
+    const e = p.trace.expressions.get(node);
+    const domain = showsCast && e !== undefined ? p.trace.domains.get(e) : undefined;
+    const constant = literal(p, node, coerced?.dataType);
+    return domain === undefined ? constant : cast(p, constant, coerced?.dataType, domain, -1);
+  }
   const term = plainTerm(p, node);
   if (coerced === undefined || "RowExpr" in node) return term;
   if (!showsCast) return atom(() => p.operand(term, { shape: "relabel" }));
@@ -41,7 +46,7 @@ const terms: { readonly [T in NodeTag]?: (p: Printer, fields: NodeOf<T>, node: N
   A_Const: (p, _, node) => literal(p, node, p.trace.expressions.get(node)?.dataType),
   ColumnRef: column,
   ParamRef: (p, { number = 0 }) => word(p, `$${number}`),
-  TypeCast: explicitCast,
+  TypeCast: (p, { arg, typeName: name }) => explicitCast(p, arg as Node, typeOf(p.binding, name)),
   A_Expr: operation,
   FuncCall: callTerm,
   SubLink: subquery,
@@ -123,24 +128,33 @@ function callsNoFunction(from: SqlType, to: SqlType): boolean {
   return (from.category === "S") !== (to.category === "S") && from.name !== "bool";
 }
 
-function explicitCast(p: Printer, { arg, typeName: name }: TypeCast): Term {
-  const { type, typmod } = typeOf(p.binding, name);
-  const node = arg as Node; // a cast has an operand
+/** Appends a type to a term that has its own delimiters. */
+const labeled = (p: Printer, term: Term, type: SqlType, typmod: number): Term =>
+  atom(() => {
+    term.write();
+    p.write(`::${typeName(p.plan, type, typmod)}`);
+  });
+
+function explicitCast(p: Printer, node: Node, { type, typmod }: ReturnType<typeof typeOf>): Term {
   if (isUntyped(node) && type.base !== undefined) return cast(p, literal(p, node, type.base), type.base, type, -1);
   if (isUntyped(node)) return literal(p, node, type, typmod);
-  const elements = type.kind !== "array" ? undefined : as(node, "A_ArrayExpr");
+  if ("A_ArrayExpr" in node && type.kind === "array") return castArray(p, node.A_ArrayExpr.elements, type, typmod);
   const inner = plainTerm(p, node);
-  if ((elements !== undefined && elements.elements === undefined) || ("RowExpr" in node && type.kind === "composite")) {
-    return atom(() => {
-      inner.write();
-      p.write(`::${typeName(p.plan, type, typmod)}`);
-    });
-  }
+  if ("RowExpr" in node && type.kind === "composite") return labeled(p, inner, type, typmod);
   const from = p.trace.expressions.get(node);
-  if (elements !== undefined) return typmod < 0 ? inner : cast(p, inner, type, type, typmod);
   if (from?.dataType.oid !== type.oid) return cast(p, inner, from?.dataType, type, typmod);
   if (typmod === from.typmod) return inner;
   return "A_Const" in node ? literal(p, node, type, typmod) : cast(p, inner, type, type, typmod);
+}
+
+/** The cast of `ARRAY[…]` is shown on each of its items. */
+function castArray(p: Printer, elements: readonly Node[] | undefined, type: SqlType, typmod: number): Term {
+  if (elements === undefined) return labeled(p, array(p, []), type, typmod);
+  const inner = array(p, elements, (item) => {
+    if ("A_ArrayExpr" in item) return castArray(p, item.A_ArrayExpr.elements, type, -1);
+    return "RowExpr" in item ? explicitCast(p, item, { type: type.element ?? type, typmod: -1 }) : p.term(item);
+  });
+  return typmod < 0 ? inner : cast(p, inner, type, type, typmod);
 }
 
 // Columns
@@ -231,10 +245,16 @@ const quantified = (p: Printer, left: Node | undefined, operator: string, isAll:
     p.parenthesized(() => p.operand(items, { shape: "other" }));
   });
 
-const array = (p: Printer, elements: readonly Node[]): Term =>
+/** The right side of ANY or ALL. Without a cast, a scalar subquery there would be parsed as a set of rows. */
+function arrayOperand(p: Printer, node: Node): Term {
+  const [term, e] = [p.term(node), p.trace.expressions.get(node)];
+  return term.isSubquery === true && e !== undefined ? labeled(p, term, e.dataType, e.typmod) : term;
+}
+
+const array = (p: Printer, elements: readonly Node[], itemTerm = (item: Node): Term => p.term(item)): Term =>
   atom(() => {
     p.write("ARRAY[");
-    p.expressions(elements);
+    p.list(elements, (item) => itemTerm(item).write());
     p.write("]");
   });
 
@@ -261,7 +281,7 @@ function operation(p: Printer, { kind, name, lexpr, rexpr }: A_Expr, node: Node)
   switch (kind) {
     case "AEXPR_OP_ANY":
     case "AEXPR_OP_ALL":
-      return quantified(p, lexpr, operator, kind === "AEXPR_OP_ALL", p.term(rexpr));
+      return quantified(p, lexpr, operator, kind === "AEXPR_OP_ALL", arrayOperand(p, rexpr as Node));
     case "AEXPR_NULLIF":
       return call(p, "NULLIF", [lexpr as Node, rexpr as Node]);
     case "AEXPR_DISTINCT":
@@ -335,7 +355,7 @@ function writeCase(p: Printer, { arg, args, defresult }: CaseExpr): void {
 
 function subquery(p: Printer, { subLinkType, testexpr, operName, subselect }: SubLink, node: Node): Term {
   const query = (): void => p.parenthesized(() => p.subquery(as(subselect, "SelectStmt") ?? {}));
-  if (subLinkType === "EXPR_SUBLINK") return { shape: "test", write: query };
+  if (subLinkType === "EXPR_SUBLINK") return { shape: "test", isSubquery: true, write: query };
   const write = (): void => {
     const row = as(testexpr, "RowExpr");
     if (row !== undefined) writeRow(p, "", row.args);

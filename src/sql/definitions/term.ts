@@ -24,6 +24,8 @@ export interface Term {
   readonly operator?: string | undefined;
   /** The operand of `relabel`. */
   readonly inner?: Term;
+  /** Whether it is a scalar subquery. */
+  readonly isSubquery?: boolean;
   readonly write: () => void;
 }
 

@@ -1,6 +1,7 @@
 /** What the binder resolved each node of a parse tree to. `definitions/` prints the tree with it. */
 import type { Node } from "@pgsql/types";
 import type { Oid } from "../../catalog/relation.ts";
+import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import type { ScopeTable } from "./scope.ts";
 
@@ -8,6 +9,8 @@ export class BindTrace {
   readonly expressions: Map<Node, Expression> = new Map();
   /** The result of the last coercion that changed the type of an expression. */
   readonly coercions: Map<Expression, Expression> = new Map();
+  /** The domain to which a literal is coerced. `coercions` has its coercion to the base type. */
+  readonly domains: Map<Expression, SqlType> = new Map();
   readonly fromItems: Map<Node, readonly ScopeTable[]> = new Map();
   /** The functions, operators and extensions that a node uses itself, without those of its children. */
   readonly objects: Map<Node, readonly Oid[]> = new Map();

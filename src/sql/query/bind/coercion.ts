@@ -33,8 +33,9 @@ export function coerce(binding: Binding, e: Expression, to: SqlType, options?: C
   const converted = (isNew ? convertChecked : convert)(binding, e, to, options);
   const coerced =
     converted && withCollation(converted, to.base?.collationUse === undefined ? e.dataType.collationUse : undefined);
-  if (isNew && isUnknown(e) && to.base !== undefined) return coerced; // the literal has the base type
-  if (coerced !== undefined && coerced.dataType.oid !== e.dataType.oid) binding.trace?.coercions.set(e, coerced);
+  if (coerced === undefined) return undefined;
+  if (isNew && isUnknown(e) && to.base !== undefined) binding.trace?.domains.set(e, to);
+  else if (coerced.dataType.oid !== e.dataType.oid) binding.trace?.coercions.set(e, coerced);
   return coerced;
 }
 
