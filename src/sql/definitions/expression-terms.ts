@@ -166,10 +166,19 @@ function column(p: Printer, { fields = [] }: ColumnRef, node: Node): Term {
     const prefix = p.qualifiesColumns && name.table !== undefined ? `${quoteIdentifier(name.table)}.` : "";
     return word(p, prefix + name.text);
   }
-  const row = e?.type === "case" ? e.otherwise : e;
-  const first = row?.type === "row" && row.args[0] !== undefined ? p.columns.get(variableIdOf(row.args[0])) : undefined;
-  if (first?.table !== undefined) return word(p, `${quoteIdentifier(first.table)}.*`);
-  return word(p, fields.map((field) => ("A_Star" in field ? "*" : quoteIdentifier(nameOf(field)))).join("."));
+  const parts = fields.map((field) => ("A_Star" in field ? "*" : quoteIdentifier(nameOf(field))));
+  const table = p.trace.tables.get(fields);
+  if (table?.name === undefined || table.value !== undefined) return word(p, parts.join("."));
+  return word(
+    p,
+    `${quoteIdentifier(p.tables.get(table.columns) ?? table.name)}.${parts.length > 1 ? parts.at(-1) : "*"}`,
+  );
+}
+
+/** Whether the node is `*`, `t.*` or `(row).*`. Only a view stores them expanded. */
+export function isStar(node: Node | undefined): boolean {
+  const last = (as(node, "ColumnRef")?.fields ?? as(node, "A_Indirection")?.indirection)?.at(-1);
+  return last !== undefined && "A_Star" in last;
 }
 
 /** Writes an item of a list in which the parser would expand `t.*`. A whole row gets a cast, and the result is true. */
@@ -181,7 +190,7 @@ export function writeUnexpanded(p: Printer, node: Node, showsCast = true): boole
   const fields = as(operand, "ColumnRef")?.fields;
   if (fields === undefined || !p.text.endsWith(".*")) return false;
   const e = p.trace.expressions.get(operand);
-  if (e === undefined || (operand === node && fields.some((field) => "A_Star" in field))) return false;
+  if (e === undefined || isStar(node)) return false;
   p.write(`::${typeName(p.plan, e.dataType)}`);
   return true;
 }
@@ -261,7 +270,12 @@ const array = (p: Printer, elements: readonly Node[], itemTerm = (item: Node): T
 /** A comparison, of two rows too. */
 function comparison(p: Printer, left: Node | undefined, operator: string, right: Node | undefined): Term {
   const [lefts, rights] = [as(left, "RowExpr")?.args, as(right, "RowExpr")?.args];
-  if (lefts === undefined || rights === undefined || lefts.length !== rights.length)
+  if (
+    lefts === undefined ||
+    rights === undefined ||
+    lefts.length !== rights.length ||
+    [...lefts, ...rights].some(isStar)
+  )
     return binary(p, left, operator, right);
   const bare = operator.replace(/^OPERATOR\(.*\.|\)$/g, "");
   if (!["=", "<>", "IS DISTINCT FROM"].includes(bare)) {
@@ -358,7 +372,7 @@ function subquery(p: Printer, { subLinkType, testexpr, operName, subselect }: Su
   if (subLinkType === "EXPR_SUBLINK") return { shape: "test", isSubquery: true, write: query };
   const write = (): void => {
     const row = as(testexpr, "RowExpr");
-    if (row !== undefined) writeRow(p, "", row.args);
+    if (row !== undefined) writeRow(p, row.args?.some(isStar) === true ? "ROW" : "", row.args);
     else if (testexpr !== undefined) p.expression(testexpr);
     const operator = p.operatorName(node, operName === undefined ? "=" : nameOf(operName.at(-1)));
     if (subLinkType === "EXISTS_SUBLINK") p.write("EXISTS ");

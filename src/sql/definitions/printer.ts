@@ -7,6 +7,7 @@ import type { Oid, StoredExpression } from "../catalog/relation.ts";
 import { BindTrace } from "../query/bind/bind-trace.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
+import type { ScopeTable } from "../query/bind/scope.ts";
 import type { Expression } from "../query/bound/bound-tree.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { functionName, operatorName } from "./sql-names.ts";
@@ -46,6 +47,8 @@ export class Printer {
   readonly relations: Map<object, Oid> = new Map();
   /** By variable id. */
   readonly columns: Map<number, ColumnName> = new Map();
+  /** The name of each FROM item, by its list of columns, which the copies that a join makes of it share. */
+  readonly tables: Map<ScopeTable["columns"], string> = new Map();
   /** The names of the FROM items of the enclosing queries. */
   tableNames: readonly string[] = [];
   /** The names of the CTEs in scope, which hide tables. */

@@ -16,7 +16,7 @@ import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import { callTerm, writeKey, writeOrder, writeWindow } from "./call-terms.ts";
-import { hasColumns, termOf, variableIdOf, writeUnexpanded } from "./expression-terms.ts";
+import { hasColumns, isStar, termOf, variableIdOf, writeUnexpanded } from "./expression-terms.ts";
 import { type DefinitionOptions, INDENT, Printer, type Printers } from "./printer.ts";
 import { collationName, fullName, relationName, typeName, virtualName } from "./sql-names.ts";
 
@@ -180,8 +180,7 @@ function writeValues(p: Printer, lists: readonly Node[], { names = [] }: Output)
 
 function writeTarget(p: Printer, node: Node, alias: string | undefined, isNamed: boolean): void {
   const isWholeRow = writeUnexpanded(p, node);
-  const last = (as(node, "ColumnRef")?.fields ?? as(node, "A_Indirection")?.indirection)?.at(-1);
-  if (last !== undefined && "A_Star" in last) return;
+  if (isStar(node)) return;
   const name = alias ?? columnName(node);
   const e = p.trace.expressions.get(node);
   const isColumn = "ColumnRef" in node && e !== undefined;
@@ -197,11 +196,17 @@ function writeTargetKey(p: Printer, select: SelectStmt, node: Node): void {
   while (first.larg !== undefined) first = first.larg;
   const targets = nodesOf(first.targetList, "ResTarget");
   const name = bareName(node);
-  const position =
-    as(node, "A_Const")?.ival?.ival ?? targets.findIndex((it) => (it.name ?? columnName(it.val as Node)) === name) + 1;
+  const names = targets.map((it) => it.name ?? columnName(it.val as Node));
+  const position = as(node, "A_Const")?.ival?.ival ?? names.indexOf(name ?? "") + 1;
+  // A star shifts the positions of the items after it.
+  if (position === 0 || targets.slice(0, position).some(({ val }) => isStar(val))) return p.write(textOfNode(node));
   const target = first === select ? targets[position - 1]?.val : undefined;
-  if (target !== undefined) writeKey(p, target);
-  else p.write(position > 0 ? String(position) : textOfNode(node));
+  // A merged column of FULL JOIN has no qualifier, so an output column of its name would hide it.
+  const e = target && p.trace.expressions.get(target);
+  const unqualified = e === undefined || p.columns.has(variableIdOf(e)) ? undefined : bareName(target);
+  const isHidden = names.some((it, i) => it === unqualified && i !== position - 1);
+  if (target === undefined || isHidden) p.write(String(position));
+  else writeKey(p, target);
 }
 
 const groupingKeywords: Readonly<Record<string, string>> = {
@@ -281,6 +286,7 @@ class FromClause {
     const [table, join] = [this.#names.get(item), as(item, "JoinExpr")];
     if (table === undefined) return this.#declareSides(join ?? {});
     const { columns = [], systemColumns = [] } = this.#tableOf(item) ?? {};
+    this.#p.tables.set(columns, table);
     for (const { name, expression } of [...columns, ...systemColumns])
       if (expression.type === "variable")
         this.#p.columns.set(expression.variable.id, { table, text: quoteIdentifier(name) });

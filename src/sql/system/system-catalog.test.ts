@@ -89,3 +89,11 @@ test("rows that are reused by the next catalog version follow changes of other o
   await session.run("alter schema s rename to r; alter type e rename to f; create table c (id int references r.t)");
   expect(await session.run(query)).toEqual(["r|int4|t\nr|f|f"]);
 });
+
+// PostgreSQL 15 prints `ORDER BY d`, which sorts by the first column.
+test("pg_get_viewdef prints the position of a sort key whose name another output column has", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create table t (d int);
+    create view v as select -d as d, d as k from t a full join t b using (d) order by 2`);
+  expect((await session.run("select pg_get_viewdef('v'::regclass)")).at(-1)).toMatch(/ORDER BY 2;$/);
+});

@@ -11,6 +11,8 @@ export class BindTrace {
   readonly coercions: Map<Expression, Expression> = new Map();
   /** The domain to which a literal is coerced. `coercions` has its coercion to the base type. */
   readonly domains: Map<Expression, SqlType> = new Map();
+  /** The table that a column reference names, by the fields of the reference. */
+  readonly tables: Map<readonly Node[], ScopeTable> = new Map();
   readonly fromItems: Map<Node, readonly ScopeTable[]> = new Map();
   /** The functions, operators and extensions that a node uses itself, without those of its children. */
   readonly objects: Map<Node, readonly Oid[]> = new Map();

@@ -169,6 +169,7 @@ function bindName(binding: Binding, scope: NameScope, reference: ColumnRef): Exp
 
 function bindColumn(binding: Binding, scope: NameScope, { fields = [], location }: ColumnRef): Expression {
   const rowOf = (table: ScopeTable): Expression => {
+    binding.trace?.tables.set(fields, table);
     if (table.columns.length === 0 && table.value === undefined) scope.recordEmptyRow(table);
     return { ...wholeRow(binding, table), location };
   };
@@ -195,6 +196,7 @@ function bindColumn(binding: Binding, scope: NameScope, { fields = [], location 
     // (column).field requires the parentheses, so the qualifier must be a table
     throw missingTable(binding, scope, name, location);
   }
+  binding.trace?.tables.set(fields, table);
   const column = findQualified(binding, table, last, location);
   if (column !== undefined) return column;
   throw missingColumn(binding, scope, name, last, location);
@@ -259,7 +261,10 @@ function tablesOfStar(binding: Binding, scope: NameScope, { fields = [], locatio
     return tables;
   }
   const table = findTable(binding, scope, names.at(-2), name, location);
-  if (table !== undefined) return [table];
+  if (table !== undefined) {
+    binding.trace?.tables.set(fields, table);
+    return [table];
+  }
   const record = binding.variables?.find(binding, names, false);
   if (record === undefined) throw missingTable(binding, scope, name, location);
   if (builtinNameOf(record.dataType) === "record" && fieldsOfType(record.dataType) === undefined)
