@@ -212,6 +212,35 @@ test("a running query is not idle in its transaction", { timeout: SLOW }, async 
   queries.close();
 });
 
+test("a query and a load use the default TimeZone of their user, and records are in UTC", {
+  timeout: SLOW,
+}, async () => {
+  const emil = await node.addUser("emil", "admin");
+  const admin = await node.connectSql(emil);
+  await admin.query("create database zoned");
+  await admin.query("alter database zoned set timezone = 'Asia/Tokyo'");
+  const zoned = await node.connectSql(emil, "zoned");
+  await zoned.query(`create table events (ts timestamptz, zone text default current_setting('TimeZone'));
+    create view daily as select ts::date as day, count(*) as n from events group by 1`);
+  const output = await staged([{ ts: "2024-01-02 05:00" }]);
+  await sinkOf("zoned.public.events", "append", emil).deliver("zoned", output, undefined);
+  const queries = new QueryInput(endpointsOf(emil));
+  const read = async (input: string): Promise<string> => {
+    const at = await newSnapshot(node.server.node.keyspace?.service ?? expect.unreachable());
+    const [range] = (await queries.ranges(input, at)) ?? [];
+    return await textOf(queries.lines(input, at, range));
+  };
+  expect(await read("table:zoned.public.daily")).toBe('{"day":"2024-01-02","n":1}\n');
+  const late = "query:zoned:select ts, array[ts] as list, zone from events where ts >= '2024-01-02'";
+  expect(await read(late)).toBe(
+    '{"ts":"2024-01-01T20:00:00+00:00","list":["2024-01-01T20:00:00+00:00"],"zone":"Asia/Tokyo"}\n',
+  );
+  await admin.query("alter role emil set timezone = 'America/New_York'");
+  expect(await read("table:zoned.public.daily")).toBe('{"day":"2024-01-01","n":1}\n');
+  expect(await read(late)).toBe("");
+  queries.close();
+});
+
 test("a rejected row is named with its file and line, and no row is written", { timeout: SLOW }, async () => {
   await sql.query(`create table strict (id int primary key, größe int check (größe > 0));
     insert into strict values (0, 1)`);

@@ -226,7 +226,6 @@ export class JobSql {
         database,
         settings: new Map([
           ["application_name", "althing job"],
-          ["TimeZone", "UTC"],
           // A query would count as idle while it runs. The request's own timeouts end the session of a stalled client.
           ["idle_in_transaction_session_timeout", "0"],
         ]),
