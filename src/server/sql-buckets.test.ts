@@ -233,6 +233,9 @@ test("read_csv() and read_json() infer columns, or take them from a list", async
 
 test.each([
   ["9007199254740993", false],
+  ["9007199254740993.0", false],
+  ["9007199254740994.0", true],
+  ["123456789012345680000.0", true],
   ["-1234567890.1234567891", false],
   ["1.00000000000000001e5", false],
   ["9007199254740994", true],
@@ -296,6 +299,17 @@ test("exact => true applies to given columns of every numeric type, and to their
   for (const column of ["n int", "n smallint", "n real", "price numeric(5,2)", "at timestamp(0)"])
     expect(await failure(`select * from ${from} t(${column})`), column).toMatchObject({ code: "22018" });
   expect(await rowsOf(`select price from ${from} t(price numeric(6,4), at timestamp(1))`)).toEqual(["(1.0050)"]);
+});
+
+test("exact => true applies to the elements of JSON arrays", async () => {
+  await put("exact.jsonl", '{"v":[1.5,null,1.005],"grid":[[1],[9007199254740993]],"days":["2026-01-01 10:00"]}');
+  await sql.query("create domain prices as numeric(10,2)[]; create domain price as numeric(10,2)");
+  const from = "read_json('s3://lake/exact.jsonl', exact => true)";
+  for (const column of ["v numeric(10,2)[]", "v prices", "v price[]", "grid float8[]", "days date[]"])
+    expect(await failure(`select * from ${from} t(${column})`), column).toMatchObject({ code: "22018" });
+  expect(await rowsOf(`select v[3], grid[2][1] from ${from} t(v numeric(10,3)[], grid int8[], days text[])`)).toEqual([
+    "(1.005,9007199254740993)",
+  ]);
 });
 
 test("different partition directories keep different values", async () => {

@@ -2,9 +2,11 @@
  * The option `exact` of `read_csv` and `read_json`. PostgreSQL's input functions discard parts of a value: "007" is the
  * integer 7, and "2026-01-31 12:00" is a date. Inference would have chosen another type, had its sample included them.
  */
+import { jsonSlices, kindOfJson } from "../functions/json-slices.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
+import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import type { FileField } from "./record-pump.ts";
 
 const NUMBER = /^(?!\s*(?:\+|-?0\d))/;
@@ -21,14 +23,15 @@ const exactTexts: ReadonlyMap<string, RegExp> = new Map([
 /** Matches a number with more than 17 significant digits. No `float8` is printed with so many. */
 export const WIDE_NUMBER: RegExp = /^[^1-9e]*[1-9](?:\.?\d){16}[0.]*[1-9]/i;
 /** Longer ones are out of range, or nearly. */
-const LONG_INTEGER = /^\s*-?\d{16,308}\s*$/;
+const LONG_INTEGER = /^\s*(-?\d{16,308})(?:\.0*)?\s*$/;
 
 /** Whether a `float8` loses digits. A fraction with at most 17 of them counts as the text of the nearest one. */
 function isRounded(text: string): boolean {
   if (WIDE_NUMBER.test(text)) return true;
-  if (!LONG_INTEGER.test(text)) return false;
-  const float = Number(text);
-  return BigInt(float) !== BigInt(text) && String(float) !== text.trim();
+  const integer = LONG_INTEGER.exec(text)?.[1];
+  if (integer === undefined) return false;
+  const float = Number(integer);
+  return BigInt(float) !== BigInt(integer) && String(float) !== integer;
 }
 
 /** Whether a declared scale or precision, as in `numeric(10,2)` or `timestamp(0)`, drops digits of the text. */
@@ -50,4 +53,18 @@ export function checkExact(text: string, field: FileField, environment: SqlEnvir
     detail: "Inferred types come from the start of the first file.",
     hint: "Give the columns and their types after the call, as in AS t(a text, b timestamptz).",
   });
+}
+
+/** As `checkExact`, for a JSON scalar or each element of a JSON array. `value` is the result of its conversion. */
+export function checkExactJson(json: string, value: SqlValue, field: FileField, environment: SqlEnvironment): void {
+  if (value === null) return;
+  const { element } = field.type.base ?? field.type;
+  if (element === undefined || !(value instanceof SqlArray) || kindOfJson(json) !== "array") {
+    checkExact(json.startsWith('"') ? json.slice(1, -1) : json, field, environment);
+    return;
+  }
+  let texts = [json];
+  for (const _ of value.lengths) texts = texts.flatMap((inner) => Array.from(jsonSlices(inner), ({ text }) => text));
+  const item = { ...field, type: element, typmod: field.type.baseTypmod ?? field.typmod };
+  for (const [i, text] of texts.entries()) checkExactJson(text, value.items[i] ?? null, item, environment);
 }

@@ -10,7 +10,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { nameOfText } from "../values/text-types.ts";
-import { checkExact } from "./exact-text.ts";
+import { checkExactJson } from "./exact-text.ts";
 import { type FileBatch, type FileField, located, malformed, RecordPump } from "./record-pump.ts";
 
 /** The default of DuckDB's `maximum_object_size`. */
@@ -119,8 +119,7 @@ export class JsonLines {
       keys[at] = key;
       try {
         row[at] = valueOfJson(text, field, environment, null, true);
-        if (isExact === true && text !== "null")
-          checkExact(text.startsWith('"') ? text.slice(1, -1) : text, field, environment);
+        if (isExact === true) checkExactJson(text, row[at], field, environment);
       } catch (error) {
         throw located(error, `${where}, column ${field.name}`);
       }
