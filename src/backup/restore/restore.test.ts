@@ -105,6 +105,7 @@ beforeAll(async () => {
   node = await openNode(at("old"), "old");
   sql = await connect(node);
   await sql.query(`create table t (id int primary key, n int, text text); create index on t (n);
+    create view constant as select 1;
     insert into t select i, i % 7, 'ü' from generate_series(1, 1000) i`);
   await filesOf(node).call("create-bucket", { bucket: "photos" });
   await sql.query("select pg_create_logical_replication_slot('search', 'pgoutput')");
@@ -250,6 +251,7 @@ test("bad input fails with its cause, and leaves nothing", async () => {
   expect(await failure(...table, "--at", await mark())).toMatch(/Next: .*backup create .* --incremental/);
   await expect(failure(...table, "--at", "2026-02-30 00:00")).rejects.toThrow("Expected a time");
   expect(await failure("table", at("backups"), "other")).toContain("does not exist in the backup");
+  expect(await failure("table", at("backups"), "constant")).toContain('"public.constant" is not a table');
   const ids = (await readdir(at("backups", "backups"))).sort();
   const damaged = async (type: string, ...args: readonly string[]): Promise<string> => {
     const names = (await readdir(at("backups", "data"), { recursive: true })).filter((it) => it.includes(`/${type}-`));

@@ -187,7 +187,12 @@ export class SqlRestore implements SqlRestorer {
   ): RestorePlan {
     const { store } = this.#services;
     const table = old.relation(name, [schema]);
-    if (table?.kind !== "table" || table.materialized !== undefined) throw notInBackup(`table "${schema}.${name}"`);
+    if (table === undefined) throw notInBackup(`table "${schema}.${name}"`);
+    if (table.kind !== "table" || table.materialized !== undefined) {
+      const message = `Cannot restore: "${schema}.${name}" is not a table; nothing was changed`;
+      const next = "restore its database under another name, with `althing restore database`";
+      throw new AlthingError("REQUEST_INVALID", message, { details: { next } });
+    }
     const parts = partsOfTable(old, table);
     const target = (current: CatalogVersion, newOid: () => number): TableTarget => ({
       old,
