@@ -32,7 +32,7 @@ test("a program runs without its sources, however its CommonJS modules require e
     "job.mjs": 'import run from "pä"; export default run;',
     "node_modules/pä/index.js": `const early = [require("./a"), require("./b"), require("./c"), require("./sub/a")];
       module.exports = () => [...early, require("./late")(), require('./données.json').word].join();
-      module.exports.optional = () => { try { return require("planted"); } catch (error) { return error.code; } };
+      module.exports.optional = (name) => { try { return require(name); } catch (error) { return error.code; } };
       exports.unused = () => [require("./native.node"), require("not-installed"), require("node:os")];`,
     "node_modules/pä/a.js": 'module.exports = "a" + require("./shared");',
     "node_modules/pä/b.js": 'module.exports = "b" + require("./shared");',
@@ -69,9 +69,11 @@ test("a program runs without its sources, however its CommonJS modules require e
     await mkdir(join(root, "node_modules"));
     await writeFile(join(root, "node_modules", "planted.js"), 'module.exports = "planted";');
     await chmod(root, 0o1777);
+    const names = ["planted", join(root, "node_modules", "planted.js")]; // `require.resolve` of Node.js 22 finds the path
     const optional = inProcess(`const main = shipped.useShipped(${JSON.stringify(program)}, "own");
-      process.stdout.write((await import(pathToFileURL(main).href)).default.optional());`);
-    expect(optional).toBe("MODULE_NOT_FOUND");
+      const { optional } = (await import(pathToFileURL(main).href)).default;
+      process.stdout.write(${JSON.stringify(names)}.map(optional).join());`);
+    expect(optional).toBe("MODULE_NOT_FOUND,MODULE_NOT_FOUND");
   } finally {
     await rm(root, { recursive: true, force: true });
   }

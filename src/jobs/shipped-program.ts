@@ -178,12 +178,16 @@ export function useShipped({ unpackedIn }: ShippedProgram, own: string): string 
   }; // written by `unpackProgram`
   const byUrl = new Map(Object.entries(imports).map(([file, targets]) => [pathToFileURL(file).href, targets]));
   const isExposed = isBelowShared(unpackedIn);
+  // On Node.js 22, `require.resolve` bypasses the hook, so a package that was not sent can also arrive as a path.
+  const isOtherFile = (specifier: string): boolean =>
+    specifier.startsWith("/") && !specifier.startsWith(`${unpackedIn}/`) && pathToFileURL(specifier).href !== own;
   registerHooks({
     resolve: (specifier, context, next) => {
       const targets = byUrl.get(context.parentURL ?? "");
       const target = targets?.[specifier];
       if (target !== undefined) return { url: target === null ? own : pathToFileURL(target).href, shortCircuit: true };
-      if (!isExposed || targets === undefined || !isOtherPackage(specifier)) return next(specifier, context);
+      const isOther = isOtherPackage(specifier) || isOtherFile(specifier);
+      if (!isExposed || targets === undefined || !isOther) return next(specifier, context);
       // job-program/no-shared-packages. Callers recognize a missing optional dependency by these codes.
       const code = [...context.conditions].includes("require") ? "MODULE_NOT_FOUND" : "ERR_MODULE_NOT_FOUND";
       throw Object.assign(new Error(`Cannot find module '${specifier}': it was not sent with the job`), { code });
