@@ -10,8 +10,8 @@
  * seeds: 50 }); ```
  */
 import { relative } from "node:path";
-import { crc32 } from "node:zlib";
 import { checkChoice, checkKnownOptions } from "./base/known-options.ts";
+import { crc32 } from "./host/crc32.ts";
 import {
   type KillPointOptions,
   type KillPointsResult,
@@ -149,7 +149,7 @@ function checkedScenario<TNode extends SimNode>(scenario: SimulationScenario<TNo
 }
 
 /** Gives the same results as the simulator's built-in kernels, but faster. */
-const kernels = { ...simKernels, crc32: (bytes: Uint8Array, seed?: number): number => crc32(bytes, seed) };
+const kernels = { ...simKernels, crc32 };
 
 /**
  * Runs a scenario with one seed. Rejects with `SimulationFailure`, which lists the minimized faults and how to

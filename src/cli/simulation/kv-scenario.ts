@@ -4,7 +4,7 @@
  * hold the same state.
  */
 
-import { crc32 } from "node:zlib";
+import { crc32 } from "../../host/crc32.ts";
 import { AssertionError, assert } from "../../base/assert.ts";
 import { defaultLimits, type Limits } from "../../config/limits.ts";
 import { type NodeConfig, nodeDefaults } from "../../config/node-config.ts";
@@ -69,7 +69,7 @@ export function kvRun(options: KvRunOptions): KvRun {
     clients: CLIENTS,
     client: (client) => kvClient(client, history, { staleReads: options.staleReads }),
     host: nodeHost,
-    kernels: { ...simKernels, crc32: (bytes, start) => crc32(bytes, start) },
+    kernels: { ...simKernels, crc32 },
     factory: { start: (ports, number) => startNode(ports, configOf(number, options), options.tuning) },
     isReady,
     isRepaired: isIntact,
