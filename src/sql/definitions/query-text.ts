@@ -181,7 +181,7 @@ function writeValues(p: Printer, lists: readonly Node[], { names = [] }: Output)
 function writeTarget(p: Printer, node: Node, alias: string | undefined, isNamed: boolean): void {
   const isWholeRow = writeUnexpanded(p, node);
   if (isStar(node)) return;
-  const name = alias ?? columnName(node);
+  const name = alias ?? columnName(node, p.binding.subqueryNames);
   const e = p.trace.expressions.get(node);
   const isColumn = "ColumnRef" in node && e !== undefined;
   const implied = isColumn ? (p.columns.get(variableIdOf(e))?.text ?? quoteIdentifier(columnName(node))) : undefined;
@@ -196,7 +196,7 @@ function writeTargetKey(p: Printer, select: SelectStmt, node: Node): void {
   while (first.larg !== undefined) first = first.larg;
   const targets = nodesOf(first.targetList, "ResTarget");
   const name = bareName(node);
-  const names = targets.map((it) => it.name ?? columnName(it.val as Node));
+  const names = targets.map((it) => it.name ?? columnName(it.val as Node, p.binding.subqueryNames));
   const position = as(node, "A_Const")?.ival?.ival ?? names.indexOf(name ?? "") + 1;
   // A star shifts the positions of the items after it.
   if (position === 0 || targets.slice(0, position).some(({ val }) => isStar(val))) return p.write(textOfNode(node));

@@ -25,3 +25,12 @@ test.each([
   expect(await session.run(definition)).toEqual(["CREATE FUNCTION"]);
   expect(await session.run("select count(*) from public.touch()")).toEqual([String(count)]);
 });
+
+test("a parameter keeps its routine's name, although a table of that name gets another alias", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create table orders (total int);
+    create function orders(minimum int) returns bigint begin atomic
+      select count(*) from orders where total > (select avg(total) from orders where total > orders.minimum); end`);
+  const [definition = ""] = await session.run("select pg_get_functiondef('orders'::regproc)");
+  expect(await session.run(definition)).toEqual(["CREATE FUNCTION"]);
+});

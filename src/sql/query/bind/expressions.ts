@@ -196,10 +196,10 @@ function bindColumn(binding: Binding, scope: NameScope, { fields = [], location 
     // (column).field requires the parentheses, so the qualifier must be a table
     throw missingTable(binding, scope, name, location);
   }
-  binding.trace?.tables.set(fields, table);
   const column = findQualified(binding, table, last, location);
-  if (column !== undefined) return column;
-  throw missingColumn(binding, scope, name, last, location);
+  if (column === undefined) throw missingColumn(binding, scope, name, last, location); // it may be a parameter
+  binding.trace?.tables.set(fields, table);
+  return column;
 }
 
 /** A whole-row reference: `SELECT t FROM t`. */
