@@ -200,8 +200,7 @@ class RunnerDatabase<V> implements Database<V> {
     const decoded = (bytes: Uint8Array | undefined): T | undefined =>
       bytes === undefined ? undefined : (decodeValue("update", this.#codec, bytes) as T);
     const apply = (before: Uint8Array | undefined): Uint8Array | undefined => {
-      // A copy, because a codec may return its bytes, and `change` may write into them and throw.
-      const value = change(decoded(before === undefined ? undefined : new Uint8Array(before)));
+      const value = change(decoded(before));
       if (value instanceof Promise) {
         value.catch(() => undefined); // the caller cannot reach it, and an unhandled rejection ends the process
         throw invalid("update", "the change must be a function that is not async; use a transaction");

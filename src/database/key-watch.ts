@@ -25,6 +25,7 @@ import type { Timestamp } from "../base/timestamp.ts";
 import type { Timer } from "../ports/clock.ts";
 import { keyName } from "../txn/key-name.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
+import { copyOfArgument } from "./argument-copy.ts";
 import type { Key } from "./database-key.ts";
 import { type KeyAccess, keyIn, NO_KEYS } from "./reserved-rows.ts";
 import type { RunPorts } from "./transaction-runner.ts";
@@ -87,7 +88,7 @@ export class KeyWatch {
    */
   async add(keys: readonly Key[]): Promise<boolean> {
     const { keyBytesMax } = this.#service.limits;
-    const encoded = keys.map((key) => ({ key, bytes: keyIn(this.#access, "watch", key, keyBytesMax) }));
+    const encoded = copyOfArgument(keys).map((key) => ({ key, bytes: keyIn(this.#access, "watch", key, keyBytesMax) }));
     const names = new Set(encoded.map(({ bytes }) => keyName(bytes)));
     if (!this.#canAdd(names)) return false;
     const after = await this.#now();

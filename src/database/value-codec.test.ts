@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { byteValues, encodeValue, type JsonCompatible, jsonValues, textValues } from "./value-codec.ts";
+import { byteValues, decodeValue, encodeValue, type JsonCompatible, jsonValues, textValues } from "./value-codec.ts";
 
 describe("jsonValues", () => {
   it("decodes to the value that was encoded", () => {
@@ -41,6 +41,12 @@ describe("encodeValue()", () => {
     const kept = [encodeValue("put", byteValues, buffer), encodeValue("put", reusing, 1), byteValues.decode(buffer)];
     buffer.fill(2);
     expect(kept.map((bytes) => bytes[0])).toEqual([1, 1, 1]);
+  });
+
+  it("does not expose the stored bytes through a codec that returns a view of them", () => {
+    const stored = Uint8Array.of(1, 1);
+    decodeValue<Uint8Array>("get", { encode: (bytes) => bytes, decode: (bytes) => bytes.subarray(1) }, stored).fill(2);
+    expect(stored).toEqual(Uint8Array.of(1, 1));
   });
 
   it("fails with REQUEST_INVALID when a codec throws, or returns something else than bytes", () => {

@@ -14,7 +14,7 @@ import { formatKey, type Key } from "./database-key.ts";
 export interface ValueCodec<V> {
   /** If it throws, the caller gets the message in an AlthingError REQUEST_INVALID. */
   encode(value: V): Uint8Array;
-  /** The codec may keep the bytes, but must not change them. */
+  /** The bytes are a copy, so the value may be a view of them. */
   decode(bytes: Uint8Array): V;
 }
 
@@ -50,7 +50,7 @@ export const byteValues: ValueCodec<Uint8Array> = {
   decode: (bytes) => new Uint8Array(bytes),
 };
 
-/** These return new bytes for each value. */
+/** These return new bytes for each value, and values that share no memory with the bytes. */
 const ownCodecs: ReadonlySet<unknown> = new Set([jsonValues, textValues, byteValues]);
 
 /** JSON values of your own type, which is not checked at run time: `db.withValues(jsonOf<Account>())`. */
@@ -86,7 +86,8 @@ export function encodeValue<V>(action: string, codec: ValueCodec<V>, value: V): 
 /** Fails with REQUEST_INVALID. A scan passes `key`, because its caller does not know which entry failed. */
 export function decodeValue<V>(action: string, codec: ValueCodec<V>, bytes: Uint8Array, key?: Key): V {
   try {
-    return codec.decode(bytes);
+    // The bytes may be a tablet's memory. Another codec may return a view of them, which the application may change.
+    return codec.decode(ownCodecs.has(codec) ? bytes : new Uint8Array(bytes));
   } catch (error) {
     const value = key === undefined ? "the stored value" : `the value of ${formatKey(key)}`;
     const why = `this codec cannot read ${value}: ${messageOf(error)}; use the codec that wrote it`;
