@@ -56,3 +56,11 @@ export function checkWrite(conditions: WriteConditions, newest: ObjectRow | unde
     throw new ObjectStoreError("precondition-failed", `Cannot write ${key}: it has changed`);
   }
 }
+
+/** As `checkWrite`, but only `ifMatch` requires that the object exists. So one of two such deletes fails, as in S3. */
+export function checkDelete(conditions: WriteConditions, newest: ObjectRow | undefined, key: string): void {
+  if (newest !== undefined && !newest.isDeleteMarker) return checkWrite(conditions, newest, key);
+  if (conditions.ifMatch === undefined) return;
+  const reason = newest === undefined ? "no-such-object" : "precondition-failed";
+  throw new ObjectStoreError(reason, `Cannot delete ${key}: it does not exist`);
+}

@@ -1,7 +1,7 @@
 /** A put and a delete as changes, for `change-queue.ts` and for `joined-writes.ts`. */
 import { isStagingName } from "./bucket-names.ts";
 import type { Change } from "./change-queue.ts";
-import { checkWrite } from "./conditions.ts";
+import { checkDelete } from "./conditions.ts";
 import { requireObjectLock } from "./object-lock.ts";
 import type {
   DeleteResult,
@@ -62,10 +62,8 @@ export function deleteChange(
       }
       if (!hasTrash(target.bucket)) return await versions.delete(work, target, clock.wallMs(), conditions);
       const found = await versions.find(work.rows, target);
-      if (found !== undefined) {
-        checkWrite(conditions ?? {}, found.newest, name.key);
-        await moveToTrash(parts, work, target, found);
-      }
+      checkDelete(conditions ?? {}, found?.newest, name.key);
+      if (found !== undefined) await moveToTrash(parts, work, target, found);
       return { versionId: undefined, isDeleteMarker: false };
     },
   };

@@ -435,7 +435,7 @@ export interface ObjectStore {
     name: ObjectName,
     options?: { readonly versionId?: string | null; readonly conditions?: ReadConditions },
   ): Promise<StoredObject>;
-  /** Deleting a missing object succeeds, as in S3. */
+  /** Deleting a missing object succeeds, as in S3, unless `ifMatch` is given without a version. */
   delete(
     name: ObjectName,
     options?: LockOptions & Origin & { readonly conditions?: WriteConditions },

@@ -27,7 +27,7 @@ import { retainRow, SnapshotRows, snapshotsWith } from "../namespace/tree-snapsh
 import { type Amount, type Counted, countChange, difference } from "./bucket-counts.ts";
 import { type BucketRow, bucketIn } from "./bucket-table.ts";
 import type { QueuedChange } from "./change-queue.ts";
-import { checkWrite } from "./conditions.ts";
+import { checkDelete, checkWrite } from "./conditions.ts";
 import type { FolderQuotas } from "./folder-quotas.ts";
 import { HardLinks, indexedInode, withInodeOf } from "./hard-links.ts";
 import { joinLineage, leaveToSnapshots } from "./lineages.ts";
@@ -143,7 +143,7 @@ export class ObjectVersions {
     conditions: WriteConditions = {},
   ): Promise<DeleteResult> {
     const found = await this.find(work.rows, { bucket, key });
-    if (found !== undefined && !found.newest.isDeleteMarker) checkWrite(conditions, found.newest, key);
+    checkDelete(conditions, found?.newest, key);
     if (bucket.settings.versioning === "never") {
       if (found !== undefined) await this.removeNewest(work, { bucket, key }, found);
       return { versionId: undefined, isDeleteMarker: false };

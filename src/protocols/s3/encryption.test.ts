@@ -245,6 +245,9 @@ test("default encryption applies to puts, forms and a copy onto itself, until it
   const body = new FormData();
   body.set("key", "form");
   body.set("file", new Blob([Body]));
+  const headers = { "x-amz-server-side-encryption": "AES256" };
+  const misplaced = await fetch(`${rig.endpoint}/${Bucket}`, { method: "POST", body, headers });
+  expect([misplaced.status, await misplaced.text()]).toEqual([400, expect.stringContaining("as a field of the form")]);
   expect((await fetch(`${rig.endpoint}/${Bucket}`, { method: "POST", body })).status).toBe(204);
   await client.send(new s3.DeleteBucketEncryptionCommand({ Bucket }));
   await client.send(new s3.PutObjectCommand({ Bucket, Key: "later", Body }));

@@ -209,6 +209,20 @@ describe("conditions", () => {
     await expect(drop(ETag)).rejects.toEqual(refused(412, "PreconditionFailed"));
     await drop((await head("once")).ETag ?? "");
     await expect(head("once")).rejects.toEqual(refused(404));
+    await expect(drop("*")).rejects.toEqual(refused(404, "NoSuchKey"));
+  });
+
+  test("of a delete fails at a delete marker, and adds no second one", async () => {
+    const name = { Bucket: "claims", Key: "job" };
+    await client.send(new s3.CreateBucketCommand(name));
+    await client.send(new s3.PutBucketVersioningCommand({ ...name, VersioningConfiguration: { Status: "Enabled" } }));
+    const { ETag = "" } = await client.send(new s3.PutObjectCommand({ ...name, Body: "1" }));
+    const claim = () => client.send(new s3.DeleteObjectCommand({ ...name, IfMatch: ETag }));
+    await claim();
+    await expect(claim()).rejects.toEqual(refused(412, "PreconditionFailed"));
+    const batch = new s3.DeleteObjectsCommand({ ...name, Delete: { Objects: [{ Key: name.Key, ETag }] } });
+    expect((await client.send(batch)).Errors).toMatchObject([{ Code: "PreconditionFailed" }]);
+    expect((await client.send(new s3.ListObjectVersionsCommand(name))).DeleteMarkers).toHaveLength(1);
   });
 
   test("of writes, by date", async () => {

@@ -60,8 +60,11 @@ export function keyOfForm(fields: Fields): string {
 /** Headers that describe the browser and its page. A field cannot replace them. */
 const browserHeaders = ["host", "origin", "referer", "user-agent", "sec-fetch-site", "sec-fetch-dest"];
 
-/** The fields of a form as the headers of the equivalent PutObject. Fails with MalformedXML, InvalidTag. */
+/** The fields as the headers of the equivalent PutObject. Fails with InvalidArgument, MalformedXML, InvalidTag. */
 export async function headersOfForm(fields: Fields, sent: S3Request["headers"]): Promise<S3Request["headers"]> {
+  const misplaced = Object.keys(sent).find((name) => /^x-amz-(server-side-|object-lock-)/.test(name));
+  if (misplaced !== undefined)
+    throw new S3Error("InvalidArgument", `Send ${misplaced} as a field of the form, and not as a header`);
   const headers = new Map<string, string | undefined>([...fields].map(([name, value]) => [name, headerBytes(value)]));
   for (const name of browserHeaders) headers.set(name, sent[name]);
   headers.set("x-amz-content-sha256", UNSIGNED_PAYLOAD); // for policies: the file is not verified against such a field
