@@ -16,4 +16,7 @@ export function newProcess(node: NodeId, random: Random): number {
   return node * PROCESSES + random.below(PROCESSES);
 }
 
+/** False for a number that no gateway has, which only a corrupt or forged message can contain. */
+export const isProcess = (process: number): boolean => process >= PROCESSES;
+
 export const nodeOfProcess = (process: number): NodeId => nodeId(Math.floor(process / PROCESSES));

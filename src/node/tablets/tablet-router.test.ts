@@ -8,6 +8,7 @@ import type { NodeCalls } from "../../group/peers/node-calls.ts";
 import { bootstrapUpdate, TabletMap } from "../../keyspace/tablet-map.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { TabletRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
+import { transactionId } from "../../txn/transaction-id.ts";
 import { type LocalTablet, TabletRouter } from "./tablet-router.ts";
 import { MapDirectory } from "./testing/map-directory.ts";
 
@@ -94,6 +95,12 @@ describe("TabletRouter", () => {
     expect(await c.call(1)).toEqual(VALUES);
     expect(await c.call(2)).toEqual(VALUES);
     expect(c.served).toEqual([2, 2]);
+  });
+
+  test("drops a message for a transaction whose id names no node", async () => {
+    const [router] = (await cluster()).routers;
+    const transaction = transactionId({ start: timestamp(1), process: 7, counter: 1 });
+    expect(() => router?.notify(7, { type: "blocked", transaction, key: KEY, holders: [] })).not.toThrow();
   });
 
   test("follows the hint of a node that does not lead, and remembers the leader", async () => {

@@ -32,7 +32,7 @@ import {
   putRequest,
 } from "../../txn/tablet-wire.ts";
 import type { FreshReadClient } from "./fresh-read-client.ts";
-import { nodeOfProcess } from "./gateway-process.ts";
+import { isProcess, nodeOfProcess } from "./gateway-process.ts";
 
 /** The part of a tablet's replica on this node that serves requests. */
 export interface LocalTablet {
@@ -141,6 +141,7 @@ export class TabletRouter implements TabletLink {
 
   notify(process: number, message: DeadlockMessage): void {
     const { calls, clock, nodeId: self, deliver } = this.#options;
+    if (!isProcess(process)) return;
     const node = nodeOfProcess(process);
     if (node === self) return clock.afterIteration(() => deliver(process, message));
     const bytes = new ByteWriter(128).u53(process).raw(encodeDeadlockMessage(message)).finish();
