@@ -19,7 +19,7 @@ export const targets: Readonly<Record<string, TargetSource>> = {
     // Consensus does not tolerate Byzantine members. A node stops if one of them contradicts what it knows.
     mayStop: {
       input: /^member: consensus /,
-      error: /^uncaught AssertionError: raft\/(one-vote-per-term|keep-committed)/,
+      error: /^uncaught AssertionError: (raft\/(one-vote-per-term|keep-committed)|log matching)/,
     },
   },
   fuse: { module: import.meta.resolve("./targets/fuse.ts"), name: "fuse" },
