@@ -278,7 +278,7 @@ export interface Journal {
   updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]>;
   /** Makes a suspended run claimable, or applies `decide`. Fails with NOT_FOUND, or CONFLICT for another status. */
   resume(run: string, decide?: Resumption): Promise<void>;
-  /** Lists runs in id order, starting after `from`. Long inputs and results may be omitted. */
+  /** Lists runs in id order, after `from`. Only the last page is short. Long inputs and results may be omitted. */
   list(options: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]>;
   /** Subscribes to notifications. If absent, callers must poll. */
   listen?(listener: (notification: JournalNotification) => void): void;

@@ -619,16 +619,18 @@ export class DatabaseJournal implements Journal {
   async list({ from, limit }: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {
     // The smallest id after `from` is `from` followed by NUL.
     let start = from === undefined ? key("run") : key("run", `${from}\u0000`);
-    const ids: string[] = [];
-    for (let wanted = limit; wanted > 0; wanted = limit - ids.length) {
+    const runs: RunView[] = [];
+    for (let wanted = limit; wanted > 0; wanted = limit - runs.length) {
       const rows = await scanned(this.#db, { from: start, to: key("run\u0000"), limit: wanted });
       // A worker can write other keys here. Their last part is no cursor: a listing could never end.
-      for (const [id] of rowsIn(rows, ["run"])) ids.push(id);
+      const ids = rowsIn(rows, ["run"]).map(([id]) => id);
+      // A run may have been purged since the scan.
+      for (const run of await this.views(ids, true)) if (run !== undefined) runs.push(run);
       const last = rows[wanted - 1];
       if (last === undefined) break;
       start = keyAfter(last[0]);
     }
-    return (await this.views(ids, true)).filter((run) => run !== undefined);
+    return runs;
   }
 }
 

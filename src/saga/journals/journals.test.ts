@@ -139,6 +139,21 @@ it("does not delete a new run that has got the id of an old one, which another p
   expect(await cluster.until(other.entries("r"))).toEqual(["of new"]);
 });
 
+it("lists a full page, although runs are purged between the scan of their ids and the read of their rows", async () => {
+  const cluster = new MemoryCluster();
+  const journal = new DatabaseJournal(cluster.db);
+  await cluster.until(journal.join("one"));
+  const begun = ["a", "b", "c", "d", "e"].map((id) => started(id));
+  await cluster.until(journal.write("one", begun));
+  await cluster.until(journal.write("one", [completed("b")]));
+  const views = journal.views.bind(journal);
+  journal.views = async (runs, isBrief) => {
+    while (await journal.purge(10, 100));
+    return await views(runs, isBrief);
+  };
+  expect((await cluster.until(journal.list({ limit: 3 }))).map(({ id }) => id)).toEqual(["a", "c", "d"]);
+});
+
 it("writes three rows for a short run, and leaves none behind of runs that began and ended together", async () => {
   const cluster = new MemoryCluster();
   const journal = new DatabaseJournal(cluster.db);
