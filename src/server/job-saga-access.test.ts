@@ -121,6 +121,13 @@ describe("jobs", () => {
     await jobsOf(await node.addUser("operator", "cancel queue:default")).cancel(id);
   });
 
+  test("job-access/by-queue the limit of a listing counts only readable jobs", async () => {
+    const account = await node.addUser("lister", "submit queue:default", "all bucket:aaa");
+    for (let i = 0; i < 3; i++) await submit(node.root);
+    const own = [await submit(account), await submit(account), await submit(account)].sort();
+    expect((await jobsOf(account).list(2)).map(({ header }) => header.id)).toEqual(own.slice(0, 2));
+  });
+
   test("a later user of the submitter's name does not inherit the job", async () => {
     const grants = ["submit queue:default", "all bucket:aaa"];
     const id = await submit(await node.addUser("reused", ...grants));

@@ -34,3 +34,34 @@ it.each([1, 2])("purge() keeps a new job that has got the id of the old one befo
   expect(expected).toContainEqual([key("plan", "j", 0), "a plan"]);
   expect(await cluster.collect(db.scan({ prefix: key() }))).toEqual(expected);
 });
+
+it("list() scans running jobs, then ended ones from the newest, until enough of them match", async () => {
+  const cluster = new MemoryCluster();
+  const stage = {
+    ...{ name: "job", inputs: [], hasReduce: false, isSorted: false },
+    ...{ suffix: "", outputs: {}, badRecordsMax: 0, sideFiles: {} },
+  };
+  const common = {
+    ...{ name: "job", createdMs: 0, stages: [stage], inputs: [], rows: null, programHash: "", params: {} },
+    ...{ output: { type: "cluster", path: "a/out" }, partitions: null, memoryMb: 64, maxAttempts: 1 },
+    ...{ taskTimeoutMs: 1_000, priority: 1, compress: false },
+  };
+  await cluster.until(
+    cluster.db.withValues(textValues, "reserved").transaction((tx) => {
+      for (let i = 100; i < 400; i++) {
+        const id = `j${i}`;
+        const isOpen = i >= 350;
+        tx.put(key("job", id), pack({ ...common, id, staging: `a/.althing-job-${id}` }));
+        tx.put(key("state", id), pack(isOpen ? { ...ended, status: "running", endedMs: null } : ended));
+        tx.put(isOpen ? key("open", id) : key("ended", i, id), "");
+      }
+    }),
+  );
+  const store = new JobStore(cluster.db);
+  const listed = async (limit: number, matches?: (header: JobHeader) => boolean): Promise<readonly string[]> =>
+    (await cluster.until(store.list(limit, matches))).map((view) => view.header.id);
+  const isRare = ({ id }: JobHeader): boolean => id.endsWith("60") || id === "j100";
+  expect(await listed(2)).toEqual(["j350", "j351"]);
+  expect(await listed(3, isRare)).toEqual(["j360", "j260", "j160"]);
+  expect(await listed(9, isRare)).toEqual(["j360", "j260", "j160", "j100"]);
+});

@@ -53,6 +53,8 @@ const TASKS_LISTED_MAX = 500;
 export const ABANDONED_MS = 3_600_000;
 /** Rows that one transaction deletes. */
 const PAGE = 500;
+/** Jobs that a listing reads concurrently. */
+const LIST_PAGE = 100;
 
 export class JobStore {
   readonly #db: Database<string>;
@@ -184,20 +186,16 @@ export class JobStore {
     return await this.#db.snapshot((snapshot) => viewOf(snapshot, id));
   }
 
-  /** Lists running jobs, then the others, newest first. Jobs with invalid rows are omitted. */
-  async list(limit: number): Promise<readonly JobView[]> {
+  /** Lists running jobs, then the others, newest first, until `limit` match. Jobs with invalid rows are omitted. */
+  async list(limit: number, matches: (header: JobHeader) => boolean = () => true): Promise<readonly JobView[]> {
     return await this.#db.snapshot(async (snapshot) => {
-      const open = await rowsBelow(snapshot, ["open"], limit);
-      const ids = open.filter(({ rest }) => isValidKey("open", rest)).map(({ rest }) => String(rest[0]));
-      const prefix = key("ended");
-      if (ids.length < limit) {
-        for await (const [row] of snapshot.scan({ prefix, reverse: true, limit: limit - ids.length })) {
-          const rest = restOf(row, prefix.length);
-          if (isValidKey("ended", rest)) ids.push(String(rest[1]));
-        }
+      const found: JobView[] = [];
+      for await (const ids of listedIds(snapshot, limit)) {
+        const views = await Promise.all(ids.map((id) => viewOf(snapshot, id).catch(ignoreInvalidRow)));
+        for (const view of views) if (view !== undefined && matches(view.header)) found.push(view);
+        if (found.length >= limit) break;
       }
-      const found = await Promise.all(ids.map((id) => viewOf(snapshot, id).catch(ignoreInvalidRow)));
-      return found.filter((view) => view !== undefined);
+      return found.slice(0, limit);
     });
   }
 
@@ -310,6 +308,24 @@ export class JobStore {
       return true;
     });
   }
+}
+
+/** Yields pages of ids in the order of `list`. The first page has at most `firstCount`, which is usually enough. */
+async function* listedIds(reader: Reader<string>, firstCount: number): AsyncGenerator<readonly string[]> {
+  let ids: string[] = [];
+  let count = Math.min(firstCount, LIST_PAGE);
+  for (const part of ["open", "ended"] as const) {
+    const prefix = key(part);
+    for await (const [row] of reader.scan({ prefix, reverse: part === "ended" })) {
+      const rest = restOf(row, prefix.length);
+      if (isValidKey(part, rest)) ids.push(String(rest.at(-1)));
+      if (ids.length < count) continue;
+      yield ids;
+      ids = [];
+      count = LIST_PAGE;
+    }
+  }
+  yield ids;
 }
 
 /** By worker, then by number, as their keys are. */

@@ -107,14 +107,14 @@ export class JobAccess {
     return withoutDelegation(await this.#require(principal, "read", id));
   }
 
-  /** The readable ones among the newest `limit` jobs. */
+  /** The first `limit` readable jobs, in the order of `JobStore.list`. */
   async list(principal: Principal, limit: number): Promise<readonly JobView[]> {
     const access = this.#access;
     await access.whenCurrent(principal, access.allowPart(principal, "queue", {}));
     if (!access.allowPart(principal, "queue", {}))
       throw access.denial(principal, "list the jobs", ["read", { type: "queue", name: queueOf({}) }]);
-    const jobs = await this.store.list(limit);
-    return jobs.filter(({ header }) => this.#allows(principal, "read", header)).map(withoutDelegation);
+    const jobs = await this.store.list(limit, (header) => this.#allows(principal, "read", header));
+    return jobs.map(withoutDelegation);
   }
 
   async cancel(principal: Principal, id: string): Promise<void> {
