@@ -338,3 +338,75 @@ test.each(["bucket", "garbage"])("lifecycle/buckets-isolated: a pass continues a
   expect([await keysIn(world), world.observer.of("task-delayed").length > 0]).toEqual([[], true]);
   await world.until(store.close());
 });
+
+describe("lifecycle/removals-isolated", () => {
+  const attributes = { headers: {}, metadata: {}, tags: {}, owner: "" };
+  const timeout = () => Promise.reject(new AlthingError("TXN_TIMEOUT", "Cannot commit: the transaction timed out"));
+  const uploadsIn = async (world: ObjectWorld): Promise<readonly string[]> =>
+    (await world.until(world.store.listUploads({ bucket: "photos", limit: 99 }))).uploads.map(({ key }) => key);
+
+  /** Runs one pass, 3 days later, in which the chosen changes time out. Returns the keys of those changes. */
+  async function failingPass(world: ObjectWorld, fails: (key: string) => boolean): Promise<readonly string[]> {
+    const timeBounds = () => {
+      const earliestMs = world.cluster.link.clock.wallMs() + 3 * DAY_MS;
+      return Promise.resolve({ earliestMs, latestMs: earliestMs });
+    };
+    const store = world.open({ tuning: { ...tuning, everyMs: 60_000 }, timeBounds });
+    const { changes } = store.parts;
+    const submit = changes.submit.bind(changes);
+    const failed: string[] = [];
+    changes.submit = (change) => {
+      const key = change.objects[0]?.key ?? "an upload";
+      if (!fails(key)) return submit(change);
+      failed.push(key);
+      return timeout();
+    };
+    store.beginLifecycle();
+    await world.cluster.pass(85_000);
+    await world.until(store.close());
+    expect(world.observer.of("task-delayed").at(-1)).toMatchObject({ task: "file-lifecycle" });
+    return failed;
+  }
+
+  test("a removal that times out blocks neither later pages nor uploads", async () => {
+    const world = await worldWith([rule({ expireAfterDays: 1, abortUploadsAfterDays: 1 })], "never");
+    for (const key of "abcdefg") await world.until(world.put(key, "old"));
+    await world.until(world.store.startUpload(world.nameOf("u"), attributes));
+    await failingPass(world, (key) => key === "a");
+    expect([await keysIn(world), await uploadsIn(world)]).toEqual([["a"], []]);
+  });
+
+  test("a failure in the trash does not block the rules", async () => {
+    const world = await worldWith([rule({ expireAfterDays: 1 })], "never");
+    await world.until(world.put("a", "old"));
+    const store = world.open({ tuning });
+    store.trash.removeSome = timeout;
+    store.beginLifecycle();
+    await pass(world, 72);
+    expect([await keysIn(world), world.observer.of("task-delayed").length > 0]).toEqual([[], true]);
+    await world.until(store.close());
+  });
+
+  test("if every removal times out, a pass tries 8 pages of versions and 8 pages of uploads", async () => {
+    const world = await worldWith([rule({ expireAfterDays: 1, abortUploadsAfterDays: 1 })], "never");
+    for (let i = 10; i < 40; i++) {
+      await world.until(world.put(`old/${i}`, "old"));
+      await world.until(world.store.startUpload(world.nameOf(`upload/${i}`), attributes));
+    }
+    const failed = await failingPass(world, () => true);
+    // The last version of a page is evaluated with the next page.
+    expect([failed.filter((key) => key.startsWith("old/")).length, failed.length]).toEqual([15, 15 + 16]);
+  });
+
+  test("a delete marker stays above a version whose removal has failed", async () => {
+    const world = await worldWith([rule({ expireNoncurrentAfterDays: 1, removeLoneDeleteMarkers: true })], "enabled");
+    for (let i = 0; i < 5; i++) await world.until(world.put("a", "deleted"));
+    await world.until(world.store.delete(world.nameOf("a")));
+    let count = 0;
+    await failingPass(world, () => ++count === 1);
+    expect(await keysIn(world)).toEqual(["a marker", "a older"]);
+    count = 0;
+    await failingPass(world, () => ++count === 1);
+    expect(await keysIn(world)).toEqual(["a marker", "a older"]);
+  });
+});

@@ -23,6 +23,10 @@
  *     there, and the next pass applies the new rules. An upload is aborted only under the current rules.
  * lifecycle/buckets-isolated. A bucket whose rules fail, for example because it was deleted concurrently or its
  *     tablet does not respond, does not block other buckets. Neither does a failure to remove garbage.
+ * lifecycle/removals-isolated. Within a bucket, the trash, the versions and the uploads fail independently. A version
+ *     or an upload whose removal fails is left to the next pass, and the others are still removed. This is safe because
+ *     no step assumes that an earlier one succeeded. Each page may wait for a timeout, so the versions or the uploads
+ *     of a bucket are abandoned after `FAILED_PAGES_MAX` pages with failures.
  * lifecycle/majority-time. Data expires when the clocks of a majority of the voters have passed its date. So a node
  *     whose clock is ahead deletes nothing early.
  */
@@ -68,6 +72,8 @@ export interface LifecycleOptions {
 const EVERY_MS = 60 * 60 * 1_000;
 const PAGE_ROWS = 200;
 const PAUSE_MS = 20;
+/** lifecycle/removals-isolated. About five minutes of transaction timeouts. */
+const FAILED_PAGES_MAX = 8;
 
 /** A version at the time of its evaluation. */
 interface Evaluated {
@@ -149,25 +155,31 @@ export class Lifecycle {
         "Cannot apply lifecycle rules: no majority of the voters has reported its time",
       );
     for (const name of await buckets.names()) {
-      try {
-        if (!(await this.#bucket(name, nowMs))) return;
-      } catch (error) {
-        if (!(await this.#continuesAfter(error))) return;
-      }
+      if (!(await this.#bucket(name, nowMs).catch((error: unknown) => this.#continuesAfter(error)))) return;
     }
   }
 
   /** lifecycle/buckets-isolated. If the whole cluster is unavailable, the pass ends when its session expires. */
   async #continuesAfter(error: unknown): Promise<boolean> {
     this.#task.reportError(error);
-    return isRequestError(error) || (!hasCode(error, "CLOSED") && (await this.#pause()));
+    if (isRequestError(error) && !hasCode(error, "TXN_TIMEOUT")) return true;
+    return !hasCode(error, "CLOSED") && (await this.#pause());
+  }
+
+  /** lifecycle/removals-isolated. Waits for all removals of a page, and reports their errors. */
+  async #settle(removals: readonly Promise<void>[]): Promise<"done" | "failed" | "stopped"> {
+    const errors = new Set<unknown>(); // the changes of a failed transaction share its error
+    await Promise.all(removals.map((removal) => removal.catch((error: unknown) => errors.add(error))));
+    for (const error of errors) if (!(await this.#continuesAfter(error))) return "stopped";
+    return errors.size === 0 ? "done" : "failed";
   }
 
   async #bucket(name: string, nowMs: number): Promise<boolean> {
-    if (!(await this.#trashOf(name, nowMs))) return false;
+    const continues = (error: unknown): Promise<boolean> => this.#continuesAfter(error); // lifecycle/removals-isolated
+    if (!(await this.#trashOf(name, nowMs).catch(continues))) return false;
     const rules = await this.#rulesOf(name);
     if (!rules.some(({ isEnabled }) => isEnabled)) return true;
-    return (await this.#objectsOf(name, rules, nowMs)) && (await this.#uploadsOf(name, nowMs));
+    return (await this.#objectsOf(name, rules, nowMs).catch(continues)) && (await this.#uploadsOf(name, nowMs));
   }
 
   async #rulesOf(bucket: string): Promise<readonly LifecycleRule[]> {
@@ -195,6 +207,7 @@ export class Lifecycle {
     const evaluator = new RuleEvaluator(bucket, rules, nowMs);
     const hasRules = sameRules(rules);
     let next: TreeListOptions | undefined = { limit: pageRows, everything: {} };
+    let failedPages = 0;
     while (next !== undefined) {
       const options: TreeListOptions = next;
       const page: TreeListing | undefined = await parts.database.snapshot(async (snapshot) => {
@@ -207,7 +220,9 @@ export class Lifecycle {
       );
       const last = page.files.at(-1);
       if (page.next === undefined || last === undefined) evaluated.push(...evaluator.end());
-      await Promise.all(evaluated.map((one) => this.#apply(one, hasRules).catch(ignoreLocked)));
+      const outcome = await this.#settle(evaluated.map((one) => this.#apply(one, hasRules).catch(ignoreLocked)));
+      if (outcome === "stopped") return false;
+      if (outcome === "failed" && ++failedPages === FAILED_PAGES_MAX) return true;
       if (page.next === undefined || last === undefined) return true;
       const behind = last.path === page.next ? [VERSION, ...last.suffix.slice(1), null] : [];
       next = { limit: pageRows, from: page.next, everything: { behind } };
@@ -252,13 +267,16 @@ export class Lifecycle {
   async #uploadsOf(bucket: string, nowMs: number): Promise<boolean> {
     const { uploads, pageRows: limit = PAGE_ROWS } = this.#options;
     let after: { readonly key: string; readonly uploadId: string } | undefined;
+    let failedPages = 0;
     for (;;) {
       const page = await uploads.list({ bucket, limit, ...(after !== undefined && { after }) });
       const rules = await this.#rulesOf(bucket);
       const due = page.uploads.filter((upload) => isUploadDue(upload, rules, nowMs));
       const abort = (upload: (typeof due)[number]): Promise<void> =>
         uploads.abort({ bucket, ...upload }, ({ settings }) => isUploadDue(upload, settings.lifecycle, nowMs));
-      await Promise.allSettled(due.map(abort)); // clients may have ended them concurrently
+      const outcome = await this.#settle(due.map((upload) => abort(upload).catch(ignoreEnded)));
+      if (outcome === "stopped") return false;
+      if (outcome === "failed" && ++failedPages === FAILED_PAGES_MAX) return true;
       after = page.uploads.at(-1);
       if (!page.isTruncated || after === undefined) return true;
       if (!(await this.#pause())) return false;
@@ -288,6 +306,11 @@ const placedMs = ({ modifiedMs, posix }: ObjectRow): number => Math.max(modified
 /** A locked version stays until a pass after its lock has ended. */
 function ignoreLocked(error: unknown): void {
   if (!(error instanceof ObjectStoreError && error.reason === "locked")) throw error;
+}
+
+/** A client may have ended the upload concurrently. */
+function ignoreEnded(error: unknown): void {
+  if (!(error instanceof ObjectStoreError && error.reason === "no-such-upload")) throw error;
 }
 
 /** Consumes the versions of a bucket in order, newest first per object, and evaluates each once the next is known. */
