@@ -68,6 +68,7 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
     schema: schema.oid,
     name: plain,
     owner: before?.owner ?? ddl.user,
+    ...(replaced?.ownerSerial !== undefined && { ownerSerial: replaced.ownerSerial }), // roles/owner-by-serial
     query: ddl.stored(withoutStars(query, stars)),
     columns: columns.map((column, i) => ({ ...replaced?.columns[i], ...column })),
     reads: plan.reads,

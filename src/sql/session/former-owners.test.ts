@@ -81,6 +81,14 @@ describe.each(attacks)("a $kind of a former role", ({ kind, object, body, privil
     },
   );
 
+  test("after CREATE OR REPLACE", async () => {
+    const { admin, eve } = await setUp();
+    await succeeds(eve, create("pg_temp"));
+    await succeeds(admin, `${REPLACE}; grant boss to eve`);
+    await succeeds(eve, `create or replace ${kind} pg_temp.${object}${body}`);
+    expect(await eve.run(use.replace("SCHEMA", "pg_temp"))).toEqual([former(object)]);
+  });
+
   test("created for a role that has already been dropped", async () => {
     const { admin, eve } = await setUp();
     await succeeds(eve, "set role boss");
