@@ -348,6 +348,26 @@ describe("on", () => {
     expect(failures.slice(0, 2)).toEqual(["", ""]);
   });
 
+  test("an idle subscription remains failing while its owner cannot be checked", async () => {
+    const { failure } = await partitioned("uwe");
+    await client.sql`revoke all on uwe from uwe`;
+    await vi.waitFor(async () => expect(await failure()).toContain("table uwe"), WAIT);
+    const sql = sqlServer();
+    const open = sql.open.bind(sql);
+    const failures: string[] = [];
+    const spy = vi.spyOn(sql, "open").mockImplementation(async (options) => {
+      if (options.user !== "uwe") return await open(options);
+      failures.push(await failure());
+      throw new SqlError("57P03", "not now");
+    });
+    onTestFinished(() => spy.mockRestore());
+    await vi.waitFor(() => expect(failures.length).toBeGreaterThan(1), WAIT);
+    expect(failures[1]).toContain("table uwe");
+    spy.mockRestore();
+    await client.sql`grant all on uwe to uwe`;
+    await vi.waitFor(async () => expect(await failure()).toBe(""), WAIT);
+  });
+
   test("feed/written-under-policies: the events of a dropped database need read too", async () => {
     await node.addUser("dora", "connect,ddl database:dropped");
     await node.addUser("dirk", "connect,ddl,read database:dropped");

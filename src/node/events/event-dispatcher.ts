@@ -148,9 +148,8 @@ export class EventDispatcher {
     try {
       const page = await logs.read(log, { entriesMax: PAGE_ENTRIES });
       delivery.isDrained = page.entries.length === 0;
-      if (delivery.isDrained) await this.#checkIdle(delivery);
-      else await this.#deliver(delivery, page, signal);
-      await this.#setFailure(delivery, undefined);
+      if (!delivery.isDrained) await this.#deliver(delivery, page, signal);
+      if (!delivery.isDrained || (await this.#checkIdle(delivery))) await this.#setFailure(delivery, undefined);
       if (delivery.isDrained) await logs.wait(log, page, signal);
       return "busy";
     } catch (error) {
@@ -205,16 +204,23 @@ export class EventDispatcher {
     if (!isRecent) delivery.recheckMs = beganMs + RECHECK_MS;
   }
 
-  /** Only for the state of the subscription, so only a denial counts. The next event is checked regardless. */
-  async #checkIdle(delivery: Delivery): Promise<void> {
+  /**
+   * Only for the state of the subscription, so only a denial fails. The next event is checked regardless. Returns false
+   * if nothing new is known about the owner, and the state must not change.
+   */
+  async #checkIdle(delivery: Delivery): Promise<boolean> {
     const { subscription, recheckMs, idleRecheckMs } = delivery;
     const { ports, checkOwner } = this.#options;
     const beganMs = ports.clock.monotonicMs();
-    if (subscription.type !== "saga" || beganMs < Math.max(recheckMs, idleRecheckMs)) return;
+    if (subscription.type !== "saga" || beganMs < recheckMs) return true;
+    if (beganMs < idleRecheckMs) return false;
+    let isAllowed = true;
     await checkOwner(subscription, []).catch((error: unknown) => {
       if (hasCode(error, "ACCESS_DENIED") || error instanceof AssertionError) throw error;
+      isAllowed = false;
     });
     delivery.idleRecheckMs = beganMs + RECHECK_MS;
+    return isAllowed;
   }
 
   async #setFailure(delivery: Delivery, failure: string | undefined): Promise<void> {
