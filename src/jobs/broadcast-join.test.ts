@@ -76,3 +76,12 @@ test("a join rejects what it cannot do", async () => {
   const unreadable = broadcastJoin({ ...options, right: csv(file, { separator: ":" }) });
   await expect(run(unreadable, { inline: true, input: "" })).rejects.toThrow(`of ${file}`);
 });
+
+test("an I/O error of broadcastJoin() fails only the attempt, unless the file is missing", async () => {
+  const runWith = (path: string): Promise<unknown> => {
+    const options = { ...sides, right: jsonl<Row>(path), rightKey: (row: Row) => row.key };
+    return run(broadcastJoin({ ...options, select: (left, _, emit) => emit(left.id) }), { inline: true, input: "" });
+  };
+  await expect(runWith(directory)).rejects.toMatchObject({ code: "DISK_FAILED" }); // JOB_FAILED is not retried
+  await expect(runWith(`${file}.missing`)).rejects.toMatchObject({ code: "JOB_FAILED" });
+});

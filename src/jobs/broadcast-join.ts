@@ -1,6 +1,7 @@
 /** A map-side join: every task loads the right input, one small file, into a hash table. Nothing is shuffled. */
 import { AlthingError } from "../base/errors.ts";
 import { RECORD_BYTES_MAX, WHOLE_FILE } from "../formats/text/record-reader.ts";
+import { retriable } from "../mapreduce/engine/task-steps.ts";
 import { sourceOfBytes } from "../mapreduce/formats/format.ts";
 import { type Input, type Job, job } from "../mapreduce/job.ts";
 import { isCompressed } from "../mapreduce/job-storage.ts";
@@ -38,6 +39,7 @@ async function tableOf<R>(
   { path, local }: { readonly path: string; readonly local: string },
 ): Promise<ReadonlyMap<string, readonly R[]>> {
   const { readFile } = await import("node:fs/promises"); // the file of every job imports this module
+  const { diskError, errnoOf } = await import("../host/disk-error.ts");
   const table = new Map<string, R[]>();
   const sink = {
     record(record: R): void {
@@ -51,7 +53,11 @@ async function tableOf<R>(
       throw new AlthingError("JOB_FAILED", `Cannot read the record at ${reader.offset} of ${path}: ${reason}`);
     },
   };
-  const { buffer, byteOffset, length } = await readFile(local);
+  const { buffer, byteOffset, length } = await readFile(local).catch((error: unknown) => {
+    // Another attempt would find the file missing or too large as well.
+    if (["ENOENT", "ERR_FS_FILE_TOO_LARGE"].includes(errnoOf(error))) throw error;
+    throw retriable(diskError(`read ${path}`, error));
+  });
   const bytes = new Uint8Array(buffer, byteOffset, length);
   if (format.columnar !== undefined) {
     for await (const _ of format.columnar.scan(sourceOfBytes(path, bytes), WHOLE_FILE, sink, { row: 0 }));

@@ -49,13 +49,21 @@ export function* withHooks<T>(
   return result;
 }
 
+const retriableErrors = new WeakSet<Error>();
+
+/** Marks an error of a built-in `setup`, so that it fails the attempt and not the job. */
+export function retriable(error: Error): Error {
+  retriableErrors.add(error);
+  return error;
+}
+
 function* hook(doing: string, call: () => unknown): TaskSteps<unknown> {
   try {
     let result = call();
     if (isThenable(result)) yield Promise.resolve(result).then((value) => (result = value));
     return result;
   } catch (error) {
-    throw functionError(doing, error);
+    throw error instanceof Error && retriableErrors.has(error) ? error : functionError(doing, error);
   }
 }
 
