@@ -25,6 +25,8 @@ interface WatchOptions extends ClientOptions, RangeOptions {
 }
 
 const RETRY_MS = 250;
+/** The server's own progress notifications are ten minutes apart by default, and it may keep less history. */
+const PROGRESS_MS = 1_000;
 
 export async function watch(
   context: CommandContext,
@@ -80,7 +82,16 @@ async function* responses(
 ): AsyncGenerator<WatchResponse> {
   const stream = await client.stream(watchMethod, { signal });
   stream.send({ requestUnion: { type: "createRequest", value: create } });
-  yield* stream;
+  const requestProgress = (): void => {
+    stream.send({ requestUnion: { type: "progressRequest", value: {} } });
+    timer = clock.timer(PROGRESS_MS, requestProgress);
+  };
+  let timer = clock.timer(PROGRESS_MS, requestProgress);
+  try {
+    yield* stream;
+  } finally {
+    timer.cancel();
+  }
 }
 
 /** A watch survives a cluster restart: it waits until a node responds or the user interrupts it. */
