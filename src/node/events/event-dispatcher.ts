@@ -11,7 +11,7 @@ import type { Directory } from "../../coordination/directory.ts";
 import type { LogPage } from "../../database/changes/change-logs.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { sleep } from "../../ports/clock.ts";
-import { decodeTableChanges, type WrittenTable } from "../../sql/contract/table-changes.ts";
+import { decodeTableChanges, type TableChanges, type WrittenTable } from "../../sql/contract/table-changes.ts";
 import { EventRuns, type EventRunsOptions } from "./event-runs.ts";
 import type { SagaSubscription, Subscription } from "./subscription-rows.ts";
 import { CHANGED_ENTRY, isEnded, type Subscriptions } from "./subscriptions.ts";
@@ -177,8 +177,9 @@ export class EventDispatcher {
       return;
     }
     const beganMs = clock.monotonicMs();
-    await this.#checkOwner(delivery, writtenTables(subscription, page));
-    const started = await this.#runs.start(subscription, page);
+    const decoded = "table" in subscription.source ? page.entries.map(({ bytes }) => decodeTableChanges(bytes)) : [];
+    await this.#checkOwner(delivery, writtenTables(decoded));
+    const started = await this.#runs.start(subscription, page, decoded);
     this.counts.saga.delivered += started;
     const nextMs = beganMs + (1_000 * started) / subscription.source.maxRunsPerSecond;
     while (nextMs - clock.monotonicMs() > RECHECK_MS) {
@@ -231,10 +232,10 @@ export class EventDispatcher {
 }
 
 /** The distinct tables of a page's entries. */
-function writtenTables({ source }: SagaSubscription, { entries }: LogPage): readonly WrittenTable[] {
+function writtenTables(entries: readonly TableChanges[]): readonly WrittenTable[] {
   const tables = new Map<string, WrittenTable>();
-  for (const { bytes } of "table" in source ? entries : []) {
-    const { oid, name, hasRowSecurity } = decodeTableChanges(bytes).table;
+  for (const { table } of entries) {
+    const { oid, name, hasRowSecurity } = table;
     tables.set(`${oid} ${hasRowSecurity}`, { oid, name, hasRowSecurity });
   }
   return [...tables.values()];

@@ -6,6 +6,7 @@
  * event-run/key-order. The runs of one row or file have the same key, and are started in commit order. So they execute
  *     one at a time, in that order.
  */
+import { assert } from "../../base/assert.ts";
 import { hexOf } from "../../base/bytes.ts";
 import type { ChangeLogs, LogEntry, LogPage } from "../../database/changes/change-logs.ts";
 import type { Database } from "../../database/database.ts";
@@ -21,9 +22,9 @@ import { startIn } from "../../saga/journals/run-writes.ts";
 import { encodePayload } from "../../saga/payload.ts";
 import {
   type ChangedTable,
-  decodeTableChanges,
   orderingKey,
   rowAsJson,
+  type TableChanges,
   type TextRow,
 } from "../../sql/contract/table-changes.ts";
 import type { SagaSubscription } from "./subscription-rows.ts";
@@ -54,15 +55,22 @@ export class EventRuns {
     this.#options = options;
   }
 
-  /** Processes the first entries of the page, and resolves with the number of runs that it has started. */
-  async start(subscription: SagaSubscription, { from, entries }: LogPage): Promise<number> {
+  /**
+   * Processes the first entries of the page, and resolves with the number of runs that it has started. `decoded` has
+   * the contents of each entry if the source is a table.
+   */
+  async start(
+    subscription: SagaSubscription,
+    { from, entries }: LogPage,
+    decoded: readonly TableChanges[],
+  ): Promise<number> {
     const { database, logs } = this.#options;
     const { namespace, log, source } = subscription;
     const starts: Start[] = [];
     let end = from;
-    for (const entry of entries) {
+    for (const [i, entry] of entries.entries()) {
       if (starts.length >= Math.min(BATCH_RUNS, source.maxRunsPerSecond)) break;
-      if ("table" in source) starts.push(...tableStarts(entry, source.events));
+      if ("table" in source) starts.push(...tableStarts(entry, decoded[i], source.events));
       else starts.push(await this.#fileStart(entry, source.bucket));
       end = entry.position;
     }
@@ -103,8 +111,13 @@ export class EventRuns {
   }
 }
 
-function tableStarts({ bytes, position }: LogEntry, types: readonly TableEventType[]): readonly Start[] {
-  const { table, changes, origin } = decodeTableChanges(bytes);
+function tableStarts(
+  { position }: LogEntry,
+  decoded: TableChanges | undefined,
+  types: readonly TableEventType[],
+): readonly Start[] {
+  assert(decoded !== undefined, "every entry of a table is decoded");
+  const { table, changes, origin } = decoded;
   const depth = depthAfter(origin);
   const common = { schema: table.schema, table: table.name, committedMs: Math.floor(position.at / 1_000), depth };
   const { columns, primaryKey } = table;
