@@ -5,128 +5,32 @@
  * `test/e2e/recover.test.ts`.
  */
 import { describe, expect, test } from "vitest";
-import { defaultSqlAttributes } from "../access/sql-roles.ts";
-import { encodeUser, userRow } from "../access/user-rows.ts";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { logIndex, nodeId } from "../base/ids.ts";
-import { Prng } from "../base/prng.ts";
-import type { ConsensusEngine, NodeConfig } from "../config/node-config.ts";
+import type { ConsensusEngine } from "../config/node-config.ts";
 import { MemberAddRequest, PutRequest, RangeRequest } from "../coordination/messages.ts";
 import type { Database } from "../database/database.ts";
 import { encodeKey } from "../database/database-key.ts";
-import { type KeyRange, successor } from "../keyspace/key-range.ts";
 import { openDataDirectory, StoredIdentity } from "../node/data-directory.ts";
-import { AlthingNode } from "../node/node.ts";
 import { sleep } from "../ports/clock.ts";
 import type { DiskFile } from "../ports/disk.ts";
 import { upperLayerEngines } from "../sim/testing/engines.ts";
-import { FakeDisk, FakeNetwork, fakePorts, fakeRandom } from "../sim/testing/fake-ports.ts";
+import { FakeDisk, fakePorts } from "../sim/testing/fake-ports.ts";
 import { configOf } from "../sim/testing/group-scenario.ts";
-import { ManualClock } from "../sim/testing/manual-clock.ts";
-import {
-  CLUSTER,
-  databaseRange,
-  decodeHeader,
-  decodeStorageCounter,
-  encodeCatalogValue,
-  FIRST_OID,
-  garbageKey,
-  headerKey,
-  objectKey,
-  STORAGE_COUNTER,
-} from "../sql/catalog/catalog-store.ts";
-import { stateKey } from "../sql/restore/staged-rows.ts";
-import { MemoryServer, TestSession } from "../sql/session/testing/memory-server.ts";
-import { CATALOG_STORAGE, chunkRange, storageRange } from "../sql/storage/row-keys.ts";
-import { SqlTransaction } from "../sql/storage/sql-transaction.ts";
-import type { Row } from "../txn/transaction-service.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { recoverNode } from "./recovered-node.ts";
 import { openSurvivingNode } from "./survivor/surviving-node.ts";
+import { copyOf, recovered, type Site, World } from "./testing/recovery-world.ts";
 
 const seeds = process.env["ALTHING_LONG"] === "1" ? Array.from({ length: 12 }, (_, i) => i + 1) : [1];
 /** The time is simulated, but the work is not: three nodes with all their writes. */
 const LIMIT_MS = 120_000;
 
-interface Site {
-  readonly node: AlthingNode;
-  readonly disk: FakeDisk;
-  readonly config: NodeConfig;
-}
-
-/** The directory as a killed process would leave it. */
-function copyOf(disk: FakeDisk): FakeDisk {
-  const copy = new FakeDisk();
-  for (const [path, bytes] of disk.files) copy.files.set(path, bytes.slice());
-  copy.spaceBytes = 1_000_000_000;
-  return copy;
-}
-
-class World {
-  readonly clock = new ManualClock();
-  readonly network = new FakeNetwork();
-  readonly prng: Prng;
-  #starts = 0;
-
-  constructor(seed: number) {
-    this.prng = new Prng(seed);
-  }
-
-  async start(config: NodeConfig, disk: FakeDisk = copyOf(new FakeDisk())): Promise<Site> {
-    const { clock, network } = this;
-    const ports = fakePorts({
-      clock,
-      network,
-      disk,
-      random: fakeRandom(1 + 100 * this.prng.below(1000) + this.#starts++),
-    });
-    return { node: await AlthingNode.open(ports, memoryEngineOpener(ports), config), disk, config };
-  }
-
-  /** Moves time on until the promise has settled. */
-  async settled<T>(promise: Promise<T>): Promise<T> {
-    let isDone = false;
-    const end = (): void => {
-      isDone = true;
-    };
-    promise.then(end, end);
-    for (let steps = 0; !isDone && steps < 5_000; steps++) await this.clock.advance(10);
-    if (!isDone) throw new Error("nothing came for 50 s of simulated time");
-    return await promise;
-  }
-
-  async stop({ node }: Site): Promise<void> {
-    await this.settled(node.close());
-  }
-}
-
 const databaseOf = ({ node }: Site): Database => {
   if (node.keyspace === undefined) throw new Error("a node with a keyspace");
   return node.keyspace.database;
 };
-
-/** Opens a copy, because the directory must still be usable afterwards. */
-async function recovered(disk: FakeDisk, cluster = "althing") {
-  const from = fakePorts({ disk });
-  const survivor = await openSurvivingNode(from, memoryEngineOpener(from));
-  if (survivor === undefined) throw new Error("the directory of a node");
-  const target = copyOf(new FakeDisk());
-  const to = fakePorts({ disk: target, random: fakeRandom(77) });
-  try {
-    const made = await recoverNode(survivor, {
-      directory: "",
-      cluster,
-      ports: to,
-      open: async () => ({ ports: to, engines: memoryEngineOpener(to) }),
-      keepRevisions: true, // to compare it
-    });
-    const { groups, lostKeys, hasMovedKeys, keyspace, members } = survivor;
-    return { disk: target, made, groups, lostKeys, hasMovedKeys, unfinished: keyspace.unfinished, members };
-  } finally {
-    await survivor.close();
-  }
-}
 
 async function etcdRows({ node }: Site, world: World): Promise<ReadonlyMap<string, string>> {
   const all = RangeRequest.make({ key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
@@ -701,116 +605,4 @@ test("first-administrator/once a recovered cluster remembers that it has had its
   const site = await world.start(old.config, (await recovered(old.disk)).disk);
   expect(site.node.store.directory.get("first-administrator")).toBeDefined();
   await world.stop(site);
-});
-
-describe("recover/ids-not-reused", () => {
-  const world = new World(12);
-  const catalog = storageRange(CATALOG_STORAGE);
-  const counterKey = objectKey(CLUSTER, STORAGE_COUNTER);
-  const serviceOf = ({ node }: Site) => node.keyspace?.service ?? expect.unreachable();
-
-  /** Runs the statements in a new SQL server, and returns the result of the last one. */
-  async function run(site: Site, statements: readonly string[], database = "althing"): Promise<string | undefined> {
-    const memory = new MemoryServer();
-    const server = memory.newServer(1, { transactions: serviceOf(site), clock: world.clock });
-    const listener = { notice: () => undefined, notification: () => undefined, setting: () => undefined };
-    const opened = await world.settled(server.open({ user: "althing", database, settings: new Map(), listener }));
-    const session = new TestSession(memory, opened, { notices: [], notifications: [], settings: new Map() });
-    const results: string[] = [];
-    for (const text of statements) results.push(...(await world.settled(session.start(text))));
-    await world.settled(server.close());
-    expect(results.filter((result) => /^\w{5} [a-z]/.test(result))).toEqual([]);
-    return results.at(-1);
-  }
-
-  async function rowsIn(site: Site, range: KeyRange): Promise<readonly Row[]> {
-    const transaction = new SqlTransaction(serviceOf(site), { level: "read-committed", lockTimeoutMs: 1_000 });
-    const rows: Row[] = [];
-    const scan = async (): Promise<void> => {
-      for await (const page of transaction.statement().scan(range)) rows.push(...page);
-    };
-    await world.settled(scan());
-    transaction.rollBack();
-    return rows;
-  }
-
-  const valueAt = async (site: Site, key: Uint8Array): Promise<Uint8Array | undefined> =>
-    (await rowsIn(site, { from: key, to: successor(key) }))[0]?.[1];
-
-  /** Recovers the node as if its tablet of `range` had only the rows `left`. */
-  async function recoveredWith(site: Site, range: KeyRange, left: readonly Row[]): Promise<Site> {
-    const removals = (await rowsIn(site, range)).map(([key]) => ({ key, value: undefined }));
-    for (const writes of [removals, left.map(([key, value]) => ({ key, value }))])
-      await world.settled(serviceOf(site).begin({ level: "read-committed" }).commit(writes));
-    await world.stop(site);
-    return await world.start(site.config, (await recovered(site.disk)).disk);
-  }
-
-  test.each(["is lost", "lags"])("a new table is empty if the catalog %s", async (fault) => {
-    const old = await world.start(configOf(1, 1));
-    await run(old, ["create table first (a int)"]);
-    const earlier = fault === "lags" ? await rowsIn(old, catalog) : [];
-    await run(old, ["create table orphan (a int)", "insert into orphan values (1)", "insert into first values (1)"]);
-    const site = await recoveredWith(old, catalog, earlier);
-    expect(await run(site, ["create table t (a int)", "select count(*) from t"])).toBe("0");
-    expect(await rowsIn(site, { from: storageRange(1).from, to: chunkRange(0).from })).toHaveLength(2);
-    await world.stop(site);
-  });
-
-  test("a new database is empty if the list of databases is lost", async () => {
-    const old = await world.start(configOf(1, 1));
-    await run(old, ["create table t (a int)"]);
-    const site = await recoveredWith(old, databaseRange(CLUSTER), []);
-    expect(await run(site, ["select to_regclass('t') is null"])).toBe("t");
-    expect(decodeStorageCounter(await valueAt(site, counterKey))).toBeGreaterThan(1); // t has no rows
-    await world.stop(site);
-  });
-
-  test("a new object replaces none if the header of its database lags", async () => {
-    const old = await world.start(configOf(1, 1));
-    await run(old, ["select 1"]);
-    const header = { from: headerKey(FIRST_OID), to: successor(headerKey(FIRST_OID)) };
-    const earlier = await rowsIn(old, header);
-    await run(old, ["create table kept (a int primary key)", "insert into kept values (7)"]);
-    const site = await recoveredWith(old, header, earlier);
-    await run(site, ["create table t (a int)"]);
-    const oids = "select oid from pg_class union all select oid from pg_type union all select oid from pg_constraint";
-    expect(await run(site, [`select count(*) - count(distinct oid) from (${oids}) o where oid >= ${FIRST_OID}`])).toBe(
-      "0",
-    );
-    expect(await run(site, ["select a from kept"])).toBe("7");
-    await world.stop(site);
-  });
-
-  test.each([
-    ["a chunk", successor(chunkRange(70).from), {}],
-    ["a garbage entry", garbageKey(70), {}],
-    ["an unfinished restore", stateKey("id"), { type: "loading", storages: [[900, 70]] }],
-  ])("the storage id of %s counts", async (_, key, value) => {
-    const site = await recoveredWith(await world.start(configOf(1, 1)), catalog, [[key, encodeCatalogValue(value)]]);
-    expect(decodeStorageCounter(await valueAt(site, counterKey))).toBe(71);
-    await world.stop(site);
-  });
-
-  test("the database in which a role has privileges counts", async () => {
-    const old = await world.start(configOf(1, 1));
-    const lists = { permissions: [], roles: [], keys: [], tokens: [] };
-    const sql = { ...defaultSqlAttributes, grantedIn: [FIRST_OID + 5] };
-    const bytes = encodeUser({ ...lists, isAdmin: false, serial: 1, passwordSerial: 1, verifier: undefined, sql });
-    await world.settled(
-      old.node.coordination.directory.update({ expect: [], changes: [{ name: userRow("u"), bytes }] }),
-    );
-    const site = await recoveredWith(old, catalog, []);
-    expect(decodeHeader((await valueAt(site, headerKey(CLUSTER))) ?? expect.unreachable()).nextOid).toBe(FIRST_OID + 6);
-    await world.stop(site);
-  });
-
-  test("counters that are high enough do not change", async () => {
-    const old = await world.start(configOf(1, 1));
-    await run(old, ["create table t (a serial primary key)", "insert into t default values", "create database other"]);
-    const before = await rowsIn(old, catalog);
-    const site = await recoveredWith(old, catalog, before);
-    expect(await rowsIn(site, catalog)).toEqual(before);
-    await world.stop(site);
-  });
 });
