@@ -7,7 +7,7 @@ import type { ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types
 import type { Column, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression, planTableExpression } from "../query/table-expressions.ts";
 import { hasState, notSupported, type SqlError } from "../sql-error.ts";
-import { as, namesOf } from "../syntax/node-tag.ts";
+import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { intervalType } from "../values/date-types.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -70,6 +70,8 @@ export async function defineColumn(
     throw conflict(ddl, "multiple default values specified", table.name, name, location);
   if (serial !== undefined && draft.identity !== undefined)
     throw conflict(ddl, "both default and identity specified", table.name, name);
+  if (serial !== undefined && draft.generated !== undefined)
+    throw conflict(ddl, "both default and generation expression specified", table.name, name);
   if (draft.hasNull && (serial !== undefined || draft.identity !== undefined))
     throw conflict(ddl, "conflicting NULL/NOT NULL declarations", table.name, name);
   if (draft.identity !== undefined && !integers.includes(type.oid)) {
@@ -116,9 +118,7 @@ function nextValueOf(ddl: DdlContext, sequence: Sequence): StoredExpression {
 
 export function readConstraints(ddl: DdlContext, table: string, name: string, nodes: readonly Node[]): Draft {
   const draft: Draft = { isNotNull: false, hasNull: false, identityOptions: [], forTable: [] };
-  for (const node of nodes) {
-    const constraint = as(node, "Constraint");
-    if (constraint === undefined) continue;
+  for (const constraint of withAttributes(ddl, nodes)) {
     const { contype, location, raw_expr: expression } = constraint;
     switch (contype) {
       case "CONSTR_NULL":
@@ -159,16 +159,6 @@ export function readConstraints(ddl: DdlContext, table: string, name: string, no
       case "CONSTR_CHECK":
         draft.forTable.push(constraint);
         break;
-      case "CONSTR_ATTR_DEFERRABLE":
-      case "CONSTR_ATTR_NOT_DEFERRABLE":
-      case "CONSTR_ATTR_DEFERRED":
-      case "CONSTR_ATTR_IMMEDIATE": {
-        const last = draft.forTable.pop();
-        if (last === undefined || last.contype === "CONSTR_CHECK")
-          throw ddl.error("42601", "misplaced DEFERRABLE clause", location);
-        draft.forTable.push(withAttribute(last, contype));
-        break;
-      }
       default:
         throw notSupported(`the constraint ${contype ?? ""}`);
     }
@@ -178,22 +168,46 @@ export function readConstraints(ddl: DdlContext, table: string, name: string, no
       draft.generated === undefined
         ? "default and identity"
         : draft.identity === undefined
-          ? "default and generation"
-          : "identity and generation";
+          ? "default and generation expression"
+          : "identity and generation expression";
     throw conflict(ddl, `both ${kinds} specified`, table, name);
   }
   return draft;
 }
 
-function withAttribute(constraint: ConstraintNode, attribute: string): ConstraintNode {
-  switch (attribute) {
-    case "CONSTR_ATTR_DEFERRED":
-      return { ...constraint, deferrable: true, initdeferred: true };
-    case "CONSTR_ATTR_DEFERRABLE":
-      return { ...constraint, deferrable: true };
-    default:
-      return constraint;
+const attributes: Readonly<Record<string, readonly [clause: string, field: "deferrable" | "initdeferred", boolean]>> = {
+  CONSTR_ATTR_DEFERRABLE: ["DEFERRABLE", "deferrable", true],
+  CONSTR_ATTR_NOT_DEFERRABLE: ["NOT DEFERRABLE", "deferrable", false],
+  CONSTR_ATTR_DEFERRED: ["INITIALLY DEFERRED", "initdeferred", true],
+  CONSTR_ATTR_IMMEDIATE: ["INITIALLY IMMEDIATE", "initdeferred", false],
+};
+
+/** The parser lists DEFERRABLE and INITIALLY as constraints of their own. They belong to the preceding constraint. */
+function withAttributes(ddl: DdlContext, nodes: readonly Node[]): readonly ConstraintNode[] {
+  const constraints: ConstraintNode[] = [];
+  let given: Pick<ConstraintNode, "deferrable" | "initdeferred"> = {};
+  for (const constraint of nodesOf(nodes, "Constraint")) {
+    const attribute = attributes[constraint.contype ?? ""];
+    if (attribute === undefined) {
+      constraints.push(constraint);
+      given = {};
+      continue;
+    }
+    const [clause, field, value] = attribute;
+    const invalid = (message: string): SqlError => ddl.error("42601", message, constraint.location);
+    const last = constraints.pop();
+    if (last === undefined || !["CONSTR_PRIMARY", "CONSTR_UNIQUE", "CONSTR_FOREIGN"].includes(last.contype ?? ""))
+      throw invalid(`misplaced ${clause} clause`);
+    if (field in given) {
+      const clauses = field === "deferrable" ? "DEFERRABLE/NOT DEFERRABLE" : "INITIALLY IMMEDIATE/DEFERRED";
+      throw invalid(`multiple ${clauses} clauses not allowed`);
+    }
+    given = { ...given, [field]: value };
+    if (given.initdeferred === true && given.deferrable === false)
+      throw invalid("constraint declared INITIALLY DEFERRED must be DEFERRABLE");
+    constraints.push(value ? { ...last, deferrable: true, [field]: true } : last);
   }
+  return constraints;
 }
 
 /** DEFAULT NULL is no default, except that it overrides that of a domain, and keeps the coercion to a type modifier. */
