@@ -14,6 +14,7 @@ import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported, type SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, nodesOf, optionNamed } from "../syntax/node-tag.ts";
+import { checkDistinctOptions } from "../syntax/option-value.ts";
 import { encodeConstant } from "../values/row-codec.ts";
 import { alterComposite } from "./alter-composite.ts";
 import { alterIndex, alterRelation, checkForMaterialized } from "./alter-others.ts";
@@ -548,6 +549,7 @@ async function changeIdentity(ddl: DdlContext, table: Table, command: AlterTable
   const others = options.filter((node) => as(node, "DefElem")?.defname !== "generated");
   if (sequence?.kind === "sequence" && others.length > 0) ddl.change.put(await alteredSequence(ddl, sequence, others));
   if (kind === undefined) return table;
+  checkDistinctOptions(options);
   // 'a' or 'd', as a number
   const identity = as(kind.arg, "Integer")?.ival === "a".charCodeAt(0) ? "always" : "by-default";
   return withColumn(table, { ...column, identity });

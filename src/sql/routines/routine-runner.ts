@@ -29,6 +29,7 @@ import { inMemoryRows, type StatementRun } from "../state/portal.ts";
 import { restrictedKeys } from "../state/setting-definitions.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import { as, nameOf, namesOf, optionNamed } from "../syntax/node-tag.ts";
+import { checkDistinctOptions } from "../syntax/option-value.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { parseBody } from "../syntax/plpgsql/parse-body.ts";
 import { checkSql, inStatement } from "../syntax/plpgsql/sql-text.ts";
@@ -338,6 +339,7 @@ async function runInline(
   mayEndTransaction: boolean,
 ): Promise<void> {
   const { session } = stack;
+  checkDistinctOptions(args, text);
   const language = optionNamed(args, "language");
   const name = language === undefined ? "plpgsql" : nameOf(language.arg);
   if (name === "sql") throw new SqlError("0A000", 'language "sql" does not support inline code execution');

@@ -7,6 +7,7 @@ import { oidOfRole } from "../../../access/role-oids.ts";
 import { type Acl, type AclKind, type DefaultAcl, defaultAcl, PUBLIC, privilegesOf } from "../../catalog/acl.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as, namesOf, nodesOf, optionNamed } from "../../syntax/node-tag.ts";
+import { checkDistinctOptions } from "../../syntax/option-value.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { changedAcl, granted } from "./acl-changes.ts";
 import { changeDatabase, currentDatabase } from "./databases.ts";
@@ -23,6 +24,7 @@ const entryOf = (entries: Entries, role: string, kind: AclKind): DefaultAcl | un
 
 export async function alterDefaultPrivileges(ddl: DdlContext, statement: AlterDefaultPrivilegesStmt): Promise<string> {
   const { options = [], action = {} } = statement;
+  checkDistinctOptions(options, ddl.text);
   const request = requestOf(ddl, action, true);
   const { kind, privileges = privilegesOf[kind].all } = request;
   const listOf = (name: string) => as(optionNamed(options, name)?.arg, "List")?.items;
