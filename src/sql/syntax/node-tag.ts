@@ -21,8 +21,9 @@ export function as<T extends NodeTag>(node: Node | undefined, tag: T): NodeOf<T>
 export const nodesOf = <T extends NodeTag>(nodes: readonly Node[] | undefined, tag: T): readonly NodeOf<T>[] =>
   (nodes ?? []).map((node) => as(node, tag)).filter((fields) => fields !== undefined);
 
+/** If the option is repeated, the last one applies. */
 export const optionNamed = (options: readonly Node[], name: string): DefElem | undefined =>
-  nodesOf(options, "DefElem").find(({ defname }) => defname === name);
+  nodesOf(options, "DefElem").findLast(({ defname }) => defname === name);
 
 /** The first expression in the select list of a query. */
 export const firstTarget = (query: Node | undefined): Node | undefined =>

@@ -13,6 +13,7 @@ import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { findRelation } from "../query/bind/from.ts";
 import { SqlError } from "../sql-error.ts";
 import { as, namesOf, optionNamed } from "../syntax/node-tag.ts";
+import { booleanOption } from "../syntax/option-value.ts";
 
 const vacuumOptions =
   /^(analyze|verbose|skip_locked|full|freeze|disable_page_skipping|index_cleanup|process_toast|truncate|parallel)$/;
@@ -22,7 +23,8 @@ export async function analyzeTables(
   { rels = [], is_vacuumcmd: isVacuum, options = [] }: VacuumStmt,
   text: string,
 ): Promise<string> {
-  const isAnalyze = isVacuum !== true || optionNamed(options, "analyze") !== undefined;
+  const analyze = optionNamed(options, "analyze");
+  const isAnalyze = isVacuum !== true || (analyze !== undefined && booleanOption("analyze", analyze.arg));
   const tag = isVacuum === true ? "VACUUM" : "ANALYZE";
   if (isVacuum === true) checkOutsideBlock(session, "VACUUM");
   const binding = await session.runner.binding(text);
