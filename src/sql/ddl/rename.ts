@@ -212,6 +212,7 @@ export async function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStm
     ddl.skip(statement.missing_ok, ddl.missing(relation), "00000");
     return alterTag(objectType);
   }
+  if (objectType !== "OBJECT_TABLE") ddl.checkKind(found, objectType);
   const schema = ddl.schemaFor(newschema);
   if (found.kind === "sequence" && found.ownedBy !== undefined)
     throw ddl.error("0A000", "cannot move an owned sequence into another schema");
