@@ -20,9 +20,13 @@ function compositeOf(ddl: DdlContext, range: RangeVar | undefined): UserType {
 /** sql-budget/time-slice: each command searches and copies the attributes. */
 const FIELD_WORK = 200;
 
+/** The commands of one statement run in this order, however they are written. */
+const passOf = ({ subtype = "AT_AddColumn" }: AlterTableCmd): number =>
+  ["AT_DropColumn", "AT_AlterColumnType", "AT_AddColumn"].indexOf(subtype);
+
 export async function alterComposite(ddl: DdlContext, statement: AlterTableStmt): Promise<void> {
   let type = compositeOf(ddl, statement.relation);
-  for (const command of nodesOf(statement.cmds, "AlterTableCmd")) {
+  for (const command of nodesOf(statement.cmds, "AlterTableCmd").toSorted((a, b) => passOf(a) - passOf(b))) {
     const fields = alter(ddl, type, command);
     type = { ...type, fields };
     await ddl.pace(fields.length * FIELD_WORK);
