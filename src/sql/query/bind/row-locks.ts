@@ -45,7 +45,7 @@ export function lockedRows(
   sources: QueryNode,
   isGrouped: boolean,
 ): { readonly from: QueryNode; readonly locks: readonly RowLock[] } {
-  const locks = new Map<Scan, RowLock>();
+  let locks: readonly RowLock[] = [];
   let from = sources;
   for (const node of statement.lockingClause ?? []) {
     const { strength = "LCS_FORUPDATE", waitPolicy, lockedRels } = as(node, "LockingClause") ?? {};
@@ -79,15 +79,21 @@ export function lockedRows(
       if (only === undefined) throw notSupported(`${name} of this FROM item`);
       from = withKeys(from, { clause, found, only, isNullable: false });
     }
-    for (const scan of found) {
-      const before = locks.get(scan);
-      const stronger =
-        before !== undefined && order.indexOf(before.strength) > order.indexOf(requested) ? before.strength : requested;
-      const waitMode = before === undefined || before.wait === "wait" || wait === "nowait" ? wait : before.wait;
-      for (const lock of locksOf([scan], { strength: stronger, wait: waitMode })) locks.set(scan, lock);
-    }
+    locks = merged(locks, locksOf(found, clause));
   }
-  return { from, locks: [...locks.values()] };
+  return { from, locks };
+}
+
+/** A table that several clauses lock gets the strongest mode. NOWAIT takes precedence over SKIP LOCKED. */
+function merged(existing: readonly RowLock[], added: readonly RowLock[]): readonly RowLock[] {
+  const locks = new Map(existing.map((lock) => [lock.key.id, lock]));
+  for (const lock of added) {
+    const before = locks.get(lock.key.id) ?? lock;
+    const { strength } = order.indexOf(before.strength) > order.indexOf(lock.strength) ? before : lock;
+    const { wait } = before.wait === "wait" || lock.wait === "nowait" ? lock : before;
+    locks.set(lock.key.id, { ...lock, strength, wait });
+  }
+  return [...locks.values()];
 }
 
 const locksOf = (scans: readonly Scan[], { strength, wait }: Pick<RowLock, "strength" | "wait">): readonly RowLock[] =>
@@ -104,7 +110,7 @@ interface Search {
 
 /**
  * Makes subqueries and views output the keys of their tables. One with LIMIT locks its own rows, because SKIP LOCKED
- * applies before the limit.
+ * applies before the limit. So does one with a locking clause, into which the outer clause is merged.
  */
 function withKeys(node: QueryNode, search: Search): QueryNode {
   const { clause, found, only, isNullable } = search;
@@ -138,9 +144,12 @@ function withKeys(node: QueryNode, search: Search): QueryNode {
       const locks = locksOf(found.splice(first), clause);
       return { ...node, input: locks.length === 0 ? input : { type: "lock", input, locks } };
     }
+    case "lock": {
+      const input = withKeys(node.input, search);
+      return { ...node, input, locks: merged(node.locks, locksOf(found.splice(first), clause)) };
+    }
     case "filter":
     case "sort":
-    case "lock":
     case "with":
       return { ...node, input: withKeys(node.input, search) };
     case "aggregate":
