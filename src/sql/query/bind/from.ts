@@ -399,7 +399,11 @@ function bindFunctions(
       : { type: "project", input: { type: "one-row" }, outputs: [{ variable: result, expression: only.expression }] };
   const expanded = withFields(binding, node, results);
   const table = tableOf(binding, alias, name, variablesOf(expanded));
-  if (expanded !== node) return withPresence(binding, expanded, [table]);
+  if (expanded !== node) {
+    const isWhole = results.length === 1 && count === undefined && result?.type.kind === "composite";
+    const view = isWhole ? { rowType: result.type.oid, columns: variablesOf(expanded) } : undefined;
+    return withPresence(binding, expanded, [{ ...table, view }]);
+  }
   // FROM generate_series(1, 3) g: the column is called g too, unless it has a name of its own
   const isScalar = results.length === 1;
   const isUnnamed = isScalar && result?.name === sets[0]?.call.name && alias?.colnames === undefined;

@@ -7,7 +7,7 @@
  */
 
 import type { Node } from "@pgsql/types";
-import type { Table, View } from "../../catalog/relation.ts";
+import type { Table } from "../../catalog/relation.ts";
 import type {
   AggregateCall,
   Cte,
@@ -40,8 +40,8 @@ export interface ScopeTable {
   readonly relation?: Table;
   /** The items of a join with an alias, which hides their names. */
   readonly joined?: readonly ScopeTable[];
-  /** A view that gives a whole-row reference its type. */
-  readonly view?: Pick<View, "rowType" | "columns"> | undefined;
+  /** A view, or the composite result of a function, that gives a whole-row reference its type. */
+  readonly view?: { readonly rowType: number; readonly columns: readonly { readonly name: string }[] } | undefined;
   /** Whether the columns can be referenced unqualified and are part of `*`. */
   readonly hasPlainColumns: boolean;
   /** A variable that is null where an outer join found no match. */
