@@ -85,6 +85,7 @@ export function s3Page(): string {
     "",
     "- CORS preflight requests (`OPTIONS`), range requests, and `versionId` on every object operation.",
     "- Conditional reads and writes (`If-Match`, `If-None-Match`, dates). Deletes also accept size and time conditions.",
+    "  Without a version id, a delete with `If-Match` fails with 404 for a missing key, and with 412 at a delete marker.",
     "  As RFC 9110 requires, a date that cannot be parsed is ignored.",
     "- The checksums CRC32, CRC32C, CRC64NVME, SHA-1 and SHA-256, which are verified, stored and returned.",
     "- `x-amz-expiration` on objects that a lifecycle rule will expire.",
