@@ -85,6 +85,31 @@ function sequenceParameters(ddl: DdlContext, options: readonly Node[], before?: 
   };
 }
 
+type Bounds = Pick<Sequence, "min" | "max">;
+
+function checkRestart(ddl: DdlContext, value: bigint, { min, max }: Bounds): void {
+  if (value < BigInt(min)) throw ddl.error("22023", `RESTART value (${value}) cannot be less than MINVALUE (${min})`);
+  if (value > BigInt(max))
+    throw ddl.error("22023", `RESTART value (${value}) cannot be greater than MAXVALUE (${max})`);
+}
+
+/** The first value of a new storage, if the options have RESTART WITH. */
+function restartOf(ddl: DdlContext, options: readonly Node[], bounds: Bounds): Pick<Sequence, "restartAt"> {
+  const given = optionNamed(options, "restart")?.arg;
+  if (given === undefined) return {};
+  const value = numberOf(given);
+  checkRestart(ddl, value, bounds);
+  return { restartAt: String(value) };
+}
+
+function initialParameters(
+  ddl: DdlContext,
+  options: readonly Node[],
+): SequenceParameters & Pick<Sequence, "restartAt"> {
+  const parameters = sequenceParameters(ddl, options);
+  return { ...parameters, ...restartOf(ddl, options, parameters) };
+}
+
 export async function createSequence(ddl: DdlContext, statement: CreateSeqStmt): Promise<string> {
   const { sequence: name, options = [], if_not_exists: isOptional } = statement;
   const schema = ddl.schemaOfRelation(name);
@@ -101,7 +126,7 @@ export async function createSequence(ddl: DdlContext, statement: CreateSeqStmt):
     name: plain,
     owner: ddl.user,
     storage: await ddl.change.newStorage(),
-    ...sequenceParameters(ddl, options),
+    ...initialParameters(ddl, options),
     isUnlogged: name?.relpersistence === "u",
     ...(ownedBy === undefined || ownedBy === "none" ? {} : { ownedBy }),
   });
@@ -139,24 +164,17 @@ export async function alteredSequence(
   const restart = optionNamed(options, "restart");
   const others = options.filter((option) => as(option, "DefElem")?.defname !== "restart");
   const changed = { ...sequence, ...sequenceParameters(ddl, others, sequence) };
-  const checkBounds = (value: bigint): void => {
-    if (value < BigInt(changed.min))
-      throw ddl.error("22023", `RESTART value (${value}) cannot be less than MINVALUE (${changed.min})`);
-    if (value > BigInt(changed.max))
-      throw ddl.error("22023", `RESTART value (${value}) cannot be greater than MAXVALUE (${changed.max})`);
-  };
   if (restart === undefined) {
     if (changed.min !== sequence.min || changed.max !== sequence.max)
-      checkBounds((await ddl.sequences.state(sequence)).last);
+      checkRestart(ddl, (await ddl.sequences.state(sequence)).last, changed);
     if (BigInt(changed.increment) * BigInt(sequence.increment) < 0n) return await reversed(ddl, sequence, changed);
     // START only applies to a later RESTART, even if the sequence has no stored value yet.
     return changed.start === sequence.start ? changed : { restartAt: sequence.start, ...changed };
   }
-  const at = restart.arg === undefined ? undefined : String(numberOf(restart.arg));
-  if (at !== undefined) checkBounds(BigInt(at));
+  const at = restartOf(ddl, options, changed);
   await discardSequenceStorage(ddl, sequence);
   const { restartAt: _, ...plain } = changed;
-  return { ...plain, storage: await ddl.change.newStorage(), ...(at === undefined ? {} : { restartAt: at }) };
+  return { ...plain, storage: await ddl.change.newStorage(), ...at };
 }
 
 /**
@@ -222,7 +240,7 @@ export async function columnSequence(
     name: ownName ?? name,
     owner: ddl.user,
     storage: await ddl.change.newStorage(),
-    ...sequenceParameters(ddl, [typeOption(ddl, column.type), ...options]),
+    ...initialParameters(ddl, [typeOption(ddl, column.type), ...options]),
     isUnlogged:
       optionNamed(options, "unlogged") !== undefined ||
       (table.isUnlogged === true && optionNamed(options, "logged") === undefined),

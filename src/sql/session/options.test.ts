@@ -172,3 +172,24 @@ describe("a whole-row reference on the nullable side of a join", () => {
     expect((await session.run(sql)).join()).toMatch(/^42803 column "e.\*" must appear/);
   });
 });
+
+describe("RESTART for a new sequence", () => {
+  it("sets the first value, and not the start", async () => {
+    const { session } = await connected();
+    await session.run("create sequence q restart with 1000; create sequence r start 5 restart");
+    expect(await session.run("select nextval('q'), nextval('r')")).toEqual(["1000|5"]);
+    expect(await session.run("alter sequence q restart; select nextval('q')")).toEqual(["ALTER SEQUENCE", "1"]);
+    expect(await session.run("create sequence x maxvalue 10 restart 11")).toEqual([
+      "22023 RESTART value (11) cannot be greater than MAXVALUE (10)",
+    ]);
+  });
+
+  it.for([
+    "create table x (id int generated always as identity (restart with 1000))",
+    "create table x (id int not null); alter table x alter id add generated always as identity (restart 1000)",
+  ])("applies to an identity column: %s", async (sql) => {
+    const { session } = await connected();
+    await session.run(sql);
+    expect(await session.run("insert into x default values returning id")).toEqual(["1000"]);
+  });
+});
