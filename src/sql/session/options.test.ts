@@ -193,3 +193,14 @@ describe("RESTART for a new sequence", () => {
     expect(await session.run("insert into x default values returning id")).toEqual(["1000"]);
   });
 });
+
+describe("ALTER ROLE … USER", () => {
+  it("applies the other options too, with their permissions", async () => {
+    const { session } = await connected();
+    await session.run("create role g login; create role bob; create role al; grant g to al with admin option");
+    await session.run("alter role g nologin user bob");
+    const sql = "select rolcanlogin, pg_has_role('bob', 'g', 'member') from pg_roles where rolname = 'g'";
+    expect(await session.run(sql)).toEqual(["f|t"]);
+    expect(await session.run("set role al; alter role g login user bob")).toEqual(["SET", "42501 permission denied"]);
+  });
+});

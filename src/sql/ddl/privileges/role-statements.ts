@@ -162,15 +162,20 @@ function checkMayAlter({ roles, user }: DdlContext, role: SqlRole, options: Opti
 }
 
 export async function alterRole(ddl: DdlContext, statement: AlterRoleStmt): Promise<string> {
-  const { roles } = ddl;
   const options = optionsOf(ddl, statement.options);
   const before = roleToAlter(ddl, statement.role);
-  if (options.has("rolemembers")) {
+  const hasMembers = options.has("rolemembers");
+  if (!hasMembers || options.size > 1) await alterAttributes(ddl, before, options);
+  if (hasMembers) {
     const members = rolesIn(options, "rolemembers");
     if (statement.action === -1) await removeMembers(ddl, { rolename: before.name }, members);
     else await addMembers(ddl, { rolename: before.name }, members, {});
-    return "ALTER ROLE";
   }
+  return "ALTER ROLE";
+}
+
+async function alterAttributes(ddl: DdlContext, before: SqlRole, options: Options): Promise<void> {
+  const { roles } = ddl;
   checkMayAlter(ddl, before, options);
   const role = await withPassword(ddl, withOptions(ddl, before, options), options.get("password"));
   if (role.isAdmin && options.has("superuser") && !role.isSuperuser) {
@@ -180,7 +185,6 @@ export async function alterRole(ddl: DdlContext, statement: AlterRoleStmt): Prom
   }
   const isConfirmed = role.origin === "guest" && options.has("password") && !roles.client.isGuest;
   roles.put(isConfirmed ? { ...role, origin: "sql" } : role);
-  return "ALTER ROLE";
 }
 
 export async function alterRoleSet(ddl: DdlContext, statement: AlterRoleSetStmt): Promise<string> {
