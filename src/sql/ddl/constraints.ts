@@ -232,7 +232,6 @@ const actions: Readonly<Record<string, ReferenceAction>> = {
 /** Whether the name resolves to this table, which is not in the catalog yet if the statement creates it. */
 function namesItself(ddl: DdlContext, table: Table, name: ConstraintNode["pktable"]): boolean {
   if (name?.relname !== table.name) return false;
-  ddl.checkDatabase(name);
   const own = ddl.schemaName(table.schema);
   const hasName = (schema: string): boolean =>
     schema === own || ddl.change.catalog.relation(table.name, [schema]) !== undefined;

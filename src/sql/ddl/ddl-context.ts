@@ -269,7 +269,6 @@ export class DdlContext {
 
   /** The schema of a new table, view or sequence, which may be declared TEMPORARY. */
   schemaOfRelation(name: RangeVar | undefined): Schema {
-    this.checkDatabase(name);
     const isDeclared = name?.relpersistence === "t";
     const schema = this.schemaFor(name?.schemaname ?? (isDeclared ? TEMPORARY_SCHEMA : undefined), name?.location);
     if (isDeclared && schema.oid !== TEMPORARY_SCHEMA_OID)
@@ -293,7 +292,6 @@ export class DdlContext {
   }
 
   find(name: RangeVar | undefined): Table | View | Sequence | undefined {
-    this.checkDatabase(name);
     return this.change.catalog.relation(name?.relname ?? "", this.pathFor(name?.schemaname));
   }
 
@@ -320,13 +318,6 @@ export class DdlContext {
     if (relation === undefined) throw this.missing(name);
     if (relation.kind !== "table") throw this.error("42809", `"${relation.name}" is not a table`, name?.location);
     return relation;
-  }
-
-  /** Rejects a name in another database, such as `other.public.t`. */
-  checkDatabase(name: RangeVar | undefined): void {
-    if (name?.catalogname === undefined || name.catalogname === this.#plan.database) return;
-    const message = `cross-database references are not implemented: "${name.catalogname}.${nameOfRange(name)}"`;
-    throw this.error("0A000", message, name.location);
   }
 
   /** Fails with 42809 unless the relation is of the kind that the statement names. */

@@ -9,13 +9,13 @@ import { systemRelation, systemRelations, withSystemSchema } from "../catalog/sy
 import { functionsNamed } from "../functions/function-catalog.ts";
 import { quotedName } from "../functions/quote.ts";
 import { columnName } from "../query/bind/column-names.ts";
+import { partsOfName } from "../query/bind/qualified-names.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext, VirtualTable } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, firstTarget, nameOf, namesOf, replaceNode, visit } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { RewriteContext } from "./ddl-context.ts";
 import { extensionMoves, followMoves } from "./extension-moves.ts";
@@ -120,14 +120,6 @@ function relationTextIn(node: Node): { sval?: string } | undefined {
   return constant?.sval;
 }
 
-/** Splits `"a b".c` into its parts, last part first. */
-function partsOf(text: string): readonly string[] {
-  const parts = text.match(/"(?:[^"]|"")*"|[^".]+/g) ?? [];
-  return parts
-    .map((part) => (part.startsWith('"') ? part.slice(1, -1).replaceAll('""', '"') : asciiLower(trimSpaces(part))))
-    .toReversed();
-}
-
 /** Formats a relation name as an argument of nextval. */
 export const relationText = (schema: string, name: string): string => `${quotedName(schema)}.${quotedName(name)}`;
 
@@ -160,7 +152,7 @@ const systemTableOf = (
 ): VirtualTable | undefined => plan.findVirtualTable?.(catalog, name, withSystemSchema(path));
 
 function relationOfText(catalog: Catalog, text: string, path: readonly string[]): CatalogObject | undefined {
-  const [name = "", schema] = partsOf(text);
+  const [name = "", schema] = partsOfName(text).toReversed();
   if (/^\d+$/.test(text)) return catalog.relationOf(Number(text));
   if (schema !== undefined) return catalog.relation(name, [schema]);
   // A system relation or a composite type hides the relations later in the path.

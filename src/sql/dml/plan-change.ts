@@ -4,6 +4,7 @@ import type { DeleteStmt, InsertStmt, Node, UpdateStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { ancestorsOf } from "../catalog/partitions.ts";
 import { andThen } from "../maybe-promise.ts";
+import { checkNames } from "../query/bind/qualified-names.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
 import { parameterTypesOf } from "../query/plan-query.ts";
@@ -65,6 +66,7 @@ function withMoreRows(
     for (let part = 0; part < more.count; part++) {
       const valuesLists = [...more.lists(part)];
       const statement = { ...insert, selectStmt: { SelectStmt: { ...select, valuesLists } } };
+      checkNames({ node: { InsertStmt: statement }, text }, context.database);
       const planned = planInsert(statement, new ChangeBinding(context, text, statement), context);
       count += await counted(planned, 1)(execution, emit);
     }

@@ -15,6 +15,7 @@ import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catal
 import { findSearchObject, ownSearchObjects, searchObjectOf } from "../catalog/text-search.ts";
 import { signatureOf } from "../definitions/routine-definitions.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
+import { checkName } from "../query/bind/qualified-names.ts";
 import { visibleRoutines } from "../query/bind/routine-resolution.ts";
 import { SqlError } from "../sql-error.ts";
 import { schemasOf } from "../state/setting-values.ts";
@@ -42,19 +43,28 @@ export class SessionNames implements CatalogNames {
   readonly #catalog: Catalog | undefined;
   readonly #path: readonly string[];
   readonly #users: () => readonly string[];
+  /** undefined: the database in a name is ignored. */
+  readonly #database: string | undefined;
 
-  constructor(catalog: Catalog | undefined, path: readonly string[], users: () => readonly string[]) {
+  constructor(
+    catalog: Catalog | undefined,
+    path: readonly string[],
+    users: () => readonly string[],
+    database?: string,
+  ) {
     this.#catalog = catalog;
     this.#path = path;
     this.#users = users;
+    this.#database = database;
   }
 
+  /** For literals, which may be stored. `checkNames` has seen those of a client. */
   withPath(path: readonly string[]): CatalogNames {
     return new SessionNames(this.#catalog, path, this.#users);
   }
 
   withCatalog(catalog: Catalog): CatalogNames {
-    return new SessionNames(catalog, this.#path, this.#users);
+    return new SessionNames(catalog, this.#path, this.#users, this.#database);
   }
 
   textOf(kind: NamedKind, oid: number): string | undefined {
@@ -137,7 +147,7 @@ export class SessionNames implements CatalogNames {
       throw new SqlError("42622", `the name of an object can have at most ${TEXT_LENGTH_MAX} characters`);
     if (kind === "regtype") return this.#typeOid(text);
     if (kind === "regprocedure" || kind === "regoperator") return this.#signatureOid(listOf[kind], text);
-    const { name, schema } = qualified(text);
+    const { name, schema } = qualified(text, kind === "regclass" ? "relation" : "other", this.#database);
     if (schema !== undefined && (kind === "regrole" || kind === "regnamespace")) throw invalidName();
     if (kind === "regrole") return this.#roles().includes(name) ? oidOfRole(name) : undefined;
     const search = kind === "regconfig" || kind === "regdictionary" ? this.#searchOid(kind, name, schema) : undefined;
@@ -189,6 +199,7 @@ export class SessionNames implements CatalogNames {
     const typeName = as(first, "TypeName");
     if (typeName === undefined || second !== undefined || other !== undefined)
       throw new SqlError("42601", `invalid type name "${text}"`);
+    checkName({ parts: namesOf(typeName.names), kind: "other" }, this.#database);
     const [name = "", schema] = namesOf(typeName.names).toReversed();
     const isArray = typeName.arrayBounds !== undefined;
     const [builtin] = this.#builtinsNamed("types", isArray ? `_${name}` : name, schema);
@@ -211,7 +222,7 @@ export class SessionNames implements CatalogNames {
       if (oid === undefined) throw new SqlError("42704", `type "${part.trim()}" does not exist`);
       return oid;
     });
-    const { name, schema } = qualified(text.slice(0, open));
+    const { name, schema } = qualified(text.slice(0, open), "other", this.#database);
     return this.#builtinsNamed(kind, name, schema).find(({ detail }) => detail === types.join(" "))?.oid;
   }
 
@@ -277,9 +288,14 @@ const quotedIfAny = (name: string | undefined): string | undefined =>
 
 const invalidName = (): SqlError => new SqlError("42602", "invalid name syntax");
 
-function qualified(text: string): { readonly name: string; readonly schema: string | undefined } {
+function qualified(
+  text: string,
+  kind: "relation" | "other",
+  database: string | undefined,
+): { readonly name: string; readonly schema: string | undefined } {
   const parts = (text.match(/(?:"[^"]*"|[^".])+/g) ?? []).map((part) => schemasOf(part));
   const [name, schema] = parts.flat().toReversed();
   if (name === undefined || parts.some(({ length }) => length !== 1)) throw invalidName();
+  checkName({ parts: parts.flat(), kind }, database);
   return { name, schema };
 }

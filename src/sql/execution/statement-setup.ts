@@ -162,8 +162,11 @@ export class StatementSetup {
         catalog: known,
         clock: () => this.now(),
         types: known?.types ?? builtinTypes,
-        names: new SessionNames(known, searchPathIn(known, path), () =>
-          this.#session.roles.catalog.list().map(({ name }) => name),
+        names: new SessionNames(
+          known,
+          searchPathIn(known, path),
+          () => this.#session.roles.catalog.list().map(({ name }) => name),
+          this.#session.database.name,
         ),
       };
     }

@@ -14,6 +14,7 @@ import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { resolveUnknown } from "../query/bind/coercion.ts";
 import type { ValueType } from "../query/bind/declared-types.ts";
+import { checkNames } from "../query/bind/qualified-names.ts";
 import { onlyExpression } from "../query/bind/routine-calls.ts";
 import { currentType } from "../query/bind/routine-variables.ts";
 import { NameScope } from "../query/bind/scope.ts";
@@ -221,6 +222,7 @@ export class ExpressionSite {
     const node = onlyExpression(source.statement.node);
     if (node === undefined || hasSubquery(node)) return asQuery;
     frame.stack.session.budget.spend(BINDING_WORK);
+    checkNames(source.statement, frame.stack.session.database.name);
     const guards: Guard[] = [];
     const binding = new Binding(
       { ...frame.context, variables: source.variables(frame, guards) },

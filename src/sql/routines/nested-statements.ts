@@ -16,6 +16,7 @@ import { checkStatement } from "../execution/statement-permissions.ts";
 import { afterWrites, isRetryable } from "../execution/statement-setup.ts";
 import { awaited, type Coroutine } from "../maybe-promise.ts";
 import type { RoutineVariables } from "../query/bind/binding.ts";
+import { checkNames } from "../query/bind/qualified-names.ts";
 import { stepsSpent, workSince } from "../query/bound/planning-steps.ts";
 import type { QueryPlan, QueryRows } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
@@ -156,6 +157,7 @@ export class StatementSite {
     if (known?.scope === scope && known.statistics === statistics && known.guards.every((holds) => holds(frame)))
       return known.planned;
     const { statement, searchPath } = this.source;
+    if (searchPath === undefined) checkNames(statement, database.name);
     const guards: Guard[] = [];
     const reuse = { isPossible: true };
     const context = { ...runner.setup.context(frame.block, scope.catalog, []), reuse };

@@ -7,6 +7,7 @@
  *     all loads and withdrawals of a job, exactly the first one takes effect.
  * query-input/one-snapshot. Every part of a query reads the rows and the catalog at the job's timestamp.
  */
+
 import type { SelectStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -20,6 +21,7 @@ import { withFileColumns } from "../execution/file-columns.ts";
 import { isPlannable } from "../execution/planned-statement.ts";
 import { checkStatement } from "../execution/statement-permissions.ts";
 import { quotedName } from "../functions/quote.ts";
+import { checkNames } from "../query/bind/qualified-names.ts";
 import { planParts, type QueryParts } from "../query/plan-query.ts";
 import type { QueryRows } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
@@ -141,6 +143,7 @@ export class LocalJobSession implements JobSession {
       )
         throw new SqlError("42601", "the input of a job must be one query, without INTO and AS OF SYSTEM TIME");
       checkStatement(session, statement.node);
+      checkNames(statement, session.database.name);
       await enterSnapshot(session, at, false);
       return (await withFileColumns(session, statement)) ?? statement;
     });

@@ -204,3 +204,141 @@ describe("ALTER ROLE … USER", () => {
     expect(await session.run("set role al; alter role g login user bob")).toEqual(["SET", "42501 permission denied"]);
   });
 });
+
+describe("a name with a database", () => {
+  const objects = `create table u (id int primary key, n int); create sequence q; create index i on u (n);
+    create type mood as enum ('a'); create domain d as int constraint c check (value > 0);
+    create materialized view m as select 1; create collation co from "C"; create statistics st on id, n from u;
+    create function f() returns int language sql return 1; create procedure p() language sql as '';
+    create function tf() returns trigger language plpgsql as 'begin return new; end';
+    create trigger g before insert on u for each row execute function tf(); create policy po on u using (true);
+    create view w as table u; create text search configuration tc (copy = simple);
+    create table parts (id int, n int) partition by list (id)`;
+  const kinds = [
+    ...["table @.u", "view @.w", "materialized view @.m", "sequence @.q", "index @.i", "type @.mood", "domain @.d"],
+    ...["function @.f()", "procedure @.p", "collation @.co", "statistics @.st", "text search configuration @.tc"],
+  ];
+  const parts = ["trigger g on @.u", "policy po on @.u"];
+  const statements = [
+    ...[...kinds, ...parts].flatMap((it) => [
+      `drop ${it} cascade`,
+      `comment on ${it} is ''`,
+      `alter ${it} rename to x`,
+    ]),
+    ...kinds.filter((it) => !it.startsWith("index")).map((it) => `alter ${it} set schema s`),
+    ...kinds.map((it) => `alter ${it} owner to current_user`),
+    ...["table @.u", "sequence @.q", "type @.mood", "function @.f"].map((it) => `grant all on ${it} to public`),
+    "drop table if exists @.gone",
+    "comment on column @.u.n is ''",
+    "comment on constraint u_pkey on @.u is ''",
+    "comment on constraint c on domain @.d is ''",
+    "drop operator class if exists @.gone using btree",
+    "alter table @.u add x int",
+    "alter table parts attach partition @.u default",
+    "alter type @.mood add value 'b'",
+    "alter type @.pair add attribute b int",
+    "alter domain @.d set not null",
+    "alter domain @.d rename constraint c to x",
+    "alter function @.f stable",
+    "alter sequence @.q restart",
+    "alter sequence q owned by @.u.n",
+    "alter text search configuration @.tc drop mapping for word",
+    "alter text search configuration tc alter mapping for word with $.simple",
+    "create table @.x (a int)",
+    "create table x (a int references @.u)",
+    "create table x (like @.u)",
+    "create table x (a @.mood)",
+    "create table x (a text collate @.co)",
+    "create table x (a int default nextval('@.q'))",
+    "create table x (a int, exclude (a with operator($.=)))",
+    "create table @.x as select 1",
+    "create view x as select @.f()",
+    "create index on u (n $.int4_ops)",
+    "create index on u ((n::text) collate @.co)",
+    "create type @.x as enum ()",
+    "create type @.x as (a int)",
+    "create type @.x as range (subtype = int)",
+    "create domain @.x as int",
+    "create collation x from @.co",
+    "create statistics @.x on id, n from u",
+    "create aggregate @.x (int) (sfunc = int4pl, stype = int)",
+    "create function @.x() returns int return 1",
+    "create function x(a @.u.n%type) returns int return 1",
+    "create function x() returns int language sql as 'select @.f()'",
+    "create trigger x before insert on u for each row execute function @.tf()",
+    "create publication x for table @.u",
+    "truncate @.u",
+    "lock @.u",
+    "analyze @.u",
+    "reindex index @.i",
+    "refresh materialized view @.m",
+    "copy @.u to stdout",
+    "call @.p()",
+    "explain insert into @.u values (1)",
+    "table @.u",
+    "insert into @.u values (1)",
+    "insert into @.w values (1)",
+    "update @.w set n = 1",
+    "delete from @.w",
+    "merge into @.u using t on false when not matched then do nothing",
+    "select @.u.n from u",
+    "select @.u.* from u",
+    "select @.f()",
+    "select from @.f()",
+    "select 'a'::@.mood",
+    "select 1 operator($.+) 1",
+    "select 1 operator($.=) any (select 1)",
+    "select 1 order by 1 using operator($.<)",
+    "select '@.u'::regclass",
+    "select '@.mood'::regtype",
+    "select '@.f()'::regprocedure",
+    "select setval('@.q', 5)",
+    "select nextval('@.' || 'q')",
+    "select to_regclass('@.u')",
+    "select to_regtype('@.mood')",
+    "select pg_get_serial_sequence('@.u', 'n')",
+    "do 'begin insert into @.u values (1); end'",
+    "do 'begin execute ''drop view @.w''; end'",
+    "do 'declare x int := @.f(); begin end'",
+    "do 'declare x @.mood; begin end'",
+    "do 'declare x @.u.n%type; begin end'",
+    "do 'declare x @.u%rowtype; begin end'",
+  ];
+
+  it.for([
+    ["althing", /^(?![\dA-Z]{5} [a-z])/],
+    ["other", /^0A000 cross-database references are not implemented: "?other\./],
+    ["a.althing", /^42601 /],
+  ] as const)("is checked in every kind of statement: %s", async ([database, expected]) => {
+    const { session } = await connected();
+    expect((await session.run(objects)).at(-1)).toBe("CREATE TABLE");
+    for (const statement of statements) {
+      const sql = statement.replace("@", `${database}.public`).replace("$", `${database}.pg_catalog`);
+      await session.run("begin");
+      expect.soft((await session.run(sql)).join(), sql).toMatch(expected);
+      await session.run("rollback");
+    }
+  });
+
+  it("is checked for each database that shares the parse tree or the template", async () => {
+    const { server, session } = await connected();
+    await session.run("create database other template althing");
+    const other = await server.connect(server.server, "other");
+    for (const id of [1, 1, 1000]) {
+      const sql = `select from t where id = ${id} and althing.public.t.id > 0`;
+      expect(await session.rows(sql)).toEqual([]);
+      expect(await other.rows(sql)).toBe(
+        `0A000 cross-database references are not implemented: althing.public.t.id @${sql.indexOf("althing") + 1}`,
+      );
+    }
+  });
+
+  it("is not checked in the definitions of a copied database", async () => {
+    const { server, session } = await connected();
+    await session.run(`create sequence q; create table u (id int default nextval('althing.public.q'));
+      create function f() returns int begin atomic select althing.pg_catalog.abs(id) from u; end`);
+    await session.run("create database other template althing");
+    const other = await server.connect(server.server, "other");
+    expect(await other.run("insert into u default values; select f()")).toEqual(["INSERT 0 1", "1"]);
+  });
+});

@@ -53,6 +53,7 @@ import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
+import { checkNames, hasValidNames } from "../query/bind/qualified-names.ts";
 import { type PlanContext, RowChanged, withoutPrivileges } from "../query/query-plan.ts";
 import { RoutineRunner } from "../routines/routine-runner.ts";
 import { addsOnlyChecks, alterTableOnline, type Definition } from "../schema-change/alter-table-online.ts";
@@ -119,6 +120,7 @@ export class StatementRunner implements StatementServices {
   ): Promise<StatementDescription> {
     if (!isPlannable(statement.node)) return { parameterTypes: [], columns: undefined };
     this.session.roles.requireClass("read", this.session.database.name);
+    checkNames(statement, this.session.database.name);
     const defined = mayReadFiles(statement) ? withFileColumns(this.session, statement) : undefined;
     if (defined !== undefined) return await this.describe(await defined, given, usesCachedCatalog);
     const block = this.session.begin();
@@ -149,6 +151,11 @@ export class StatementRunner implements StatementServices {
     session.checkNotFailed(statement);
     const { node } = statement;
     checkStatement(session, node);
+    if (!hasValidNames(statement, session.database.name)) {
+      // The positions in a template refer to another text.
+      const own = options.match === undefined ? statement : session.services.statements.parse(options.match);
+      checkNames(own, session.database.name);
+    }
     checkAloneInPast(session);
     if (mayReadFiles(statement)) {
       const { match } = options;

@@ -238,7 +238,7 @@ class WorkerQuery implements Calls {
       random,
       kernels,
       types: catalog.types,
-      names: new SessionNames(catalog, searchPath, () => [user, ...userNames]),
+      names: new SessionNames(catalog, searchPath, () => [user, ...userNames], this.#request.database.name),
       budget: this.#budget,
     };
   }

@@ -2,6 +2,7 @@
  * Checks the body of a new routine, unless `check_function_bodies` is off. As in PostgreSQL, the SQL in a PL/pgSQL body
  * is only parsed, and the statements of an SQL body are also bound.
  */
+
 import { isInput, isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
 import { searchPathIn } from "../../catalog/temporary-objects.ts";
 import { changesInWith, isChange, planChange } from "../../dml/plan-change.ts";
@@ -9,6 +10,7 @@ import { isPolymorphic } from "../../functions/common-type.ts";
 import { binders } from "../../query/bind/binders.ts";
 import { Binding } from "../../query/bind/binding.ts";
 import { bodyOf, variableTypes } from "../../query/bind/declared-types.ts";
+import { checkNames } from "../../query/bind/qualified-names.ts";
 import { withOutputs } from "../../query/bind/routine-resolution.ts";
 import { declaredVariables, statementsOf } from "../../query/bind/routine-variables.ts";
 import { planQuery } from "../../query/plan-query.ts";
@@ -102,6 +104,7 @@ async function validateSql(ddl: DdlContext, routine: Routine, context: PlanConte
   let columns: readonly ResultColumn[] | undefined;
   for (const statement of statements) {
     if ("CallStmt" in statement.node && statement === statements.at(-1) && !routine.parameters.some(isOutput)) return;
+    if (routine.standardBody === undefined) checkNames(statement, context.database);
     columns = planBodyStatement(context, routine, statement);
     await pace(ddl, 1_000);
   }

@@ -1,4 +1,5 @@
 /** Resolves the declared types of PL/pgSQL variables and of parameters, including %TYPE and %ROWTYPE. */
+
 import type { TypeName } from "@pgsql/types";
 import { withDeclaredCollation } from "../../catalog/collations.ts";
 import { isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
@@ -14,6 +15,7 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { RoutineCall } from "../routine-call.ts";
 import type { Binding } from "./binding.ts";
 import { collationFor, parameterType } from "./collations.ts";
+import { checkName } from "./qualified-names.ts";
 import { fieldsOfType } from "./routine-variables.ts";
 import { findType, typeOf } from "./type-names.ts";
 
@@ -25,6 +27,7 @@ export interface ValueType {
 /** The type of the rows of a table, view or composite type. */
 function rowTypeOf(binding: Binding, names: readonly string[]): SqlType {
   const [name = "", schema] = names.toReversed();
+  checkName({ parts: names, kind: "relation" }, binding.context.database);
   binding.requireUsage(schema);
   const type = findType(binding, schema, name);
   if (type?.kind === "composite") return type;
@@ -58,7 +61,9 @@ export function variableTypes(
       try {
         return binding.within(TYPE_PREFIX + declared.text, binding.searchPath, () => {
           binding.isStored = false; // the names in a body are checked for each role that runs it
-          return typeOf(binding, parseTypeName(declared.text));
+          const name = parseTypeName(declared.text);
+          checkName({ parts: namesOf(name?.names), kind: "other" }, binding.context.database);
+          return typeOf(binding, name);
         });
       } catch (error) {
         throw shifted(error, positionAt(call.source, declared.offset) - 1 - TYPE_PREFIX.length);
