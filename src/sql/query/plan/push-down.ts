@@ -82,6 +82,10 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
     }
     case "sort":
       return { ...node, input: pushDown(node.input, conditions) };
+    case "lock": {
+      const [below, above] = split(conditions, mayCopy); // as in PostgreSQL, rows that they exclude are not locked
+      return filtered({ ...node, input: pushDown(node.input, below) }, above);
+    }
     case "distinct":
       if (node.on !== undefined) return filtered({ ...node, input: pushDown(node.input) }, conditions);
       return partly(
@@ -121,7 +125,6 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
     case "cte-scan":
     case "virtual-scan":
     case "limit":
-    case "lock":
     case "recursive-union": {
       const pushed = mapInputs(node, (input) => pushDown(input));
       return filtered(mapExpressions(pushed, pushInside), conditions);
