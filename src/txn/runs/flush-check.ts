@@ -16,7 +16,7 @@
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { INSPECT_UNITS, ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
-import { TIMESTAMP_MAX, timestamp } from "../../base/timestamp.ts";
+import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
 import { intersectRanges, type KeyRange, rangesOverlap } from "../../keyspace/key-range.ts";
 import { RowKind } from "../../keyspace/runs/block.ts";
 import type { CursorRow, KeyCursor, ProvisionalRun } from "../../keyspace/runs/provisional-run.ts";
@@ -195,7 +195,7 @@ class SpanCheck {
     const { since, reportsChanged } = this.#flush;
     if (!this.#hasVersions || this.#isKnownUnchanged(key)) return undefined;
     this.#lookups++;
-    const newest = state.latest(key, timestamp(since + 1));
+    const newest = state.latest(key, (since + 1) as Timestamp); // only a bound, so it may exceed TIMESTAMP_MAX
     if (newest === undefined || newest.timestamp <= since) return undefined;
     if (reportsChanged) return "lock-only";
     // The run has held the key since an earlier statement, which has accepted this version.
