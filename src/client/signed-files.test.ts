@@ -8,7 +8,7 @@ import type { AccessKey } from "../access/users.ts";
 import type { Files } from "../fs/files/files.ts";
 import { callApi } from "../protocols/testing/json-client.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../protocols/testing/memory-keyspace.ts";
-import { S3Rig } from "../protocols/testing/s3-rig.ts";
+import { rawCall, S3Rig } from "../protocols/testing/s3-rig.ts";
 import { openHttpFiles } from "./http-files.ts";
 import { RequestSigner } from "./request-signer.ts";
 
@@ -114,6 +114,19 @@ test("a signature with another secret, for another body or from an unknown key i
   expect(await callApi(rig.server.address, "POST", "files/stat", "{}", { headers: signed })).toMatchObject({
     status: 400,
   });
+});
+
+test("http-access/no-presigned-urls: a URL that was presigned for S3 calls no route of the API", async () => {
+  const calls = [
+    { method: "POST", path: "/_althing/v1/files/create-bucket?uploads", body: '{"bucket":"planted"}' },
+    { path: "/_althing/v1/files/closed/secret" },
+  ];
+  await filesOf(rig.admin).write("closed/secret", "x");
+  for (const call of calls) {
+    const { status } = await rawCall(rig.endpoint, { ...call, key: rig.admin, isPresigned: true });
+    expect([call.path, status]).toEqual([call.path, 401]);
+  }
+  await filesOf(rig.admin).remove("closed/secret");
 });
 
 test("a key that this node has not learned of yet is accepted when it has caught up", async () => {

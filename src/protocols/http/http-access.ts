@@ -4,6 +4,8 @@
  *
  * http-access/rule-first. Every route has a rule, which is checked before any part of the request's body is read. The
  *     client decides when the body ends, so the rule is checked again before the request is executed.
+ * http-access/no-presigned-urls. A presigned URL is rejected. An application may presign a key that its user chooses,
+ *     such as `_althing/v1/users`, and the URL does not sign the body.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Authenticator, fileAudience } from "../../access/authenticator.ts";
@@ -104,6 +106,8 @@ export class HttpAccess {
     const [path = "", ...query] = url.split("?");
     const signed = { method, path, query: query.join("?"), headers: joinedHeaders(request.headers) };
     try {
+      if (new URLSearchParams(signed.query).has("X-Amz-Credential"))
+        throw new S3Error("AccessDenied", "only the S3 API accepts presigned URLs; sign the request in its headers");
       const claim = readClaim(signed, Date.now());
       if (claim === undefined) throw new S3Error("AccessDenied", "the signature is incomplete");
       const verify = (secret: string): void => this.#verifier.verify(signed, claim, secret);
