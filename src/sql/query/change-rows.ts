@@ -24,7 +24,7 @@ import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
 import { bindCondition, coerce, resolveUnknown, toBoolean } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
-import { bindFrom, findRelation, join, REFRESHED } from "./bind/from.ts";
+import { bindFrom, checkDistinctNames, findRelation, join, REFRESHED } from "./bind/from.ts";
 import { isOn, requireOnColumns, type TargetUse } from "./bind/privileges.ts";
 import { barrier, type PolicyCommand, visibleRows } from "./bind/row-security.ts";
 import { NameScope, type ScopeTable } from "./bind/scope.ts";
@@ -263,10 +263,7 @@ export class ChangeBinding {
     // FROM does not see the target, but everything after it does
     const others = from === undefined ? undefined : bindFrom(binding, scope, from);
     const otherTables = scope.tables;
-    const duplicate = otherTables.find(({ name }) => name === target.tables[0]?.name);
-    if (duplicate !== undefined) {
-      throw binding.error("42712", `table name "${duplicate.name ?? ""}" specified more than once`);
-    }
+    checkDistinctNames(target.tables, otherTables);
     scope.tables = [...target.tables, ...otherTables];
     // WHERE comes first, as in PostgreSQL: a parameter gets its type where it is first used.
     const condition = bindCondition(binding, scope, where, "WHERE");

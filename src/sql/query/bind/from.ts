@@ -46,7 +46,7 @@ export function bindFrom(binding: Binding, scope: NameScope, items: readonly Nod
   let node: QueryNode | undefined;
   for (const item of items) {
     const bound = bindItem(binding, scope, item, scope.tables);
-    checkNames(scope.tables, bound.tables);
+    checkDistinctNames(scope.tables, bound.tables);
     node = node === undefined ? bound.node : join("inner", node, bound.node, undefined);
     scope.tables = [...scope.tables, ...bound.tables];
   }
@@ -63,7 +63,8 @@ function readsFrom(node: QueryNode, other: QueryNode): boolean {
   return someExpression(node, (e) => readsAny(e, ids));
 }
 
-function checkNames(before: readonly ScopeTable[], tables: readonly ScopeTable[]): void {
+/** Fails with 42712. Tables without an alias may have one name in different schemas. */
+export function checkDistinctNames(before: readonly ScopeTable[], tables: readonly ScopeTable[]): void {
   for (const { name, schema } of tables) {
     if (name === undefined) continue;
     const duplicate = before.find((other) => other.name === name);
@@ -484,7 +485,7 @@ function bindJoin(binding: Binding, scope: NameScope, node: JoinExpr, preceding:
   if (kind === undefined) throw notSupported("this kind of join");
   const left = bindItem(binding, scope, node.larg as Node, preceding);
   const right = bindItem(binding, scope, node.rarg as Node, [...preceding, ...left.tables]);
-  checkNames(left.tables, right.tables);
+  checkDistinctNames(left.tables, right.tables);
   if ((kind === "right" || kind === "full") && readsFrom(right.node, left.node)) {
     const ids = idsOf(variablesOf(left.node));
     let location: number | undefined;
@@ -525,7 +526,7 @@ function bindJoin(binding: Binding, scope: NameScope, node: JoinExpr, preceding:
     ];
     const named = node.join_using_alias?.aliasname;
     if (named !== undefined) {
-      checkNames(tables, [{ name: named, columns: [], hasPlainColumns: false }]);
+      checkDistinctNames(tables, [{ name: named, columns: [], hasPlainColumns: false }]);
       tables = [...tables, { name: named, columns: merged.map(({ column }) => column), hasPlainColumns: false }];
     }
   } else if (node.quals !== undefined) {
