@@ -9,7 +9,8 @@ test.each([
   [`${claim} LIMIT 1 OFFSET 2`, 3],
   [`${claim} LIMIT (SELECT 2)`, 2],
   ["SELECT id FROM job ORDER BY id FETCH FIRST 2 ROWS WITH TIES FOR UPDATE", 3], // the third shows that there is no tie
-  [`SELECT * FROM (${claim}) s WHERE id % 2 = 0 LIMIT 1`, 2],
+  [`SELECT * FROM (${claim}) s WHERE id % 2 = 0 LIMIT 1`, 1], // the condition applies before the lock
+  [`WITH c AS (${claim}) SELECT * FROM c WHERE id % 2 = 0 LIMIT 1`, 2],
   [`SELECT * FROM (${claim}) s LEFT JOIN job other ON other.id = s.id + 1 LIMIT 2`, 2],
   [`WITH c AS (${claim}) SELECT * FROM c LIMIT 2`, 2],
   [`SELECT EXISTS (${claim})`, 1],
