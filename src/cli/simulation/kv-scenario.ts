@@ -4,12 +4,12 @@
  * hold the same state.
  */
 
-import { crc32 } from "../../host/crc32.ts";
 import { AssertionError, assert } from "../../base/assert.ts";
 import { defaultLimits, type Limits } from "../../config/limits.ts";
 import { type NodeConfig, nodeDefaults } from "../../config/node-config.ts";
 import { isDataOnly } from "../../consensus/contract/learners.ts";
 import { storeWorks } from "../../coordination/reader/reader-works.ts";
+import { crc32 } from "../../host/crc32.ts";
 import { AlthingNode } from "../../node/node.ts";
 import type { KeyspaceTuning } from "../../node/tablets/keyspace.ts";
 import type { Ports } from "../../ports/ports.ts";
