@@ -100,7 +100,7 @@ export class TransactionCalls {
   #undone: WeakSet<object> | undefined;
   readonly #scope: SavepointScope | undefined;
   #isSavepointStarting = false;
-  /** For each name of `exclusively`, the end of the last work that has it. */
+  /** By name, a promise that resolves when the last `exclusively` call with that name has ended. */
   #lastWork: Map<string, Promise<void>> | undefined;
   #pending = 0;
   /** The number of calls outside savepoints since the function has returned. */

@@ -211,24 +211,22 @@ async function infoOf(
   }
 }
 
-/** Whether the policy has a condition on the tags or the lock that a request sets. */
-export function testsDeclaredValues(bucket: string, settings: BucketSettings | undefined): boolean {
+function hasConditionOn(pattern: RegExp, bucket: string, settings: BucketSettings | undefined): boolean {
   const text = settings?.documents["policy"];
-  if (text === undefined) return false;
-  return [...policyOf(text, bucket).keys].some((key) => /^s3:(requestobjecttag|object-lock)/.test(key));
+  return text !== undefined && [...policyOf(text, bucket).keys].some((key) => pattern.test(key));
 }
+
+/** Whether the policy has a condition on the tags or the lock that a request sets. */
+export const testsDeclaredValues = (bucket: string, settings: BucketSettings | undefined): boolean =>
+  hasConditionOn(/^s3:(requestobjecttag|object-lock)/, bucket, settings);
 
 /** Whether the policy has a condition on server-side encryption. */
-export function testsEncryption(bucket: string, settings: BucketSettings | undefined): boolean {
-  const text = settings?.documents["policy"];
-  return text !== undefined && [...policyOf(text, bucket).keys].some((key) => key.includes("server-side-encryption"));
-}
+export const testsEncryption = (bucket: string, settings: BucketSettings | undefined): boolean =>
+  hasConditionOn(/server-side-encryption/, bucket, settings);
 
 /** Whether the policy has a condition on the tags of objects. */
-export function testsTags(bucket: string, settings: BucketSettings | undefined): boolean {
-  const text = settings?.documents["policy"];
-  return text !== undefined && [...policyOf(text, bucket).keys].some((key) => key.includes("objecttag"));
-}
+export const testsTags = (bucket: string, settings: BucketSettings | undefined): boolean =>
+  hasConditionOn(/objecttag/, bucket, settings);
 
 /** Whether a list of buckets shows this one to the caller. */
 export function isBucketVisible({ access, principal }: S3Caller, bucket: string): boolean {

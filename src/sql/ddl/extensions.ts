@@ -13,6 +13,7 @@ import { loadExtension } from "../extensions/loaded-extension.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { nameOf, nodesOf } from "../syntax/node-tag.ts";
+import { checkDistinctOptions } from "../syntax/option-value.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { extensionWithFunction } from "./extension-members.ts";
 import { dependsOn, type NamedKind, type ObjectKind, visibleName } from "./object-kind.ts";
@@ -20,12 +21,8 @@ import { preserveCallsInMove } from "./routines/moved-calls.ts";
 import { preserveCallsOfRoutines } from "./routines/stored-calls.ts";
 
 function optionsOf(ddl: DdlContext, options: readonly Node[] | undefined): ReadonlyMap<string, string> {
-  const found = new Map<string, string>();
-  for (const { defname = "", arg, location } of nodesOf(options, "DefElem")) {
-    if (found.has(defname)) throw ddl.error("42601", "conflicting or redundant options", location);
-    found.set(defname, nameOf(arg));
-  }
-  return found;
+  checkDistinctOptions(options ?? [], ddl.text);
+  return new Map(nodesOf(options, "DefElem").map(({ defname = "", arg }) => [defname, nameOf(arg)]));
 }
 
 function notAvailable(name: string): SqlError {

@@ -19,7 +19,7 @@ import { isPublishable, newlyCaptured, publicationsOf } from "../catalog/publica
 import { isTemporary, type Table } from "../catalog/relation.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { nameOf, namesOf, nodesOf } from "../syntax/node-tag.ts";
-import { booleanOption, optionText } from "../syntax/option-value.ts";
+import { booleanOption, checkDistinctOptions, optionText } from "../syntax/option-value.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { type NamedKind, type ObjectKind, visibleName } from "./object-kind.ts";
 import { currentDatabase } from "./privileges/databases.ts";
@@ -74,10 +74,8 @@ export async function alterPublication(ddl: DdlContext, statement: AlterPublicat
 
 function withOptions(ddl: DdlContext, publication: Publication, options: readonly Node[] | undefined): Publication {
   let { actions, isViaRoot } = publication;
-  const seen = new Set<string>();
-  for (const { defname = "", arg, location } of nodesOf(options, "DefElem")) {
-    if (seen.has(defname)) throw ddl.error("42601", "conflicting or redundant options", location);
-    seen.add(defname);
+  checkDistinctOptions(options ?? [], ddl.text);
+  for (const { defname = "", arg } of nodesOf(options, "DefElem")) {
     if (defname === "publish") actions = actionsIn(optionText(arg));
     else if (defname === "publish_via_partition_root") isViaRoot = booleanOption(defname, arg);
     else throw new SqlError("42601", `unrecognized publication parameter: "${defname}"`);

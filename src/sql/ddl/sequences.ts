@@ -2,10 +2,11 @@
  * CREATE SEQUENCE, ALTER SEQUENCE, and the sequences of serial and identity columns.
  * Source  PostgreSQL 15, init_params() in src/backend/commands/sequence.c, for the defaults and the messages.
  */
-import type { AlterSeqStmt, CreateSeqStmt, DefElem, Node } from "@pgsql/types";
+import type { AlterSeqStmt, CreateSeqStmt, Node } from "@pgsql/types";
 import type { Column, Sequence, Table } from "../catalog/relation.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf, optionNamed } from "../syntax/node-tag.ts";
+import { checkDistinctOptions } from "../syntax/option-value.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
 /** int2, int4, int8. */
@@ -29,12 +30,8 @@ function numberOf(node: Node | undefined): bigint {
 
 /** Computes a sequence's parameters from its options. `before`: the sequence being altered. */
 function sequenceParameters(ddl: DdlContext, options: readonly Node[], before?: Sequence): SequenceParameters {
-  const given = new Map<string, DefElem>();
-  for (const element of nodesOf(options, "DefElem")) {
-    if (element.defname === undefined) continue;
-    if (given.has(element.defname)) throw ddl.error("42601", "conflicting or redundant options", element.location);
-    given.set(element.defname, element);
-  }
+  checkDistinctOptions(options, ddl.text);
+  const given = new Map(nodesOf(options, "DefElem").map((element) => [element.defname, element]));
   const typeName = as(given.get("as")?.arg, "TypeName");
   const type = typeName === undefined ? (before?.type ?? 20) : ddl.type(typeName).type.oid;
   const range = ranges.get(type);

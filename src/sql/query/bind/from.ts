@@ -117,6 +117,7 @@ export const REFRESHED = "m";
 /** `target`: the statement changes the relation, and applies its policies itself. */
 export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, target?: TargetUse): FromItem {
   const { relname = "", schemaname, alias, location, catalogname } = range;
+  // `checkNames` does not see the body of an inlined function that was created without validation.
   if (catalogname !== undefined && catalogname !== "" && catalogname !== binding.context.database) {
     const name = [catalogname, schemaname, relname].join(".");
     throw binding.error("0A000", `cross-database references are not implemented: "${name}"`, location);

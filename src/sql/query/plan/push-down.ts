@@ -83,7 +83,7 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
     case "sort":
       return { ...node, input: pushDown(node.input, conditions) };
     case "lock": {
-      const [below, above] = split(conditions, mayCopy); // as in PostgreSQL, rows that they exclude are not locked
+      const [below, above] = split(conditions, mayCopy); // as in PostgreSQL, only matching rows are locked
       return filtered({ ...node, input: pushDown(node.input, below) }, above);
     }
     case "distinct":
