@@ -35,6 +35,16 @@ it("a list of steps is a saga with the results of all, and compensates in revers
   await rig.until(engine.close());
 });
 
+it("keeps the result of a step named __proto__", async () => {
+  const rig = new SagaRig("memory");
+  const odd = saga("odd", [
+    { name: "__proto__", action: () => 1 },
+    { name: "names", action: (_, { results }) => Object.keys(results) },
+  ]);
+  const run = await rig.until((await rig.engine([odd])).start(odd, undefined));
+  expect(JSON.stringify(await rig.until(run.result()))).toBe('{"__proto__":1,"names":["__proto__"]}');
+});
+
 it("rejects lists that cannot be executed", () => {
   const step = { name: "a", action: () => 1 };
   expect(() => saga("order", [])).toThrow("the list of steps is empty");

@@ -11,9 +11,11 @@ export interface ListedStep<I> extends StepOptions<unknown, I> {
 
 export function functionOf<I>(steps: readonly ListedStep<I>[]): SagaFunction<I, StepResults> {
   return async (ctx, input) => {
-    const results: Record<string, unknown> = {};
+    let results: StepResults = {};
     for (const { name, action, ...options } of steps) {
-      results[name] = await ctx.step(name, (attempt) => action(attempt, { input, results }), options);
+      const context = { input, results };
+      const result = await ctx.step(name, (attempt) => action(attempt, context), options);
+      results = { ...results, [name]: result }; // an assignment would drop `__proto__`
     }
     return results;
   };
