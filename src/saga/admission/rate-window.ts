@@ -1,9 +1,16 @@
-/** A rate limit: a sliding window, counted in buckets that one shared row stores. */
+/**
+ * A rate limit: a sliding window, counted in buckets that one shared row stores.
+ *
+ * saga-rate/future-bucket. A bucket that is more than `SKEW_MAX_MS` in the future counts for one period from the time
+ *     at which a worker first saw it. An empty bucket stores that time, until the next start. The future bucket keeps
+ *     its own time, because the worker that wrote it would otherwise find it expired at every read.
+ */
 import type { Rate } from "../engine/engine-options.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { arrayOf, isCount, isNumber, parseStored } from "../stored-data.ts";
 
 const BUCKETS = 100;
+const SKEW_MAX_MS = 60_000;
 
 type Bucket = readonly [sinceMs: number, count: number];
 const isBuckets = arrayOf((bucket) => Array.isArray(bucket) && isNumber(bucket[0]) && isCount(bucket[1]));
@@ -13,6 +20,8 @@ export class RateWindow {
   readonly #rate: Rate;
   readonly #widthMs: number;
   readonly #nowMs: number;
+  /** saga-rate/future-bucket. Undefined: the row has no such time. */
+  readonly #seenMs: number | undefined;
   #buckets: readonly Bucket[];
 
   /** A corrupt row is deleted, so its period starts again. */
@@ -28,14 +37,18 @@ export class RateWindow {
       onCorrupt();
       rows.delete(row);
     }
-    return new RateWindow(buckets ?? [], rate, nowMs);
+    const window = new RateWindow(buckets ?? [], rate, nowMs);
+    if (window.#seenMs === undefined && window.#buckets.some(([sinceMs]) => window.#isFuture(sinceMs)))
+      rows.put(row, JSON.stringify([...window.#buckets, [nowMs, 0]]));
+    return window;
   }
 
   private constructor(buckets: readonly Bucket[], rate: Rate, nowMs: number) {
     this.#rate = rate;
     this.#widthMs = rate.perMs / BUCKETS;
     this.#nowMs = nowMs;
-    this.#buckets = buckets.filter((bucket) => this.#expiryOf(bucket) > nowMs);
+    this.#seenMs = buckets.find(([sinceMs, count]) => count === 0 && !this.#isFuture(sinceMs))?.[0];
+    this.#buckets = buckets.filter((bucket) => bucket[1] > 0 && this.#expiryOf(bucket) > nowMs);
   }
 
   /** The number of runs that may start now. */
@@ -60,7 +73,12 @@ export class RateWindow {
     rows.put(row, JSON.stringify(this.#buckets));
   }
 
-  #expiryOf([sinceMs]: Bucket): number {
+  #isFuture(ms: number): boolean {
+    return ms > this.#nowMs + SKEW_MAX_MS;
+  }
+
+  #expiryOf([storedMs]: Bucket): number {
+    const sinceMs = this.#isFuture(storedMs) ? (this.#seenMs ?? this.#nowMs) : storedMs;
     return sinceMs + this.#widthMs + this.#rate.perMs;
   }
 }
