@@ -19,7 +19,16 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type EnginePorts, type Limits, type QueueOptions, type SagaEvent, sizesOf } from "../engine/engine-options.ts";
 import { enterAfterDelay, NO_KEY, slotsOf, waiterRow, waitersOf } from "../engine/queue-slots.ts";
 import { idIn, type SharedRows, scanKeys } from "../shared-rows.ts";
-import { COMMON, type DueEntry, type DueType, dueEntries, dueRow, firstAndRest } from "./due-list.ts";
+import {
+  COMMON,
+  type DueEntry,
+  type DueType,
+  dueEntries,
+  dueRow,
+  firstAndRest,
+  SOON_END_MS,
+  soonTime,
+} from "./due-list.ts";
 import { keyDueRow, keyIdOf, serveKey } from "./keys.ts";
 import { RateWindow } from "./rate-window.ts";
 
@@ -73,7 +82,8 @@ export class Admitter {
     const nowMs = clock.wallMs();
     const due = entries.filter(({ atMs }) => atMs <= nowMs); // saga-delay/not-early
     if (due.length > 0 && limit < this.#page) return await this.round(true);
-    const parts = [...Map.groupBy(due, ({ type }) => type)].map(([type, some]) => this.#serve(type, some, nowMs));
+    const page = await this.#withTimedEntries(due, nowMs);
+    const parts = [...Map.groupBy(page, ({ type }) => type)].map(([type, some]) => this.#serve(type, some, nowMs));
     await Promise.allSettled(parts);
     const hasAdmitted = queue !== undefined && (await this.#admitWaiters(queue));
     await Promise.all(parts);
@@ -84,6 +94,15 @@ export class Admitter {
   /** A running round starts no further attempts. */
   close(): void {
     this.#isClosed = true;
+  }
+
+  /** saga-due/soon. A backlog that fills every page must not starve timers, delayed starts and schedules. */
+  async #withTimedEntries(due: readonly DueEntry[], nowMs: number): Promise<readonly DueEntry[]> {
+    if (due.length < this.#page || due.some(({ atMs }) => atMs >= SOON_END_MS)) return due;
+    const [list, half] = [this.#options.queue ?? COMMON, Math.ceil(this.#page / 2)];
+    const entries = await this.#ports.journal.share((rows) => dueEntries(rows, list, half, SOON_END_MS));
+    const timed = entries.filter(({ atMs }) => atMs >= SOON_END_MS && atMs <= nowMs);
+    return [...due.slice(0, this.#page - timed.length), ...timed];
   }
 
   /** saga-due/postponed */
@@ -193,7 +212,7 @@ export class Admitter {
     if (next === undefined) return admitted;
     if (queue !== undefined && (limits.concurrency ?? limits.rate) !== undefined)
       rows.put(waiterRow(queue, next.rank, keyId, next.run), "");
-    else rows.put(keyDueRow(queue, keyId, "more", Math.floor(nowMs)), "");
+    else rows.put(keyDueRow(queue, keyId, "more", soonTime(nowMs)), "");
     return admitted;
   }
 

@@ -12,10 +12,13 @@
  *
  * saga-due/with-cause. An entry is written in the transaction that causes the work, and deleted with or after that
  *     work. Entries of different causes have different keys, so deleting one never deletes another.
+ * saga-due/soon. Work that is due immediately has the time 0, or the last 11 digits of its writer's clock. That is in
+ *     the past for every worker even if the writer's clock is ahead, and still orders the entries and tells their
+ *     causes apart. A backlog of such entries leaves half of each page to the due entries with a real time.
  */
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
-import { type SharedRows, scanKeys } from "../shared-rows.ts";
+import type { SharedRows } from "../shared-rows.ts";
 import { TIME_MS_MAX } from "./start-options.ts";
 
 /** No queue has this name. */
@@ -35,8 +38,16 @@ export interface DueEntry {
 /** A whole number of milliseconds that a key can hold. `TIME_MS_MAX` means never. */
 export const storedTime = (ms: number): number => Math.min(Math.max(0, Math.ceil(ms)), TIME_MS_MAX);
 
+/** saga-due/soon. About three years. Smaller times mean as soon as possible. */
+export const SOON_END_MS: number = 10 ** 11;
+
+/** saga-due/soon. The time of an entry that is written at `nowMs`, and is due immediately. */
+export const soonTime = (nowMs: number): number => Math.floor(nowMs) % SOON_END_MS;
+
+const digitsOf = (ms: number): string => String(storedTime(ms)).padStart(15, "0");
+
 export const dueRow = (list: string, atMs: number, type: DueType, name: string): string =>
-  `due/${list}/${String(storedTime(atMs)).padStart(15, "0")}/${type}/${name}`;
+  `due/${list}/${digitsOf(atMs)}/${type}/${name}`;
 
 export const timerRow = (run: string, wakeMs: number): string => dueRow(COMMON, wakeMs, "timer", run);
 
@@ -46,12 +57,17 @@ export const wakeRow = (run: string, cause: string, atMs: number): string =>
 /** Replaces a string of any length and any characters in a key. */
 export const digestOf = (text: string): string => hexOf(sha256(utf8(JSON.stringify(text))).slice(0, 16));
 
-/** The first entries in time order. A corrupt one is due immediately, so that it is deleted. */
-export async function dueEntries(rows: SharedRows, list: string, limit: number): Promise<readonly DueEntry[]> {
+/** The first entries in time order, from `fromMs` on. A corrupt one is due immediately, so that it is deleted. */
+export async function dueEntries(
+  rows: SharedRows,
+  list: string,
+  limit: number,
+  fromMs?: number,
+): Promise<readonly DueEntry[]> {
   const prefix = `due/${list}/`;
-  return (await scanKeys(rows, prefix, limit)).map((rest) => {
-    const [, time = "0", type = "", name = ""] = /^(\d{15})\/([a-z]+)\/(.+)$/su.exec(rest) ?? [];
-    return { row: prefix + rest, atMs: Number(time), type, name };
+  return (await rows.scan(prefix, limit, fromMs === undefined ? undefined : digitsOf(fromMs))).map(([row]) => {
+    const [, time = "0", type = "", name = ""] = /^(\d{15})\/([a-z]+)\/(.+)$/su.exec(row.slice(prefix.length)) ?? [];
+    return { row, atMs: Number(time), type, name };
   });
 }
 

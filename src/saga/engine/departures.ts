@@ -7,7 +7,7 @@
  * the parent until the child's end is durable: not for a duplicate start, nor for a parent that is being suspended.
  */
 import type { Clock } from "../../ports/clock.ts";
-import { COMMON, dueRow } from "../admission/due-list.ts";
+import { COMMON, dueRow, soonTime } from "../admission/due-list.ts";
 import { hasEnded, isSuspended } from "../journals/journal-rules.ts";
 import type { LiveRun, RunChange } from "../run/live-run.ts";
 import { leavingWrites } from "./queue-slots.ts";
@@ -44,12 +44,12 @@ export class Departures {
     const found = placement?.parent === undefined ? undefined : this.#ownedRun(placement.parent);
     const parent = found?.status === undefined ? undefined : found;
     if (parent !== undefined) parent.activity.holds++;
-    const nowMs = Math.floor(this.#clock.wallMs());
+    const atMs = soonTime(this.#clock.wallMs());
     const place = placement && (parent === undefined ? placement : { ...placement, parent: undefined });
-    const writes = place === undefined ? [] : [...leavingWrites(place, status, run.recorded, nowMs)];
+    const writes = place === undefined ? [] : [...leavingWrites(place, status, run.recorded, atMs)];
     // The locks of a child belong to the run that started it, whose id has no slash.
     if (hasLocks && hasEnded(status) && !run.run.includes("/"))
-      writes.push({ key: dueRow(COMMON, nowMs, "locks", run.run), value: "" });
+      writes.push({ key: dueRow(COMMON, atMs, "locks", run.run), value: "" });
     const hasEntries = writes.some(({ key }) => key.startsWith(`due/${COMMON}/`));
     this.#leaving.set(run.run, { queue: placement?.queue, parent, hasEntries });
     return writes.length === 0 ? change : { ...change, writes };

@@ -29,7 +29,7 @@ import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { sleep, type Timer } from "../../ports/clock.ts";
-import { COMMON, dueRow, firstAndRest, wakeRow } from "../admission/due-list.ts";
+import { COMMON, dueRow, firstAndRest, soonTime, wakeRow } from "../admission/due-list.ts";
 import { Cancelled, SagaAbort } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import type { LockService, LockWait } from "../run/run-services.ts";
@@ -289,7 +289,7 @@ async function leave(rows: SharedRows, owner: string, name: string, nowMs: numbe
   await wake(rows, owner, name);
   if (holder !== owner || next === undefined) return;
   await wake(rows, next, name); // saga-lock/wake-next
-  if (behind !== undefined) rows.put(dueRow(COMMON, nowMs, "locks", next), ""); // saga-lock/ended-run
+  if (behind !== undefined) rows.put(dueRow(COMMON, soonTime(nowMs), "locks", next), ""); // saga-lock/ended-run
 }
 
 /** saga-lock/deadlock-victim. Returns undefined if the run is in no deadlock. */

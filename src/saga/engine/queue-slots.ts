@@ -71,15 +71,15 @@ export const placementOf = ({ id, saga, queue, key, parent }: RunHeader): Placem
   (queue ?? key ?? parent) === undefined ? undefined : { id, saga, queue, key, parent };
 
 /** The writes that commit with this status (saga-due/with-cause). `entries`: the length of the run's history. */
-export function leavingWrites(run: Placement, status: RunStatus, entries: number, nowMs: number): readonly RowWrite[] {
+export function leavingWrites(run: Placement, status: RunStatus, entries: number, atMs: number): readonly RowWrite[] {
   const { id, queue, parent } = run;
   const writes: RowWrite[] = [];
   if (queue !== undefined && (hasEnded(status) || isSuspended(status))) writes.push({ key: slotsOf(queue) + id });
   const keyId = hasEnded(status) ? keyIdOf(run) : undefined;
   if (keyId !== undefined)
-    writes.push({ key: keySlotRow(keyId, id) }, { key: keyDueRow(queue, keyId, `ended/${id}`, nowMs), value: "" });
+    writes.push({ key: keySlotRow(keyId, id) }, { key: keyDueRow(queue, keyId, `ended/${id}`, atMs), value: "" });
   if (parent !== undefined && (hasEnded(status) || status === "parked"))
-    writes.push({ key: wakeRow(parent, `${id}/${entries}`, nowMs), value: "" });
+    writes.push({ key: wakeRow(parent, `${id}/${entries}`, atMs), value: "" });
   return writes;
 }
 
