@@ -144,7 +144,7 @@ export class LmdbEngine implements Engine {
     this.#store = store;
     this.#writer = writer;
     this.#current = store.useReadTransaction();
-    this.#files = new ValueFiles(directory, (key) => this.#mayHaveKey(key));
+    this.#files = new ValueFiles(directory, (key) => this.#mayNeedFile(key));
     const { readerModule, readerHeapMbMax } = options;
     this.readersMax = options.readersMax;
     if (readerModule !== undefined) this.startReader = () => this.#startReader(readerModule, readerHeapMbMax);
@@ -188,8 +188,9 @@ export class LmdbEngine implements Engine {
    * Also true if damage may hide the key (value-files/verified-absence). A search that a corrupt key has misled ends
    * next to that key, or at the edge of a wrong leaf.
    */
-  #mayHaveKey(key: Uint8Array): boolean {
-    if (this.get(key) !== undefined) return true;
+  #mayNeedFile(key: Uint8Array): boolean {
+    const value = this.get(key);
+    if (value !== undefined) return value.length === 0; // value-files/one-place
     try {
       const [next] = this.range({ from: key, to: undefined, limit: 1 });
       const [previous] = this.range({ from: EMPTY_BYTES, to: Uint8Array.of(...key, 0), limit: 1, reverse: true });
@@ -243,7 +244,8 @@ export class LmdbEngine implements Engine {
     if (values.length === 0) return await this.#writer.write(await pack(writes));
     const bytes = values.reduce((sum, { value }) => sum + value.length, 0);
     const isScarce = (await this.#files.freeBytes()) < SCARCE_BYTES + bytes;
-    if (isScarce && this.#state === "open" && this.reusableBytes() >= bytes)
+    const hasLeftover = values.some(({ key }) => this.#files.has(key)); // value-files/one-place
+    if (isScarce && !hasLeftover && this.#state === "open" && this.reusableBytes() >= bytes)
       return await this.#writer.write(await pack(writes));
     try {
       await this.#files.write(values); // value-files/file-first

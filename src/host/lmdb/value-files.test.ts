@@ -1,4 +1,13 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -21,6 +30,22 @@ const corrupt: unknown = expect.objectContaining({ code: "DATA_CORRUPT" });
 let directory = "";
 let engine: LmdbEngine;
 const files = (): string[] => readdirSync(join(directory, "segments"));
+
+/** Leaves free pages in the tree, and little space on the disk. */
+async function fillDisk(): Promise<void> {
+  const key = Uint8Array.of(0xf);
+  await engine.write([{ type: "put", key, value: new Uint8Array(1_000_000) }]);
+  await engine.write([{ type: "delete", key }]);
+  vi.spyOn(ValueFiles.prototype, "freeBytes").mockResolvedValue(1_000_000);
+}
+
+/** As the engine and a snapshot read them. */
+function lastBytesOf(key: Uint8Array): readonly Uint8Array[] {
+  const snapshot = engine.snapshot();
+  const parts = [engine, snapshot].map((reader) => reader.readPart(key, value.length - 3, 3));
+  snapshot.close();
+  return parts;
+}
 
 beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), "althing-values-"));
@@ -90,11 +115,35 @@ test("a truncated or missing file is DATA_CORRUPT", async () => {
 });
 
 test("on a nearly full disk a large value uses the free pages of the tree", async () => {
-  await engine.write([{ type: "put", key: B, value: new Uint8Array(1_000_000) }]);
-  await engine.write([{ type: "delete", key: B }]);
-  vi.spyOn(ValueFiles.prototype, "freeBytes").mockResolvedValue(1_000_000);
+  await fillDisk();
   await engine.write([put(A)]);
   expect([engine.get(A)?.length, engine.readPart(A, 7, 3)]).toEqual([value.length, value.subarray(7, 10)]);
+});
+
+test("a file whose removal a crash has undone does not hide the value in the tree (value-files/one-place)", async () => {
+  await engine.write([put(B)]);
+  await fillDisk();
+  await engine.write([put(A)]);
+  await engine.close();
+  writeFileSync(join(directory, "segments", "0a"), value.subarray(0, 100));
+  engine = await LmdbEngine.open(directory);
+  expect(lastBytesOf(A)).toEqual([value.subarray(-3), value.subarray(-3)]);
+  expect(files()).toEqual(["0b"]);
+});
+
+test("a file that cannot be removed does not hide the value of a retry (value-files/one-place)", async () => {
+  const path = join(directory, "segments", "0a");
+  vi.spyOn(LmdbWriter.prototype, "write").mockImplementationOnce(() => {
+    rmSync(path);
+    mkdirSync(path); // so that the removal fails
+    return Promise.reject(new AlthingError("DISK_FULL", "full"));
+  });
+  await expect(engine.write([put(A)])).rejects.toMatchObject({ code: "DISK_FULL" });
+  rmSync(path, { recursive: true });
+  writeFileSync(path, value.subarray(0, 100));
+  await fillDisk();
+  await engine.write([put(A)]);
+  expect(lastBytesOf(A)).toEqual([value.subarray(-3), value.subarray(-3)]);
 });
 
 test("more files are read than stay open", async () => {

@@ -4,6 +4,9 @@
  *
  * value-files/file-first. A file is durable before the transaction that records it commits, and is removed only after
  *     the transaction that deletes it. A crash in between leaves a file without a key, which the next start removes.
+ * value-files/one-place. On a nearly full disk a large value is stored in the tree, and a file with its key would hide
+ *     it. A failed write may have left a truncated one. So the tree is not used while that file cannot be removed, and
+ *     the next start removes it again if a crash has undone its removal.
  * value-files/verified-absence. A corrupt key looks like a missing one, and a large tree is not verified at the start.
  *     So a file is removed only if the keys before and after its own are intact.
  */
@@ -100,8 +103,8 @@ export class ValueFiles extends ValueFileReader {
   #bytes = 0;
   #hasDirectory = false;
 
-  /** Removes the files whose keys the environment does not have (value-files/file-first). */
-  constructor(environment: string, hasKey: (key: Uint8Array) => boolean) {
+  /** Removes the files that the tree does not refer to (value-files/file-first, value-files/one-place). */
+  constructor(environment: string, needsFile: (key: Uint8Array) => boolean) {
     super(environment);
     this.#environment = environment;
     this.#directory = join(environment, DIRECTORY);
@@ -109,7 +112,7 @@ export class ValueFiles extends ValueFileReader {
       for (const name of readdirSync(this.#directory)) {
         const path = join(this.#directory, name);
         if (!/^(?:[0-9a-f]{2})+$/.test(name)) continue;
-        if (hasKey(Buffer.from(name, "hex"))) this.#setSize(name, statSync(path).size);
+        if (needsFile(Buffer.from(name, "hex"))) this.#setSize(name, statSync(path).size);
         else rmSync(path, { force: true });
       }
     } catch (error) {
@@ -169,12 +172,13 @@ export class ValueFiles extends ValueFileReader {
   async remove(keys: readonly Uint8Array[]): Promise<void> {
     for (const key of keys) {
       const name = hexOf(key);
-      if (!this.#sizes.has(name)) continue;
+      const size = this.#sizes.get(name);
+      if (size === undefined) continue;
       this.closeFile(key);
-      this.#bytes -= this.#sizes.get(name) ?? 0;
+      this.#bytes -= size;
       this.#sizes.delete(name);
       // A file that cannot be removed now is removed at the next start.
-      await rm(join(this.#directory, name), { force: true }).catch(() => undefined);
+      await rm(join(this.#directory, name), { force: true }).catch(() => this.#setSize(name, size));
     }
   }
 
