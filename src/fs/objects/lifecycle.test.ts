@@ -345,13 +345,25 @@ describe("lifecycle/removals-isolated", () => {
   const uploadsIn = async (world: ObjectWorld): Promise<readonly string[]> =>
     (await world.until(world.store.listUploads({ bucket: "photos", limit: 99 }))).uploads.map(({ key }) => key);
 
-  /** Runs one pass, 3 days later, in which the chosen changes time out. Returns the keys of those changes. */
-  async function failingPass(world: ObjectWorld, fails: (key: string) => boolean): Promise<readonly string[]> {
+  /** The store of a node for which 3 days have passed. */
+  function laterStore(world: ObjectWorld): ObjectWorld["store"] {
     const timeBounds = () => {
       const earliestMs = world.cluster.link.clock.wallMs() + 3 * DAY_MS;
       return Promise.resolve({ earliestMs, latestMs: earliestMs });
     };
-    const store = world.open({ tuning: { ...tuning, everyMs: 60_000 }, timeBounds });
+    return world.open({ tuning: { ...tuning, stepRows: 2, everyMs: 60_000 }, timeBounds });
+  }
+
+  async function runFailingPass(world: ObjectWorld, store: ObjectWorld["store"]): Promise<void> {
+    store.beginLifecycle();
+    await world.cluster.pass(85_000);
+    await world.until(store.close());
+    expect(world.observer.of("task-delayed").at(-1)).toMatchObject({ task: "file-lifecycle" });
+  }
+
+  /** Runs one pass in which the chosen changes time out. Returns the keys of those changes. */
+  async function failingPass(world: ObjectWorld, fails: (key: string) => boolean): Promise<readonly string[]> {
+    const store = laterStore(world);
     const { changes } = store.parts;
     const submit = changes.submit.bind(changes);
     const failed: string[] = [];
@@ -361,10 +373,7 @@ describe("lifecycle/removals-isolated", () => {
       failed.push(key);
       return timeout();
     };
-    store.beginLifecycle();
-    await world.cluster.pass(85_000);
-    await world.until(store.close());
-    expect(world.observer.of("task-delayed").at(-1)).toMatchObject({ task: "file-lifecycle" });
+    await runFailingPass(world, store);
     return failed;
   }
 
@@ -385,6 +394,26 @@ describe("lifecycle/removals-isolated", () => {
     await pass(world, 72);
     expect([await keysIn(world), world.observer.of("task-delayed").length > 0]).toEqual([[], true]);
     await world.until(store.close());
+  });
+
+  test.each([
+    ["a page of the trash that times out does not block later pages", 1, { left: 2, pages: 10 }],
+    ["if every page of the trash times out, a pass tries 8", 99, { left: 20, pages: 8 }],
+  ])("%s", async (_, failures, expected) => {
+    const world = await worldWith([], "never");
+    await world.until(world.store.changeBucket("photos", (old) => ({ ...old, trashDays: 1 })));
+    for (let i = 10; i < 30; i++) {
+      await world.until(world.put(`${i}`, "old"));
+      await world.until(world.store.delete(world.nameOf(`${i}`)));
+    }
+    const store = laterStore(world);
+    const { changes } = store.parts;
+    const alone = changes.alone.bind(changes);
+    let pages = 0;
+    changes.alone = (change) => (change.objects.length > 0 && pages++ < failures ? timeout() : alone(change));
+    await runFailingPass(world, store);
+    const { objects } = await world.until(world.store.trash.list("photos", { limit: 99 }));
+    expect({ left: objects.length, pages }).toEqual(expected);
   });
 
   test("if every removal times out, a pass tries 8 pages of versions and 8 pages of uploads", async () => {

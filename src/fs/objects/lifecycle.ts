@@ -23,10 +23,10 @@
  *     there, and the next pass applies the new rules. An upload is aborted only under the current rules.
  * lifecycle/buckets-isolated. A bucket whose rules fail, for example because it was deleted concurrently or its
  *     tablet does not respond, does not block other buckets. Neither does a failure to remove garbage.
- * lifecycle/removals-isolated. Within a bucket, the trash, the versions and the uploads fail independently. A version
- *     or an upload whose removal fails is left to the next pass, and the others are still removed. This is safe because
- *     no step assumes that an earlier one succeeded. Each page may wait for a timeout, so the versions or the uploads
- *     of a bucket are abandoned after `FAILED_PAGES_MAX` pages with failures.
+ * lifecycle/removals-isolated. Within a bucket, the trash, the versions and the uploads fail independently. A version,
+ *     an upload or a page of the trash whose removal fails is left to the next pass, and the others are still removed.
+ *     This is safe because no step assumes that an earlier one succeeded. Each page may wait for a timeout, so each of
+ *     the three is abandoned after `FAILED_PAGES_MAX` pages with failures.
  * lifecycle/majority-time. Data expires when the clocks of a majority of the voters have passed its date. So a node
  *     whose clock is ahead deletes nothing early.
  */
@@ -193,9 +193,14 @@ export class Lifecycle {
   }
 
   async #trashOf(bucket: string, nowMs: number): Promise<boolean> {
+    let failedPages = 0;
     for (let next: string | undefined; ; ) {
-      const request = { dueMs: nowMs, ...(next !== undefined && { next }) };
+      const errors: unknown[] = []; // lifecycle/removals-isolated
+      const onError = (error: unknown): void => void errors.push(error);
+      const request = { dueMs: nowMs, onError, ...(next !== undefined && { next }) };
       const page = await this.#options.trash.removeSome(bucket, request);
+      for (const error of errors) if (!(await this.#continuesAfter(error))) return false;
+      if (errors.length > 0 && ++failedPages === FAILED_PAGES_MAX) return true;
       if (page.next === undefined) return true;
       ({ next } = page);
       if (!(await this.#pause())) return false;

@@ -193,7 +193,13 @@ export interface TrashStore {
   /** Permanently removes some objects; with `dueMs`, only those expired by then. Call it again with `next`. */
   removeSome(
     bucket: string,
-    request: { readonly prefix?: string; readonly next?: string; readonly dueMs?: number },
+    request: {
+      readonly prefix?: string;
+      readonly next?: string;
+      readonly dueMs?: number;
+      /** Receives the error of a failed removal. The call then resolves, so that the caller can skip the page. */
+      readonly onError?: (error: unknown) => void;
+    },
   ): Promise<{ readonly removed: number; readonly next: string | undefined }>;
 }
 

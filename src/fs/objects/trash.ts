@@ -123,7 +123,7 @@ export class DatabaseTrash implements TrashStore {
 
   async removeSome(
     bucket: string,
-    { prefix, next, dueMs = Number.POSITIVE_INFINITY }: Parameters<TrashStore["removeSome"]>[1],
+    { prefix, next, dueMs = Number.POSITIVE_INFINITY, onError }: Parameters<TrashStore["removeSome"]>[1],
   ): ReturnType<TrashStore["removeSome"]> {
     const { versions, changes, stepRows = STEP } = this.#options;
     const page = wholeNames(
@@ -136,7 +136,7 @@ export class DatabaseTrash implements TrashStore {
     // Oldest first: otherwise an older version is rewritten as the newest, which a full disk rejects.
     const due = page.objects.filter(({ untilMs }) => untilMs <= dueMs).reverse();
     if (due.length === 0) return { removed: 0, next: page.next };
-    const removed = await changes.alone({
+    const removal = changes.alone({
       objects: [{ bucket, key: "" }],
       run: async (work) => {
         let count = 0;
@@ -152,6 +152,11 @@ export class DatabaseTrash implements TrashStore {
         }
         return count;
       },
+    });
+    const removed = await removal.catch((error: unknown) => {
+      if (onError === undefined) throw error;
+      onError(error);
+      return 0;
     });
     return { removed, next: page.next };
   }
