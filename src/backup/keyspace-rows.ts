@@ -1,4 +1,5 @@
 /** The rows of a new cluster, and the keys at which a restore or a recovery splits them into tablets. */
+import { compareBytes } from "../base/bytes.ts";
 import type { RowVisitor } from "../database/restore-source.ts";
 
 export interface KeyspaceRow {
@@ -45,4 +46,39 @@ export async function measureKeyspace(
   };
   for await (const _ of readRows(count)) onProgress?.({ keys, bytes });
   return { keys, bytes, cuts };
+}
+
+export interface RowChange {
+  readonly key: Uint8Array;
+  /** Undefined: the row is removed. */
+  readonly value: Uint8Array | undefined;
+  /** There is no row with this key yet. */
+  readonly isNew: boolean;
+}
+
+export const addedKeysOf = (changes: readonly RowChange[]): number =>
+  changes.reduce((sum, { value, isNew }) => sum + Number(isNew) - Number(value === undefined), 0);
+
+/** Adds, replaces and removes rows. The changes have distinct keys, in any order. */
+export function withChanges(rows: KeyspaceRows, changes: readonly RowChange[]): KeyspaceRows {
+  const sorted = changes.toSorted((a, b) => compareBytes(a.key, b.key));
+  return async function* (visitor) {
+    let next = 0;
+    const visit = ({ key, value }: RowChange): void => {
+      if (value !== undefined) visitor(key, key.length, value, 0, value.length);
+    };
+    const merge: RowVisitor = (key, keyLength, bytes, start, end) => {
+      for (let row = sorted[next]; row !== undefined; row = sorted[next]) {
+        const order = compareBytes(row.key, key.subarray(0, keyLength));
+        if (order > 0) break;
+        next++;
+        visit(row);
+        if (order === 0) return;
+      }
+      visitor(key, keyLength, bytes, start, end);
+    };
+    yield* rows(merge);
+    for (const row of sorted.slice(next)) visit(row);
+    yield;
+  };
 }

@@ -12,9 +12,7 @@
  * a role is a hash. Sequences are not raised, because the catalog does not show which values are theirs.
  */
 import { decodeUser, USER_PREFIX } from "../access/user-rows.ts";
-import { compareBytes } from "../base/bytes.ts";
 import type { Directory } from "../coordination/directory.ts";
-import type { RowVisitor } from "../database/restore-source.ts";
 import {
   type CatalogHeader,
   CLUSTER,
@@ -38,7 +36,7 @@ import {
 import { type Oid, TEMPORARY_SCHEMA_OID } from "../sql/catalog/relation.ts";
 import { RESTORES, stateIn } from "../sql/restore/staged-rows.ts";
 import { CATALOG_STORAGE, CHUNK_STORAGES, isSqlKey, PREFIX_BYTES, storageOfKey } from "../sql/storage/row-keys.ts";
-import type { KeyspaceRow, KeyspaceRows } from "./keyspace-rows.ts";
+import { addedKeysOf, type KeyspaceRows, type RowChange, withChanges } from "./keyspace-rows.ts";
 
 const OID_FIELDS: ReadonlySet<string> = new Set(["oid", "rowType", "rowArrayType", "arrayOid"]);
 
@@ -78,29 +76,12 @@ export class RecoveredCounters {
 
   /** The number of rows that `rowsOf` adds. Requires that all rows were observed. */
   get addedKeys(): number {
-    return this.#raisedRows().filter(({ isNew }) => isNew).length;
+    return addedKeysOf(this.#raisedRows());
   }
 
   /** recover/ids-not-reused. Replaces or adds the counters that are too low. Requires that all rows were observed. */
   rowsOf(rows: KeyspaceRows): KeyspaceRows {
-    const raised = this.#raisedRows();
-    return async function* (visitor) {
-      let next = 0;
-      const visit = ({ key, value }: KeyspaceRow): void => visitor(key, key.length, value, 0, value.length);
-      const merge: RowVisitor = (key, keyLength, bytes, start, end) => {
-        for (let row = raised[next]; row !== undefined; row = raised[next]) {
-          const order = compareBytes(row.key, key.subarray(0, keyLength));
-          if (order > 0) break;
-          next++;
-          visit(row);
-          if (order === 0) return;
-        }
-        visitor(key, keyLength, bytes, start, end);
-      };
-      yield* rows(merge);
-      for (const row of raised.slice(next)) visit(row);
-      yield;
-    };
+    return withChanges(rows, this.#raisedRows());
   }
 
   #observeCatalog(key: Uint8Array, value: Uint8Array): void {
@@ -144,8 +125,7 @@ export class RecoveredCounters {
     this.#highestStorage = Math.max(this.#highestStorage, storage);
   }
 
-  /** In key order. */
-  #raisedRows(): readonly (KeyspaceRow & { readonly isNew: boolean })[] {
+  #raisedRows(): readonly RowChange[] {
     const rows = [...this.#highestOids].flatMap(([database, highest]) => {
       const stored = this.#headers.get(database);
       // A database without a header counts as dropped, and allocates nothing.
@@ -162,6 +142,6 @@ export class RecoveredCounters {
         isNew,
       });
     }
-    return rows.sort((a, b) => compareBytes(a.key, b.key));
+    return rows;
   }
 }

@@ -53,7 +53,7 @@ export interface RetainedRow {
 /** Greater than all snapshot numbers. */
 const NUMBER_MAX = 2 ** 32;
 
-function encodeRetained({ snapshots, value }: RetainedRow): Uint8Array {
+export function encodeRetained({ snapshots, value }: RetainedRow): Uint8Array {
   const writer = new ByteWriter(value.length + 4 * snapshots.length + 4).varint(snapshots.length);
   for (const number of snapshots) writer.u32(number);
   return writer.raw(value).finish();

@@ -48,7 +48,7 @@ export interface LayoutRow {
 }
 
 export const encode = (row: LayoutHead | LayoutRow): Uint8Array => utf8(JSON.stringify(row));
-const decodeHead = (bytes: Uint8Array): LayoutHead => JSON.parse(fromUtf8(bytes)) as LayoutHead; // written above
+export const decodeHead = (bytes: Uint8Array): LayoutHead => JSON.parse(fromUtf8(bytes)) as LayoutHead; // written above
 export const decodeRow = (bytes: Uint8Array): LayoutRow => JSON.parse(fromUtf8(bytes)) as LayoutRow; // written above
 
 export const isPage = (piece: Piece | ExtentNumbers): piece is Page => "id" in piece;

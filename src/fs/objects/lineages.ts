@@ -30,13 +30,17 @@ interface LineageRow {
   readonly isCounted: boolean;
 }
 
+export const encodeLineage = (row: LineageRow): Uint8Array => utf8(JSON.stringify(row));
+// Written above
+export const decodeLineage = (bytes: Uint8Array): LineageRow => JSON.parse(fromUtf8(bytes)) as LineageRow;
+
 async function read(rows: TransactionRows, id: string): Promise<LineageRow | undefined> {
   const stored = await rows.get(lineageKey(id));
-  return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored)) as LineageRow); // written below
+  return stored === undefined ? undefined : decodeLineage(stored);
 }
 
 function write(rows: TransactionRows, id: string, row: LineageRow): void {
-  rows.put(lineageKey(id), utf8(JSON.stringify(row)));
+  rows.put(lineageKey(id), encodeLineage(row));
 }
 
 /** Adds a retained row. `isCounted`: it is the last one, and the file is gone. Returns the id of the lineage. */

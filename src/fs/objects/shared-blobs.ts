@@ -27,6 +27,10 @@ import { sharedKey } from "./object-keys.ts";
  */
 export const GROUP_BLOBS = 256;
 
+const groupSize = (counter: number): number => (counter < FIRST_RUN ? 1 : GROUP_BLOBS);
+/** The counter of the first blob in the row that counts this blob. */
+export const groupStart = (counter: number): number => counter - (counter % groupSize(counter));
+
 /** The blobs of an extent whose counts are in one row. */
 interface Group {
   readonly key: Tuple;
@@ -89,9 +93,8 @@ export class SharedBlobs {
     for (const extent of extents) {
       const end = extent.first + blobCount(extent, this.#blobBytes);
       for (let from = extent.first; from < end; ) {
-        const size = from < FIRST_RUN ? 1 : GROUP_BLOBS;
-        const base = from - (from % size);
-        const to = Math.min(end, base + size);
+        const base = groupStart(from);
+        const to = Math.min(end, base + groupSize(from));
         groups.push({ key: sharedKey(extent.session, base), extent, base, from, to });
         from = to;
       }
@@ -101,13 +104,16 @@ export class SharedBlobs {
   }
 }
 
+export const encodeCounts = (counts: readonly number[]): Uint8Array =>
+  utf8(JSON.stringify(counts.slice(0, counts.findLastIndex((extra) => extra > 0) + 1)));
+export const decodeCounts = (bytes: Uint8Array): number[] => JSON.parse(fromUtf8(bytes)) as number[]; // written above
+
 async function read(rows: TransactionRows, key: Tuple): Promise<number[]> {
   const stored = await rows.get(key);
-  return stored === undefined ? [] : (JSON.parse(fromUtf8(stored)) as number[]); // written below
+  return stored === undefined ? [] : decodeCounts(stored);
 }
 
 function write(rows: TransactionRows, key: Tuple, counts: readonly number[]): void {
-  const length = counts.findLastIndex((extra) => extra > 0) + 1;
-  if (length === 0) rows.delete(key);
-  else rows.put(key, utf8(JSON.stringify(counts.slice(0, length))));
+  if (counts.some((extra) => extra > 0)) rows.put(key, encodeCounts(counts));
+  else rows.delete(key);
 }
