@@ -14,6 +14,7 @@ import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
 import { type KeyspaceRows, type KeyspaceSize, measureKeyspace } from "./keyspace-rows.ts";
 import { RecoveredCounters } from "./recovered-counters.ts";
+import { RecoveredReferences } from "./recovered-references.ts";
 import { createCluster, type NewClusterPlan, type RestoredMember } from "./restored-node.ts";
 import type { StoppedSubscribers } from "./restored-subscribers.ts";
 import type { SurvivingNode } from "./survivor/surviving-node.ts";
@@ -53,10 +54,11 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
   };
   const rows = rowsOf(survivor, signal);
   const counters = new RecoveredCounters(store.directory);
-  const measured = await measureKeyspace(counters.observing(rows), {
+  const references = new RecoveredReferences();
+  const measured = await measureKeyspace(counters.observing(references.observing(rows)), {
     onProgress: ({ keys }) => onProgress?.("counting", keys),
   });
-  const keyspace = { ...measured, keys: measured.keys + counters.addedKeys };
+  const keyspace = { ...measured, keys: measured.keys + counters.addedKeys + references.addedKeys };
   while (store.compactStep()); // otherwise the snapshot would do it
   const { webhooks, slots } = await createCluster({
     ...rest,
@@ -69,7 +71,7 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
           snapshot.close();
         }
       },
-      rows: counters.rowsOf(rows), // recover/ids-not-reused
+      rows: counters.rowsOf(references.rowsOf(rows)), // recover/ids-not-reused, recover/references-counted
     },
     digest: random.bytes(DIGEST_BYTES), // recover/distinct-log
     keyspace,
