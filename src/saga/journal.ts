@@ -12,6 +12,8 @@
  * saga-journal/signal-once. A signal is removed from the inbox by the write that records it. So it is received once.
  * saga-journal/wake. An evicted run is not claimable until a message or `admit` wakes it. An eviction that has not seen
  *     every message of the inbox leaves the run claimable instead.
+ * saga-journal/cancel-unstarted. A cancellation ends a run that has no owner and no entries, so it needs no worker that
+ *     has the saga. A concurrent claim either finds that the run has ended, or gets the run with the cancellation.
  */
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
@@ -244,7 +246,10 @@ export interface Journal {
   readonly start?: (header: RunHeader) => Promise<boolean>;
   /** Starts a run if `tx` commits. Resolves with the run that has its id, if any. Absent: it is not in a keyspace. */
   startIn?(tx: DatabaseTransaction<unknown>, header: RunHeader, isNewId: boolean): Promise<RunHeader | undefined>;
-  /** Keeps a pending message with the same id. Fails with AlthingError NOT_FOUND, or CONFLICT if the run has ended. */
+  /**
+   * Keeps a pending message with the same id. Fails with AlthingError NOT_FOUND, or CONFLICT if the run has ended,
+   * except for the retry of a cancellation, which may have ended it (saga-journal/cancel-unstarted).
+   */
   send(run: string, message: InboxMessage): Promise<void>;
   /** New messages of a run that the worker owns. */
   inbox(worker: string, run: string): Promise<readonly InboxMessage[]>;

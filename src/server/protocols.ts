@@ -197,7 +197,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...(jobSql?.routes() ?? []),
       ...snapshotRoutes({ keyspace, db, access, tables, jobSql, ageMsMax }),
       ...[
-        ...sagaRoutes(sagas, ports.random),
+        ...sagaRoutes(sagas, ports),
         ...new RunRoutes(sagas, ports, services.runWaiters).routes(),
         ...sagaPageRoutes(sagas, ports),
         ...schedulePageRoutes(sagas, ports.clock),

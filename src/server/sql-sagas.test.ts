@@ -321,6 +321,14 @@ describe("althing.signal and althing.cancel", () => {
     await expect(run.result()).rejects.toThrow("no stock");
     await untilStatus("k", "aborted");
   });
+
+  test("cancel ends a run of an unknown saga with its commit, also one of the same transaction", async () => {
+    await db.query("select althing.start('wiats', id => 'typo-' || n, key => 'k') from generate_series(1, 2) n");
+    await db.query("begin; select althing.start('wiats', id => 'typo-3', key => 'k')");
+    await db.query("select althing.cancel('typo-' || n / 2, 'a typo') from generate_series(2, 7) n; commit");
+    for (const id of ["typo-1", "typo-2", "typo-3"])
+      expect(await engine.run(id).status()).toMatchObject({ status: "aborted", note: "a typo" });
+  });
 });
 
 describe("the views", () => {

@@ -153,10 +153,11 @@ export class PermittedRuns implements RunStore {
     this.#journal.notify(worker);
   }
 
-  async send(run: string, message: InboxMessage): Promise<void> {
+  /** `nowMs`: the node's time, if that of the message is a client's, who must not choose when a run is deleted. */
+  async send(run: string, message: InboxMessage, nowMs?: number): Promise<void> {
     const { seed } = await this.#requireSignal(run); // saga-access/same-run
     const { user } = this.#options.principal; // saga-access/recorded-user
-    await this.#journal.send(run, { ...message, user }, seed);
+    await this.#journal.send(run, { ...message, user }, { seed, nowMs });
     // Signals are application traffic. The journal records their senders.
     if (message.type !== "signal") this.record(message.type, run);
   }

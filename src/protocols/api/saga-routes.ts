@@ -5,6 +5,7 @@
 import * as v from "valibot";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import { admissionOf, TIME_MS_MAX } from "../../saga/admission/start-options.ts";
 import { byOperator, toBeUndone } from "../../saga/engine/queue-slots.ts";
@@ -60,7 +61,12 @@ const updatesFields = fields({ namespace, run: id, query: v.union([oneOf(["state
 const listFields = fields({ namespace, from: v.exactOptional(text) });
 const plainFields = fields({ namespace });
 
-export function sagaRoutes(sagas: SagaAccess, random: Pick<Random, "bytes">): readonly ApiRoute[] {
+interface SagaRoutePorts {
+  readonly clock: Pick<Clock, "wallMs">;
+  readonly random: Pick<Random, "bytes">;
+}
+
+export function sagaRoutes(sagas: SagaAccess, { clock, random }: SagaRoutePorts): readonly ApiRoute[] {
   const route = <T extends { readonly namespace?: string }>(
     name: string,
     schema: Schema<T>,
@@ -84,7 +90,7 @@ export function sagaRoutes(sagas: SagaAccess, random: Pick<Random, "bytes">): re
       return await runs.startRepeatable({ ...header, input }, hexOf(random.bytes(12)));
     }),
     route("send", sendFields, async (runs, { namespace: _, run, data, ...message }) => {
-      await runs.send(run, { ...message, data });
+      await runs.send(run, { ...message, data }, clock.wallMs());
       return {};
     }),
     route("resume", resumeFields, async (runs, { run, reason }) => {

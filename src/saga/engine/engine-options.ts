@@ -14,7 +14,7 @@ import type { OverlapPolicy } from "../schedules/schedule-rows.ts";
 /** Events for logging and alerting. The worker that owns a parked or stuck run reports it once. */
 export type SagaEvent =
   | { readonly type: "run-parked" | "run-stuck"; readonly run: string; readonly saga: string; readonly reason: string }
-  /** `reason` is set if the run was aborted. */
+  /** `reason` is set if the run was aborted. Not emitted for a run that is cancelled before a worker claims it. */
   | {
       readonly type: "run-ended";
       readonly run: string;

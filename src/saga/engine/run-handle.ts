@@ -142,7 +142,8 @@ export class Run<O = unknown> {
 
   /**
    * Cancels and compensates the run, unless it has passed its pivot. A running attempt ends first. A parked, paused or
-   * queued run is resumed for the compensation. Fails like `signal`.
+   * queued run is resumed for the compensation. A run that no worker has claimed yet ends immediately. Fails like
+   * `signal`.
    */
   async cancel(reason = "it was cancelled", options: WaitOptions = {}): Promise<void> {
     checkReason(`cancel the run ${this.id}`, reason);

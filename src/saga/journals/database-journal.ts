@@ -105,6 +105,7 @@ import {
   type JournalTransaction,
   journalTransaction,
   resumeIn,
+  type SendOptions,
   sendIn,
   sharedRows,
   startIn,
@@ -499,9 +500,8 @@ export class DatabaseJournal implements Journal {
     return await tx.exclusively(names, () => startIn(this.within(tx), header, isNewId));
   }
 
-  /** `seed`: only the run with this seed receives it. */
-  async send(run: string, message: InboxMessage, seed?: string): Promise<void> {
-    const send = (): Promise<void> => this.#db.transaction((tx) => sendIn(this.within(tx), run, message, seed));
+  async send(run: string, message: InboxMessage, options?: SendOptions): Promise<void> {
+    const send = (): Promise<void> => this.#db.transaction((tx) => sendIn(this.within(tx), run, message, options));
     // A run does not remember the id of a pause, so a second copy would stop it again after it was resumed.
     await (message.type === "pause" ? send() : retryIdempotent(send));
   }

@@ -36,6 +36,7 @@ import {
   runEndedError,
   unknownRunError,
 } from "./journal-rules.ts";
+import { endUnstarted, mayBeUnstarted } from "./unstarted-runs.ts";
 
 interface StoredRun {
   readonly header: RunHeader;
@@ -193,13 +194,30 @@ export class MemoryJournal implements Journal {
   async send(run: string, message: InboxMessage): Promise<void> {
     await Promise.resolve();
     const found = this.#run(run);
-    if (hasEnded(found.state.status)) throw runEndedError(run, found.state.status);
+    if (hasEnded(found.state.status)) {
+      if (message.type === "cancel" && found.inbox.has(message.id)) return;
+      throw runEndedError(run, found.state.status);
+    }
     if (!found.inbox.has(message.id)) found.inbox.set(message.id, message);
     found.isSignaled = true;
+    if (message.type === "cancel" && isUnstarted(found)) return await this.#endUnstarted(found, message);
     const { wakeMs } = found.state;
     if (wakeMs === undefined) return;
     found.state = awake(found.state);
     await this.share((rows) => Promise.resolve(rows.delete(timerRow(run, wakeMs))));
+  }
+
+  /** saga-journal/cancel-unstarted */
+  async #endUnstarted(run: StoredRun, { name, sentMs }: InboxMessage): Promise<void> {
+    await this.share(async (rows) => {
+      if (!isUnstarted(run)) return;
+      const view = viewOf(run);
+      run.state = { ...run.state, status: "queued" }; // a claim does not wait for this transaction
+      const { state, entries, endedMs } = await endUnstarted(rows, view, name, sentMs);
+      run.state = state;
+      run.entries.set(0, entries);
+      run.endedMs = endedMs;
+    });
   }
 
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {
@@ -318,6 +336,7 @@ const sharedRows = (rows: Map<string, string>): SharedRows => ({
   },
 });
 
+const isUnstarted = ({ state, entries }: StoredRun): boolean => mayBeUnstarted(state) && entries.size === 0;
 const viewOf = ({ header, state }: StoredRun): RunView => ({ ...header, ...state });
 const idsOf = (runs: readonly StoredRun[]): readonly string[] => runs.map(({ header }) => header.id);
 const entriesOf = ({ entries }: StoredRun): readonly string[] =>

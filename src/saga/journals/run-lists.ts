@@ -43,7 +43,7 @@ export async function findOwned(reader: Reader<string>, worker: string): Promise
   }
 }
 
-export function putList(tx: Tx, row: JournalRow[0], runs: readonly string[]): void {
+export function putList(tx: Pick<Tx, "put" | "delete">, row: JournalRow[0], runs: readonly string[]): void {
   if (runs.length === 0) tx.delete(row);
   else tx.put(row, JSON.stringify(runs));
 }

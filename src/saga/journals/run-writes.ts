@@ -36,7 +36,9 @@ import {
   runEndedError,
   unknownRunError,
 } from "./journal-rules.ts";
+import { putList } from "./run-lists.ts";
 import { putHeader, putState, readRuns, runOf, type StoredRun, setFree } from "./run-rows.ts";
+import { endUnstarted, mayBeUnstarted } from "./unstarted-runs.ts";
 import { ALL_WORKERS } from "./work-notifier.ts";
 
 /** The rows of one namespace in an open transaction. Reads see its writes, and are still valid when it commits. */
@@ -98,15 +100,32 @@ async function existingRun(tx: RowReader, id: string, seed: string | undefined):
   return run;
 }
 
+export interface SendOptions {
+  /** Only the run with this seed receives the message. */
+  readonly seed?: string;
+  /** The wall time at which a cancellation ends the run, which starts its retention. Default: that of the message. */
+  readonly nowMs?: number | undefined;
+}
+
 /** Adds a message to a run's inbox. Fails with AlthingError NOT_FOUND, or CONFLICT, and then has written nothing. */
-export async function sendIn(tx: JournalTransaction, run: string, message: InboxMessage, seed?: string): Promise<void> {
-  const { header, state } = await existingRun(tx, run, seed);
-  if (hasEnded(state.status)) throw runEndedError(run, state.status);
+export async function sendIn(
+  tx: JournalTransaction,
+  run: string,
+  message: InboxMessage,
+  { seed, nowMs = message.sentMs }: SendOptions = {},
+): Promise<void> {
+  const found = await existingRun(tx, run, seed);
+  const { header, state } = found;
   const stored: Stored<Omit<InboxMessage, "user">> = { ...message, data: message.data ?? null };
   const at = key("history", run, "inbox", message.id);
   const [pending] = await tx.getMany([at]);
+  if (hasEnded(state.status)) {
+    if (message.type === "cancel" && pending !== undefined) return;
+    throw runEndedError(run, state.status);
+  }
   if (pending === undefined) putText(tx, at, JSON.stringify(stored));
   tx.put(key("history", run, "signaled", 0), "");
+  if (message.type === "cancel" && (await isUnstarted(tx, found))) return await endIn(tx, found, message.name, nowMs);
   if (state.wakeMs !== undefined) {
     // saga-journal/wake
     setFree(tx, header, awake(state));
@@ -116,6 +135,32 @@ export async function sendIn(tx: JournalTransaction, run: string, message: Inbox
   if (state.owner === "") return;
   tx.put(key("dispatch", "inbox", state.owner, run), "");
   tx.notify(state.owner);
+}
+
+/**
+ * Only an owner writes entries, and a claim conflicts with this transaction on the state row. A run that has a home
+ * counts as started: reading the home would block its cancellation while that has no quorum (saga-home/isolated).
+ */
+async function isUnstarted(tx: RowScanner, { header, state, homes }: StoredRun): Promise<boolean> {
+  if (!mayBeUnstarted(state) || homes.length > 0) return false;
+  // Not only entry 0, which is deleted after a checkpoint
+  return (await scanned(tx, { prefix: key("history", header.id, "entry"), limit: 1 })).length === 0;
+}
+
+/** saga-journal/cancel-unstarted */
+async function endIn(tx: JournalTransaction, run: StoredRun, reason: string, nowMs: number): Promise<void> {
+  const { id, saga, version } = run.header;
+  const { state, entries, endedMs } = await endUnstarted(
+    sharedRows(tx),
+    { ...run.header, ...run.state },
+    reason,
+    nowMs,
+  );
+  putText(tx, key("history", id, "entry", 0), entries);
+  putState(tx, id, state);
+  putList(tx, key("ended", endedMs, id), [id]);
+  tx.delete(key("dispatch", "free", saga, version, id));
+  tx.notify(ALL_WORKERS);
 }
 
 /** As `Journal.resume`. */

@@ -51,6 +51,7 @@ import {
   runEndedError,
   unknownRunError,
 } from "../journal-rules.ts";
+import { endUnstarted, mayBeUnstarted, type UnstartedEnd } from "../unstarted-runs.ts";
 import { admit, flowIn } from "./admission.ts";
 import { type Commit, share } from "./shared-rows.ts";
 import { rowOf, StartBatcher, startedOf } from "./start-batcher.ts";
@@ -219,8 +220,7 @@ export class PostgresJournal implements Journal {
             JSON.stringify(changes.flatMap(({ id, writes = [] }) => writes.map((write) => ({ run: id, ...write })))),
           ]);
     if (idsOf(rows, "fence").length === 0) throw endedError(); // saga-journal/fenced
-    for (const run of idsOf(rows, "notified"))
-      this.#notify(run.length > NOTIFICATION_CHARS_MAX ? GAP : `${ENDED}${run}`);
+    for (const run of idsOf(rows, "notified")) this.#notifyOfEnd(run);
     const accepted = new Set(idsOf(rows, "started"));
     return started.filter((id) => !accepted.has(id));
   }
@@ -255,8 +255,29 @@ export class PostgresJournal implements Journal {
     const [target] = await this.#link.query(sql.send, [run, id, sentMs, JSON.stringify(rest)]);
     if (target === undefined) throw unknownRunError(run);
     const status = statusOf(target);
-    if (hasEnded(status)) throw runEndedError(run, status);
+    const isCancel = message.type === "cancel";
+    if (hasEnded(status)) {
+      if (isCancel && (await this.inbox("", run)).some((pending) => pending.id === id)) return;
+      throw runEndedError(run, status);
+    }
+    if (isCancel && target["owner"] === "") await this.#endUnstarted(run, message);
     this.#notify(WORK);
+  }
+
+  /** saga-journal/cancel-unstarted. The message has committed, so a worker that claims the run first receives it. */
+  async #endUnstarted(run: string, { name, sentMs }: InboxMessage): Promise<void> {
+    const end = async (rows: SharedRows): Promise<(UnstartedEnd & { readonly version: string }) | undefined> => {
+      const [row] = await this.#link.query(sql.unstarted, [run]);
+      if (row === undefined || !mayBeUnstarted(viewOf(row))) return undefined;
+      return { ...(await endUnstarted(rows, viewOf(row), name, sentMs)), version: textOf(row, "row_version") };
+    };
+    await share(this.#link, end, async (ended, reads, writes) => {
+      if (ended === undefined) return [{ is_committed: true }];
+      const { version, state, endedMs, entries } = ended;
+      const values = [run, version, state.data ?? null, noteText(name), endedMs, entries, reads, writes];
+      return await this.#link.query(sql.endUnstarted, values);
+    });
+    this.#notifyOfEnd(run); // also if it has not ended: the response to a commit may have been lost
   }
 
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {
@@ -318,6 +339,10 @@ export class PostgresJournal implements Journal {
     return (await this.#link.query(sql.list, [from, limit])).map(viewOf);
   }
 
+  #notifyOfEnd(run: string): void {
+    this.#notify(run.length > NOTIFICATION_CHARS_MAX ? GAP : `${ENDED}${run}`);
+  }
+
   /** Batches the notifications of one event-loop iteration. */
   #notify(notification: string): void {
     this.#pending.add(notification);
@@ -362,14 +387,12 @@ function statesOf(worker: string, changes: readonly JournalChange[]): readonly S
     if (header === undefined && status === undefined) continue;
     const { status: now, data, note } = status ?? begun;
     const first = rows.get(id) ?? (header === undefined ? {} : startedOf(header));
-    // PostgreSQL's `text` cannot hold NUL or a lone surrogate. JSON escapes both, and notes are only for display.
-    const text = note?.replaceAll("\0", "\ufffd").toWellFormed();
     rows.set(id, {
       ...first,
       id,
       status: now,
       data,
-      note: text,
+      note: note === undefined ? undefined : noteText(note),
       owner: releases ? "" : worker,
       ended_ms: endedMs,
       isolation: status?.isolation,
@@ -389,6 +412,9 @@ function slotRowsOf(changes: readonly JournalChange[], started: readonly string[
     })),
   );
 }
+
+/** PostgreSQL's `text` cannot hold NUL or a lone surrogate. JSON escapes both, and notes are only for display. */
+const noteText = (note: string): string => note.replaceAll("\0", "\ufffd").toWellFormed();
 
 const textOf = (row: SqlRow, column: string): string => String(row[column]);
 

@@ -278,6 +278,29 @@ export const send: SqlStatement = statement(
 select status, owner from target`,
 );
 
+/** `xmin` identifies the version of the row. Every claim changes it, and only an owner writes entries. */
+export const unstarted: SqlStatement = statement(
+  "unstarted",
+  `select ${briefView}, wake_ms, xmin::text as row_version from althing_saga.run
+where id = $1 and not exists (select from althing_saga.entry where run = $1)`,
+);
+
+/** $2: the row version from `unstarted`, $3 to $6: the end of the run, $7 and $8: as in `share`. */
+export const endUnstarted: SqlStatement = statement(
+  "end-unstarted",
+  `with target as materialized (select id from althing_saga.run where id = $1 and xmin::text = $2 for no key update
+), shared as materialized (select althing_saga.share($7::json, $8::json) as is_committed from target
+), ended as (
+  update althing_saga.run set status = 'aborted', data = $3, note = $4, ended_ms = $5
+  from shared where run.id = $1 and is_committed returning id
+), added as (
+  insert into althing_saga.entry (run, number, entries) select id, 0, $6 from ended
+), notified as (
+  delete from althing_saga.awaited where run = any(array(select id from ended))
+)
+select exists (select from ended) as is_committed`,
+);
+
 export const views: SqlStatement = statement(
   "views",
   `select ${view}, wake_ms, crashes, isolation from althing_saga.run where id = any($1::text[])`,
