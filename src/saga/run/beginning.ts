@@ -5,6 +5,7 @@
  * saga-checkpoint/fresh-paths. Paths after a checkpoint start with its number (`#41/charge`). So the same step has
  *     different idempotency keys in the first and the second month.
  * saga-checkpoint/signals. Signals pending at a checkpoint are received after it. Received ones are not received again.
+ *     While the checkpoint waits for steps that were not awaited, none is received: the next input is already fixed.
  */
 import type { Entry, JsonValue } from "../entry.ts";
 

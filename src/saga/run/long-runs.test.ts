@@ -1,5 +1,6 @@
 /** Runs that live longer than the program that began them: checkpoints, patches, approvals. In virtual time. */
 import { describe, expect, it } from "vitest";
+import { sleep } from "../../ports/clock.ts";
 import { crashEverywhere, rehearse } from "../../saga-testing.ts";
 import type { SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
@@ -54,6 +55,26 @@ describe("ctx.checkpoint()", () => {
     });
     expect(repeated.output).toEqual(["one", "silence"]);
   });
+
+  it.each([{}, { timeoutMs: 2_000 }])(
+    "saga-checkpoint/signals: a losing wait (%o) takes no signal while the checkpoint waits for a losing step",
+    async (options) => {
+      const rig = new SagaRig();
+      const polling = saga("polling", async (ctx, isFirst: boolean) => {
+        if (!isFirst) return await ctx.signal("stop", { timeoutMs: 1_000 });
+        await Promise.race([
+          ctx.signal("stop", options),
+          ctx.step("poll", () => sleep(rig.clock, 5_000)),
+          ctx.sleep(100),
+        ]);
+        return await ctx.checkpoint(false);
+      });
+      const run = await rig.until((await rig.engine([polling])).start(polling, true));
+      await rig.clock.advance(1_000);
+      await rig.until(run.signal("stop", "now"));
+      expect(await rig.until(run.result())).toBe("now");
+    },
+  );
 
   it("deletes what came before from the journal, and another process continues", async () => {
     const rig = new SagaRig();

@@ -179,6 +179,7 @@ export class RunMachine {
       case "restart":
       case "failed":
         this.#ending = event;
+        if (event.type === "restart") this.#signals.close(); // saga-checkpoint/signals
         return;
       case "stalled":
         return this.#stalled();

@@ -16,6 +16,7 @@ export class SignalQueue {
   /** By signal name, in start order. Operations that have an outcome are removed when they reach the front. */
   readonly #listeners = new Map<string, RunOperation[]>();
   #hasRequestedTick = false;
+  #isClosed = false;
 
   /** A message can be delivered several times, until its entry is durable. */
   add(message: Message): void {
@@ -23,7 +24,7 @@ export class SignalQueue {
   }
 
   has(name: string): boolean {
-    return this.#messages.some((message) => message.name === name);
+    return !this.#isClosed && this.#messages.some((message) => message.name === name);
   }
 
   /** Whether a signal that was sent before this wall time is about to be received. */
@@ -35,6 +36,11 @@ export class SignalQueue {
     const listeners = this.#listenersOf(name);
     listeners.push(operation);
     this.#listeners.set(name, listeners);
+  }
+
+  /** No further signal is received. They remain for `takeAll`. */
+  close(): void {
+    this.#isClosed = true;
   }
 
   takeAll(): readonly Message[] {
@@ -57,7 +63,8 @@ export class SignalQueue {
   }
 
   #next(): number {
-    return this.#listeners.size === 0 ? -1 : this.#messages.findIndex(({ name }) => this.#listenersOf(name).length > 0);
+    if (this.#isClosed || this.#listeners.size === 0) return -1;
+    return this.#messages.findIndex(({ name }) => this.#listenersOf(name).length > 0);
   }
 
   #listenersOf(name: string): RunOperation[] {
