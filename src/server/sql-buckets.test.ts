@@ -268,6 +268,30 @@ test("columns that are given by position follow the header of each CSV file", as
   expect(await rowsOf(`select * from ${from}`)).toEqual(["(1,2)", "(3,4)"]);
 });
 
+test.each(["", ", header => true", ", exact => false"])(
+  "a view with inferred CSV columns never reads them by position, also after a restore: read_csv(path%s)",
+  async (options) => {
+    await put("ledger.csv", "debit,credit\n100,1\n");
+    await sql.query(`create view ledger as select * from read_csv('s3://lake/ledger.csv'${options})`);
+    const definitionOf = async (view: string): Promise<string | undefined> =>
+      (await sql.query<{ d: string }>(`select pg_get_viewdef('${view}') d`)).rows[0]?.d;
+    try {
+      await sql.query(`create view restored as ${await definitionOf("ledger")}`);
+      expect(await definitionOf("restored")).toBe(await definitionOf("ledger"));
+      for (const view of ["ledger", "restored"]) {
+        await put("ledger.csv", "credit,note,debit\n1,a,100\n");
+        expect(await rowsOf(`table ${view}`)).toEqual(["(100,1)"]);
+        for (const text of ["credit_eur,debit_eur\n1,100\n", "100,1\n200,2\n"]) {
+          await put("ledger.csv", text);
+          expect(await failure(`table ${view}`)).toMatchObject({ code: "42703" });
+        }
+      }
+    } finally {
+      await sql.query("drop view if exists ledger, restored");
+    }
+  },
+);
+
 test("an inferred type discards no part of a value", async () => {
   await put("late/1.csv", "n,day,at,wide\n1,2026-01-01,2026-01-01 10:00,1234567890.1234567891\n");
   await put("late/2.csv", "n,day,at,wide\n007,2026-01-01 23:00,2026-01-01 10:00+05,0.5\n");
@@ -331,6 +355,8 @@ test.each([
   ['[{"a":1}]', "read_json(FILE)", "22P04", "line 1"],
   ['{"a":"\\u0000"}', "read_json(FILE) t(a text)", "22P05", "line 1"],
   ["a,b\n", "read_csv(FILE) t(a int, c int)", "42703", undefined],
+  ["1\n", "read_csv(FILE, by_name => true) t(a int)", "42703", undefined],
+  ["a\n", "read_csv(FILE, by_name => true, header => false)", "22023", undefined],
   ["", "read_csv(FILE)", "22023", undefined],
   ["", "read_csv(FILE, skip => 1)", "22023", undefined],
   ["", "read_csv('s3://lake/none*')", "58P01", undefined],

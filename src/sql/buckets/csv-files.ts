@@ -20,6 +20,8 @@ import { type BucketFile, type FileContext, urlOf } from "./sql-buckets.ts";
 export interface CsvOptions {
   /** Default: the first row is a header if it has the name of a column. */
   readonly header?: boolean | undefined;
+  /** A header that has none of the columns is an error. Otherwise they are then taken by position. */
+  readonly isByName?: boolean | undefined;
   /** Default: a comma, or a tab for `.tsv`. */
   readonly delimiter?: string | undefined;
 }
@@ -129,7 +131,7 @@ export class CsvFiles {
         throw malformed(reason, `${urlOf(file)}, row 1`, "Read these files separately.");
       }
     }
-    if (first.names !== undefined && hasName) {
+    if (first.names !== undefined && (hasName || this.#options.isByName === true)) {
       const lacking = fields.find((_, i) => byName[i] === -1 && isFixed[i] !== true);
       if (lacking !== undefined) throw missingColumn(urlOf(file), lacking.name, names).with({ detail: HEADER_DETAIL });
       checkUnambiguous(texts, byName, file);

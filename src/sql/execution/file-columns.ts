@@ -74,6 +74,7 @@ async function define(session: SessionContext, { range, call, url }: OpenCall): 
   const add = (name: string, sval: string): void =>
     void call.node.args?.push({ NamedArgExpr: { name, arg: { A_Const: { sval: { sval } } }, argnumber: -1 } });
   if (options.header === undefined && header !== undefined) add("header", String(header));
+  if (options.isByName === undefined && header === true) add("by_name", "true");
   if (options.delimiter === undefined && delimiter !== undefined) add("delim", delimiter);
   if (options.isExact === undefined && call.format !== "parquet") add("exact", "true");
 }

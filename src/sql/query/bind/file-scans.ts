@@ -43,7 +43,7 @@ export function fileOptionsOf({
   format,
   node,
 }: FileCall): ReadOptions & { readonly isAllText?: boolean | undefined } {
-  const own = { csv: ["exact", "header", "delim", "all_varchar"], json: ["exact"], parquet: [] }[format];
+  const own = { csv: ["exact", "header", "by_name", "delim", "all_varchar"], json: ["exact"], parquet: [] }[format];
   const known = ["filename", "glob", ...own];
   const invalid = (problem: string): SqlError =>
     new SqlError("22023", `${name}: ${problem}`, {
@@ -68,10 +68,13 @@ export function fileOptionsOf({
   // oxlint-disable-next-line no-control-regex -- Hive separates fields with U+0001
   if (delimiter !== undefined && !/^[\t\x01-\x09 !#-~]$/.test(delimiter))
     throw invalid("the delimiter must be one ASCII character, and not a quote or a line break");
+  const isByName = flag("by_name");
+  if (isByName === true && flag("header") === false) throw invalid('the option "by_name" needs a header');
   return {
     format,
     delimiter,
-    header: flag("header"),
+    header: isByName === true ? true : flag("header"),
+    isByName,
     hasFilename: flag("filename"),
     isExact: flag("exact"),
     isGlob: flag("glob"),
