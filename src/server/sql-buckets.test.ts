@@ -443,6 +443,42 @@ test("CSV columns whose names differ only after 63 bytes are not confused", asyn
   expect((await failure(select("surveys/", `${long}a int`))).code).toBe("22P04");
 });
 
+const NAME = "売".repeat(21); // 63 bytes
+
+function fileWith(format: string, names: readonly string[]): string | Uint8Array {
+  const values = names.map((_, i) => i);
+  if (format === "csv") return `${names.join()}\n${values.join()}\n`;
+  if (format === "json") return JSON.stringify(Object.fromEntries(names.map((name, i) => [name, i])));
+  const columns = names.map((name) => ({ name, type: { type: "int64" } as const }));
+  return fileOf(columns, [values]);
+}
+
+test.each(["csv", "json", "parquet"])("read_%s() truncates long names, and does not confuse them", async (format) => {
+  const from = (path: string): string => `read_${format}('s3://lake/wide/${format}/${path}')`;
+  await put(`wide/${format}/one/0`, fileWith(format, ["id", `${NAME}上`]));
+  expect(await columnsOf(from("one/"))).toBe(`id bigint, ${NAME} bigint`);
+  expect(await rowsOf(`select id from ${from("one/")} where ${NAME}上 = 1`)).toEqual(["(0)"]);
+  expect(await rowsOf(`select * from ${from("one/")} t(${NAME}上 int)`)).toEqual(["(1)"]);
+
+  await put(`wide/${format}/one/1`, fileWith(format, ["id", `${NAME}下`]));
+  expect((await failure(`select * from ${from("one/")}`)).code).toBe(format === "json" ? "42702" : "22P04");
+
+  await put(`wide/${format}/two`, fileWith(format, ["id", `${NAME}上`, `${NAME}下`]));
+  const ambiguous = { code: "42702", message: expect.stringContaining(`truncated to "${NAME}"`) as unknown };
+  for (const list of ["", `t(${NAME}下 int)`])
+    expect(await failure(`select * from ${from("two")} ${list}`)).toMatchObject(ambiguous);
+  expect(await rowsOf(`select * from ${from("two")} t(id int)`)).toEqual(["(0)"]);
+
+  await put(`wide/${format}/hive/${NAME}上=7/0`, fileWith(format, ["id"]));
+  expect(await rowsOf(`select ${NAME}上 from ${from("hive/")}`)).toEqual(["(7)"]);
+});
+
+test("COPY FROM loads a Parquet column with a long name", async () => {
+  await put("wide.parquet", fileWith("parquet", ["id", `${NAME}上`]));
+  await sql.query(`create table wide (${NAME}上 int, id int); copy wide from 's3://lake/wide.parquet'`);
+  expect(await rowsOf("table wide")).toEqual(["(1,0)"]);
+});
+
 test("a value from the path replaces no other column of the file", async () => {
   await put("own/year=1/a.csv", "Year,FileName\n5,x.png\n");
   expect(await rowsOf("select * from read_csv('s3://lake/own/', filename => true)")).toEqual([

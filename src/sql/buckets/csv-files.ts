@@ -2,15 +2,15 @@
 import { CsvReader, distinctNames } from "../../formats/text/csv-reader.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
-import { nameOfText } from "../values/text-types.ts";
 import { checkExact } from "./exact-text.ts";
 import {
+  checkUnambiguous,
   type FileBatch,
   type FileRead,
-  indexOfName,
   located,
   malformed,
   missingColumn,
+  positionsOf,
   RecordPump,
   slicesOf,
   withoutNul,
@@ -56,25 +56,11 @@ export function csvPump({ environment }: FileContext, file: BucketFile, separato
   });
 }
 
-function headerTexts(row: CsvRow, file: BucketFile): readonly string[] {
-  if (row.length > COLUMNS_MAX) throw new SqlError("54011", `${urlOf(file)} has more than ${COLUMNS_MAX} columns`);
-  return row.map((name) => withoutNul(name ?? "").trim()).map((text, i) => (text === "" ? `column${i}` : text));
-}
-
-/** The names of the columns that a header row defines. SQL truncates them to 63 bytes. */
+/** The names of the columns that a header row defines, before SQL truncates them. */
 export function headerNames(row: CsvRow, file: BucketFile): readonly string[] {
-  return distinctNames(headerTexts(row, file).map(nameOfText));
-}
-
-/** Fails with 42702 if the name of a selected column is also what remains of another column's name. */
-function checkUnambiguous(texts: readonly string[], positions: readonly number[], file: BucketFile): void {
-  const names = texts.map(nameOfText);
-  const at = positions.find((at) => names.some((name, i) => name === names[at] && texts[i] !== texts[at]));
-  if (at === undefined) return;
-  throw new SqlError("42702", `the names of two columns are truncated to "${names[at]}"`, {
-    hint: "Read the columns by position: pass header => true, and list all of them with other names after the call.",
-    where: `${urlOf(file)}, row 1`,
-  });
+  if (row.length > COLUMNS_MAX) throw new SqlError("54011", `${urlOf(file)} has more than ${COLUMNS_MAX} columns`);
+  const texts = row.map((name) => withoutNul(name ?? "").trim());
+  return distinctNames(texts.map((text, i) => (text === "" ? `column${i}` : text)));
 }
 
 export class CsvFiles {
@@ -118,14 +104,12 @@ export class CsvFiles {
 
   #layoutOf({ file, fields, isFixed }: FileRead, row: CsvRow): Layout {
     const names = headerNames(row, file);
-    const byName = fields.map(({ name }, i) => (isFixed[i] === true ? -1 : indexOfName(names, name)));
+    const byName = positionsOf(fields, names).map((at, i) => (isFixed[i] === true ? -1 : at));
     const hasName = byName.some((at) => at >= 0);
-    const texts = headerTexts(row, file);
-    const fullNames = distinctNames(texts);
-    const first = (this.#first ??= { file, names: (this.#options.header ?? hasName) ? fullNames : undefined });
+    const first = (this.#first ??= { file, names: (this.#options.header ?? hasName) ? names : undefined });
     if (first.names !== undefined) {
-      const [expected, found] = [new Set(first.names), new Set(fullNames)];
-      const other = [...first.names, ...fullNames].find((name) => expected.has(name) !== found.has(name));
+      const [expected, found] = [new Set(first.names), new Set(names)];
+      const other = [...first.names, ...names].find((name) => expected.has(name) !== found.has(name));
       if (other !== undefined) {
         const reason = `only one of this file and ${urlOf(first.file)} has the column "${other.slice(0, 200)}"`;
         throw malformed(reason, `${urlOf(file)}, row 1`, "Read these files separately.");
@@ -134,11 +118,11 @@ export class CsvFiles {
     if (first.names !== undefined && (hasName || this.#options.isByName === true)) {
       const lacking = fields.find((_, i) => byName[i] === -1 && isFixed[i] !== true);
       if (lacking !== undefined) throw missingColumn(urlOf(file), lacking.name, names).with({ detail: HEADER_DETAIL });
-      checkUnambiguous(texts, byName, file);
+      checkUnambiguous(names, byName, "csv", `${urlOf(file)}, row 1`);
       return { positions: byName, width: row.length };
     }
     // By position in the first file. Another file may have its header in another order.
-    const own = new Map(fullNames.map((name, i) => [name, i]));
+    const own = new Map(names.map((name, i) => [name, i]));
     const moved = first.names?.map((name) => own.get(name));
     let width = 0;
     const positions = isFixed.map((is) => (is ? -1 : width++));

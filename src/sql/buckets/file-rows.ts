@@ -14,11 +14,12 @@ import { CsvFiles, type CsvOptions } from "./csv-files.ts";
 import { JsonLines } from "./json-lines.ts";
 import { ParquetFiles } from "./parquet-files.ts";
 import {
+  checkUnambiguous,
   type FileBatch,
   type FileField,
   type FileRead,
-  indexOfName,
   located,
+  positionsOf,
   slicesOf,
   withoutNul,
 } from "./record-pump.ts";
@@ -60,12 +61,13 @@ export async function* fileRows(
   fields: readonly FileField[],
   isNeeded: readonly boolean[],
 ): AsyncGenerator<FileBatch, void, undefined> {
+  const longKeys = new Map<number, string>();
   const reader =
     options.format === "parquet"
       ? new ParquetFiles(context)
       : options.format === "csv"
         ? new CsvFiles(context, options)
-        : { read: (read: FileRead) => jsonBatches(context, read) };
+        : { read: (read: FileRead) => jsonBatches(context, read, longKeys) };
   try {
     for (const file of await filesAt(context, url, options.isGlob)) {
       checkVersion(context, file);
@@ -106,8 +108,10 @@ function fixedValues(
   if (options.hasFilename === true && !fields.some(({ name }) => name === FILENAME))
     throw new SqlError("42703", `the column definition list has no column "${FILENAME}"`);
   const exactNames = new Set(fields.map(({ name }) => name));
-  return fields.map(({ name, type, typmod }) => {
-    const at = indexOfName(names, name);
+  const positions = positionsOf(fields, names);
+  checkUnambiguous(names, positions, options.format, urlOf(file));
+  return fields.map(({ name, type, typmod }, i) => {
+    const at = positions[i] ?? -1;
     // An exact name takes precedence over one that differs in case.
     const text = names[at] !== name && exactNames.has(names[at] ?? "") ? undefined : texts[at];
     try {
@@ -121,9 +125,10 @@ function fixedValues(
 async function* jsonBatches(
   { buckets, environment }: FileContext,
   { file, fields, load, isExact }: FileRead,
+  longKeys: Map<number, string>,
 ): AsyncGenerator<FileBatch, void, undefined> {
   const { missing = null, isStrict = false } = load ?? {};
-  const lines = new JsonLines({ label: urlOf(file), fields, missing, isStrict, isExact, environment });
+  const lines = new JsonLines({ label: urlOf(file), fields, missing, isStrict, isExact, longKeys, environment });
   try {
     for await (const chunk of buckets.contents(file)) for (const slice of slicesOf(chunk)) yield lines.push(slice);
     yield lines.push(undefined);

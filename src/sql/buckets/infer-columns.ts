@@ -12,7 +12,7 @@ import { FILENAME, pathValues, type ReadOptions } from "./file-rows.ts";
 import { linePump, withMembers } from "./json-lines.ts";
 import { ParquetMemory } from "./parquet-files.ts";
 import { sqlTypeText } from "./parquet-values.ts";
-import { located, type RecordPump, slicesOf } from "./record-pump.ts";
+import { checkUnambiguous, located, type RecordPump, slicesOf } from "./record-pump.ts";
 import { type BucketFile, type FileContext, fileError, filesAt, urlOf } from "./sql-buckets.ts";
 
 export interface InferredColumns extends CsvOptions {
@@ -44,9 +44,12 @@ export async function inferColumns(
     }
     const own = [...found.columns].map(([name, type]) => [name, options.isAllText === true ? "text" : type] as const);
     const columns = new Map([...own, ...(await pathColumns(context, files, options))]);
-    const long = [...columns.keys()].find((name) => name === "" || name.includes("\0") || nameOfText(name) !== name);
-    if (long === undefined) return { ...found, columns };
-    throw new SqlError("42622", `"${long.slice(0, 100)}" in ${urlOf(file)} is not a valid column name`, {
+    const names = [...columns.keys()];
+    checkUnambiguous(names, names.keys(), options.format, urlOf(file));
+    const invalid = names.find((name) => name === "" || name.includes("\0"));
+    if (invalid === undefined)
+      return { ...found, columns: new Map([...columns].map(([name, type]) => [nameOfText(name), type])) };
+    throw new SqlError("42622", `"${invalid.slice(0, 100)}" in ${urlOf(file)} is not a valid column name`, {
       hint: LIST_HINT,
     });
   } catch (error) {

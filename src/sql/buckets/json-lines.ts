@@ -28,6 +28,8 @@ export interface JsonLinesOptions {
   readonly isExact?: boolean | undefined;
   /** Whether a line `\.` ends the data. psql sends it after the rows of a script. */
   readonly hasEndMarker?: boolean;
+  /** By the position of a field: the member whose truncated name it has. The files of one scan share it. */
+  readonly longKeys?: Map<number, string>;
   readonly environment: SqlEnvironment;
 }
 
@@ -59,13 +61,13 @@ export class JsonLines {
   readonly #positions: ReadonlyMap<string, number>;
   /** Whether the name of a field may be the start of a longer one. A character has at most four bytes. */
   readonly #hasLongName: boolean;
-  /** By the position of a field: the member whose truncated name it has. */
-  readonly #longKeys = new Map<number, string>();
+  readonly #longKeys: Map<number, string>;
   #isEnded = false;
 
   constructor(options: JsonLinesOptions) {
     this.#options = options;
     this.#pump = linePump(options.label, options.environment);
+    this.#longKeys = options.longKeys ?? new Map<number, string>();
     const { fields } = options;
     // An exact name takes precedence over one that differs in case.
     this.#positions = new Map([

@@ -4,7 +4,7 @@ import type { Condition, ParquetFile } from "../../formats/parquet/parquet.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { extraColumn } from "./json-lines.ts";
 import { parquetConditions, sqlConverter } from "./parquet-values.ts";
-import { type FileBatch, type FileRead, indexOfName, located, missingColumn } from "./record-pump.ts";
+import { checkUnambiguous, type FileBatch, type FileRead, located, missingColumn, positionsOf } from "./record-pump.ts";
 import { type BucketFile, type FileContext, urlOf } from "./sql-buckets.ts";
 
 const BATCH_ROWS = 512;
@@ -84,7 +84,9 @@ export class ParquetFiles {
   #sourcesOf({ file, fields, isNeeded, isFixed, load }: FileRead, { columns }: ParquetFile): readonly Source[] {
     const path = urlOf(file);
     const names = columns.map(({ name }) => name);
-    const found = fields.map(({ name }) => columns[indexOfName(names, name)]);
+    const positions = positionsOf(fields, names);
+    checkUnambiguous(names, positions, "parquet", path);
+    const found = positions.map((at) => columns[at]);
     const used = { path, columns: columns.filter((column) => found.includes(column)) };
     checkSameColumns((this.#first ??= used), used);
     const extra = load?.isStrict === true ? columns.find((column) => !found.includes(column)) : undefined;

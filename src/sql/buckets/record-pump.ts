@@ -6,7 +6,8 @@ import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import type { BucketFile } from "./sql-buckets.ts";
+import { nameOfText } from "../values/text-types.ts";
+import type { BucketFile, FileFormat } from "./sql-buckets.ts";
 
 /** A column that is read from a file. */
 export interface FileField {
@@ -110,7 +111,7 @@ export const malformed = (reason: string, where: string, hint = "Correct the fil
 
 export const missingColumn = (url: string, name: string, names: readonly string[]): SqlError =>
   new SqlError("42703", `${url} has no column "${name}"`, {
-    hint: `Its columns are ${names.slice(0, 50).join(", ")}.`,
+    hint: `Its columns are ${names.slice(0, 50).map(nameOfText).join(", ")}.`,
   });
 
 /** Adds the position to an error that a value has caused. */
@@ -127,7 +128,31 @@ export function withoutNul(text: string): string {
 }
 
 /** Finds a column of a file by its exact name, or else regardless of case. −1: there is none. */
-export function indexOfName(names: readonly string[], name: string): number {
+function indexOfName(names: readonly string[], name: string): number {
   const exact = names.indexOf(name);
   return exact >= 0 ? exact : names.findIndex((other) => other.toLowerCase() === name.toLowerCase());
+}
+
+/** For each field, the position of its column among the names in a file, or −1. SQL truncates names to 63 bytes. */
+export function positionsOf(fields: readonly FileField[], fullNames: readonly string[]): readonly number[] {
+  const names = fullNames.map(nameOfText);
+  return fields.map(({ name }) => indexOfName(names, name));
+}
+
+/** Fails with 42702 if the name at one of the positions and another name are equal after truncation. */
+export function checkUnambiguous(
+  fullNames: readonly string[],
+  positions: Iterable<number>,
+  format: FileFormat,
+  where: string,
+): void {
+  const names = fullNames.map(nameOfText);
+  const selected = new Map(Array.from(positions, (at) => [names[at], fullNames[at]]));
+  const name = names.find((name, i) => (selected.get(name) ?? fullNames[i]) !== fullNames[i]);
+  if (name === undefined) return;
+  const hint =
+    format === "csv"
+      ? "Read the columns by position: pass header => true, and list all of them with other names after the call."
+      : "Give the columns names that differ in their first 63 bytes, or list only the other columns.";
+  throw new SqlError("42702", `the names of two columns are truncated to "${name}"`, { hint, where });
 }
