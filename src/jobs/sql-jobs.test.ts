@@ -75,6 +75,20 @@ test("a job reads a query, and appends to a table or replaces its rows", { timeo
   await expect(sinkOf("missing", "append").check()).rejects.toMatchObject({ code: "NOT_FOUND" });
 });
 
+test("a load truncates the nanoseconds of Parquet's times, as read_parquet() does", { timeout: SLOW }, async () => {
+  await sql.query(`create domain moment as timestamp;
+    create table nanos (a timestamp, z timestamptz, t time, l timestamp[], d moment, s text)`);
+  const [t, a] = ["23:59:59.999999999", "1969-12-31T23:59:59.999999999"];
+  const output = await staged([{ a, z: `${a}Z`, t, l: [a], d: a, s: a }]);
+  await sinkOf("nanos", "append").deliver("nanos", output, undefined);
+  const texts = "select a::text, (z at time zone 'UTC')::text, l[1]::text, d::text, t::text, s from nanos";
+  expect(await select(texts)).toEqual([
+    ...new Array<string>(4).fill("1969-12-31 23:59:59.999999"),
+    "23:59:59.999999",
+    a,
+  ]);
+});
+
 test("table-load/one-transaction a load whose connection breaks at any point has all rows once, or none", {
   timeout: SLOW,
 }, async () => {

@@ -315,6 +315,9 @@ test("an inferred type discards no part of a value", async () => {
   await put("nanos.parquet", await readFile(file));
   const nanos = "read_parquet('s3://lake/nanos.parquet') where t = '1969-12-31 23:59:59.999999'";
   expect(await rowsOf(`select l[1] = t from ${nanos}`)).toEqual(["(t)"]);
+  await sql.query("create domain moment as timestamp");
+  const domains = "read_parquet('s3://lake/nanos.parquet') t(t moment, l moment[])";
+  expect(await rowsOf(`select t::date, l[1]::date from ${domains}`)).toEqual(["(1969-12-31,1969-12-31)"]);
 });
 
 test("exact => true applies to given columns of every numeric type, and to their scale", async () => {

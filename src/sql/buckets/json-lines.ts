@@ -11,6 +11,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { checkExactJson } from "./exact-text.ts";
+import { holdsTimes, withoutNanos } from "./nanoseconds.ts";
 import { type FileBatch, type FileField, located, malformed, RecordPump } from "./record-pump.ts";
 
 /** The default of DuckDB's `maximum_object_size`. */
@@ -26,6 +27,8 @@ export interface JsonLinesOptions {
   readonly isStrict: boolean;
   /** See `exact-text.ts`. */
   readonly isExact?: boolean | undefined;
+  /** Whether times are truncated to microseconds instead of rounded. */
+  readonly truncatesTimes?: boolean;
   /** Whether a line `\.` ends the data. psql sends it after the rows of a script. */
   readonly hasEndMarker?: boolean;
   /** By the position of a field: the member whose truncated name it has. The files of one scan share it. */
@@ -62,6 +65,8 @@ export class JsonLines {
   /** Whether the name of a field may be the start of a longer one. A character has at most four bytes. */
   readonly #hasLongName: boolean;
   readonly #longKeys: Map<number, string>;
+  /** For each field, whether its times are truncated. */
+  readonly #isTruncated: readonly boolean[];
   #isEnded = false;
 
   constructor(options: JsonLinesOptions) {
@@ -74,6 +79,7 @@ export class JsonLines {
       ...fields.map(({ name }, i) => [name.toLowerCase(), i] as const),
       ...fields.map(({ name }, i) => [name, i] as const),
     ]);
+    this.#isTruncated = fields.map(({ type }) => options.truncatesTimes === true && holdsTimes(type));
     this.#hasLongName = fields.some(({ name }) => nameOfText(`${name}1234`) !== `${name}1234`);
   }
 
@@ -120,7 +126,13 @@ export class JsonLines {
       if (earlier !== key && earlier === field.name) continue;
       keys[at] = key;
       try {
-        row[at] = valueOfJson(text, field, environment, null, true);
+        row[at] = valueOfJson(
+          this.#isTruncated[at] === true ? withoutNanos(text) : text,
+          field,
+          environment,
+          null,
+          true,
+        );
         if (isExact === true) checkExactJson(text, row[at], field, environment);
       } catch (error) {
         throw located(error, `${where}, column ${field.name}`);

@@ -12,6 +12,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
+import { holdsTimes, withoutNanos } from "./nanoseconds.ts";
 import { type FieldComparison, type FileField, withoutNul } from "./record-pump.ts";
 
 const sqlNames = {
@@ -28,11 +29,7 @@ const isNested = ({ type }: ColumnType): boolean => type === "list" || type === 
 
 const isJsonType = (type: SqlType): boolean => /^jsonb?$/.test((type.base ?? type).name);
 
-const isTimeName = (name: string): boolean => /^time(?:stamp(?:tz)?)?$/.test(name);
-const isTime = ({ type }: ColumnType): boolean => isTimeName(type);
-
-/** As in DuckDB and Spark. Rounding would move 23:59:59.999999999 to the next day. */
-const withoutNanos = (text: string): string => text.replace(/(\.\d{6})\d+/g, "$1");
+const isTime = ({ type }: ColumnType): boolean => type === "time" || type === "timestamp";
 
 /** For any primitive. */
 const textOf = (value: unknown): string => (Object.is(value, -0) ? "-0" : String(value));
@@ -81,7 +78,7 @@ export function sqlConverter(
       return new SqlArray(items, items.length === 0 ? [] : [items.length]);
     };
   }
-  const hasTimes = isTime(from.type === "list" ? from.element : from) && isTimeName((type.element ?? type).name);
+  const hasTimes = isTime(from.type === "list" ? from.element : from) && holdsTimes(type);
   if (isNested(from) || (isJson && from.type !== "json" && from.type !== "string")) {
     return (value) => {
       const json = jsonOf(value, from, environment);

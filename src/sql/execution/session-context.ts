@@ -98,6 +98,7 @@ export interface SessionContext {
   readonly listener: SqlListener;
   readonly acceptsDataRows: boolean;
   readonly isAccessCheck: boolean;
+  readonly isJob: boolean;
   readonly runner: StatementServices;
   readonly environment: SqlEnvironment;
   readonly budget: Budget;

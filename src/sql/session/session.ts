@@ -76,6 +76,7 @@ export class Session implements SqlSession, SessionContext {
   readonly listener: SqlListener;
   readonly acceptsDataRows: boolean;
   readonly isAccessCheck: boolean;
+  readonly isJob: boolean;
   readonly runner: StatementRunner;
   readonly advisoryLocks: AdvisoryLocks;
   readonly activity: SessionActivity;
@@ -116,6 +117,7 @@ export class Session implements SqlSession, SessionContext {
     this.listener = options.listener;
     this.acceptsDataRows = options.acceptsDataRows === true;
     this.isAccessCheck = options.isAccessCheck === true;
+    this.isJob = options.isJob === true;
     this.processId = identity.processId;
     this.cancelKey = identity.cancelKey;
     this.#closed = identity.closed;

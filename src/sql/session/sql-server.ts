@@ -131,7 +131,7 @@ export class LocalSqlServer implements SqlServer {
   }
 
   async openForJob(options: SqlSessionOptions): Promise<JobSession> {
-    return new LocalJobSession(await this.#open(options));
+    return new LocalJobSession(await this.#open({ ...options, isJob: true }));
   }
 
   async #open(options: SqlSessionOptions): Promise<Session> {

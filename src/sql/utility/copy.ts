@@ -166,7 +166,9 @@ async function loadFiles(load: Load, files: Files): Promise<void> {
 function jsonInput({ session, loader, isStrict }: Load, label: string): CopyInput {
   const { environment } = session;
   const fields = fieldsOf(loader);
-  const lines = new JsonLines({ label, fields, missing: DEFAULT_VALUE, isStrict, hasEndMarker: true, environment });
+  const options = { label, fields, missing: DEFAULT_VALUE, isStrict, hasEndMarker: true, environment };
+  // The times of a job may come from Parquet, and must then equal those that COPY loads from the same file.
+  const lines = new JsonLines({ ...options, truncatesTimes: session.isJob });
   const add = async (bytes: Uint8Array | undefined): Promise<void> => {
     const { rows, whereOf } = lines.push(bytes);
     await loader.add(rows, whereOf);
