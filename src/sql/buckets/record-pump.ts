@@ -114,11 +114,12 @@ export const missingColumn = (url: string, name: string, names: readonly string[
     hint: `Its columns are ${names.slice(0, 50).map(nameOfText).join(", ")}.`,
   });
 
-/** Adds the position to an error that a value has caused. */
+/** Adds the position to an error in the conversion of a value. Only a data exception gets the hint, and no timeout. */
 export function located(error: unknown, where: string, hint?: string): unknown {
   if (!(error instanceof SqlError) || error.fields.where?.includes(where) === true) return error;
   const lines = [error.fields.where ?? [], where].flat();
-  return new SqlError(error.sqlState, error.message, { hint, ...error.fields, where: lines.join("\n") });
+  const advice = error.sqlState.startsWith("22") ? { hint } : {};
+  return new SqlError(error.sqlState, error.message, { ...advice, ...error.fields, where: lines.join("\n") });
 }
 
 /** Text from a file is not checked by the protocol. */
