@@ -2,7 +2,7 @@
  * The option `exact` of `read_csv` and `read_json`. PostgreSQL's input functions discard parts of a value: "007" is the
  * integer 7, and "2026-01-31 12:00" is a date. Inference would have chosen another type, had its sample included them.
  */
-import { jsonSlices, kindOfJson } from "../functions/json-slices.ts";
+import { jsonSlices, kindOfJson, unquoteJson } from "../functions/json-slices.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -21,12 +21,12 @@ const exactTexts: ReadonlyMap<string, RegExp> = new Map([
 ]);
 
 /** Matches a number with more than 17 significant digits. No `float8` is printed with so many. */
-export const WIDE_NUMBER: RegExp = /^[^1-9e]*[1-9](?:\.?\d){16}[0.]*[1-9]/i;
+const WIDE_NUMBER = /^[^1-9e]*[1-9](?:\.?\d){16}[0.]*[1-9]/i;
 /** Longer ones are out of range, or nearly. */
 const LONG_INTEGER = /^\s*(-?\d{16,308})(?:\.0*)?\s*$/;
 
 /** Whether a `float8` loses digits. A fraction with at most 17 of them counts as the text of the nearest one. */
-function isRounded(text: string): boolean {
+export function isRounded(text: string): boolean {
   if (WIDE_NUMBER.test(text)) return true;
   const integer = LONG_INTEGER.exec(text)?.[1];
   if (integer === undefined) return false;
@@ -60,7 +60,7 @@ export function checkExactJson(json: string, value: SqlValue, field: FileField, 
   if (value === null) return;
   const { element } = field.type.base ?? field.type;
   if (element === undefined || !(value instanceof SqlArray) || kindOfJson(json) !== "array") {
-    checkExact(json.startsWith('"') ? json.slice(1, -1) : json, field, environment);
+    checkExact(unquoteJson(json) ?? "", field, environment);
     return;
   }
   let texts = [json];

@@ -2,12 +2,18 @@
  * Infers the columns of files: from the schema of the first Parquet file, or from a sample of the first text file that
  * has rows. A later value that does not fit its column is an error.
  * Source  DuckDB's documentation, "CSV Auto Detection".
+ *
+ * Each value has a list of the types that accept it. A column gets the narrowest type that is in all its lists.
  */
 import { kindOfJson, unquoteJson } from "../functions/json-slices.ts";
 import { hasState, SqlError } from "../sql-error.ts";
+import { dateType, timestampType, timestamptzType } from "../values/date-types.ts";
+import { float8Type } from "../values/number-types.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlType } from "../values/sql-type.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { COLUMNS_MAX, type CsvOptions, type CsvRow, csvPump, headerNames } from "./csv-files.ts";
-import { WIDE_NUMBER } from "./exact-text.ts";
+import { isRounded } from "./exact-text.ts";
 import { FILENAME, pathValues, type ReadOptions } from "./file-rows.ts";
 import { linePump, withMembers } from "./json-lines.ts";
 import { ParquetMemory } from "./parquet-files.ts";
@@ -20,6 +26,9 @@ export interface InferredColumns extends CsvOptions {
   readonly columns: ReadonlyMap<string, string>;
   readonly isHeaderOnly?: boolean;
 }
+
+/** The names of the types that accept all values so far, narrowest first. Undefined: there were only NULLs. */
+type Candidates = readonly string[] | undefined;
 
 /** The sample ends after this many bytes, if it has two records by then. */
 const SAMPLE_BYTES = 1024 * 1024;
@@ -77,28 +86,28 @@ async function firstColumns(
 export const LIST_HINT = "Give the columns after the call, as in AS t(id bigint, name text).";
 
 /** A directory's value is a key: `version=1.10` differs from `version=1.1`, and `status=F` is not false. */
-function typeOfKey(text: string): string {
-  const type = typeOfText(text);
-  return type === "int8" || isTime(type) || text === "true" || text === "false" ? type : "text";
+function typesOfKey(text: string, environment: SqlEnvironment): readonly string[] {
+  const isBoolean = text === "true" || text === "false";
+  return typesOfText(text, environment).filter((type) => type === "int8" || isTime(type) || isBoolean);
 }
 
 async function pathColumns(
-  { pause }: FileContext,
+  { pause, environment }: FileContext,
   files: readonly BucketFile[],
   options: ReadOptions,
 ): Promise<ReadonlyMap<string, string>> {
-  const types = new Map<string, string | undefined>();
+  const types = new Map<string, Candidates>();
   for (const [i, file] of files.entries()) {
     const values = pathValues(file, options);
     if (i === 0) for (const name of values.keys()) types.set(name, undefined);
-    for (const [name, type] of types) {
+    for (const [name, known] of types) {
       const text = values.get(name);
       if (text === undefined) types.delete(name);
-      else if (text !== null) types.set(name, common(type, name === FILENAME ? "text" : typeOfKey(text), "text"));
+      else if (text !== null) types.set(name, common(known, name === FILENAME ? [] : typesOfKey(text, environment)));
     }
     if (i % 500 === 499) await pause();
   }
-  return new Map([...types].map(([name, type = "text"]) => [name, type]));
+  return new Map([...types].map(([name, known]) => [name, narrowest(known)]));
 }
 
 async function parquetColumns(context: FileContext, file: BucketFile): Promise<InferredColumns> {
@@ -137,50 +146,56 @@ async function sample<R>(
 }
 
 async function jsonColumns(context: FileContext, file: BucketFile): Promise<InferredColumns> {
-  const types = new Map<string, string | undefined>();
+  const types = new Map<string, Candidates>();
   await sample(context, file, { pump: linePump(urlOf(file), context.environment) }, (line, number) => {
     if (line.trim() === "") return;
     try {
       withMembers(line, context.environment, (members) => {
         for (const { key = "", text } of members) {
-          if (types.set(key, withJson(types.get(key), text)).size > COLUMNS_MAX) throw tooMany(file);
+          if (types.set(key, withJson(types.get(key), text, context.environment)).size > COLUMNS_MAX)
+            throw tooMany(file);
         }
       });
     } catch (error) {
       throw located(error, `${urlOf(file)}, line ${number}`);
     }
   });
-  return { columns: new Map([...types].map(([name, type = "text"]) => [name, type])) };
+  return { columns: new Map([...types].map(([name, known]) => [name, narrowest(known)])) };
 }
 
-const isNumber = (type: string): boolean => /^(int8|numeric|float8)$/.test(type);
 const isTime = (type: string): boolean => /^(date|timestamp)/.test(type);
 
-function withJson(known: string | undefined, json: string): string | undefined {
+function withJson(known: Candidates, json: string, environment: SqlEnvironment): Candidates {
   const kind = kindOfJson(json);
   if (kind === "null") return known;
-  if (kind === "object" || kind === "array") return "jsonb";
-  if (kind !== "string") return common(known, typeOfText(json), "jsonb");
-  const type = json.length < 50 ? typeOfText(unquoteJson(json) ?? "") : "text";
-  const isString = known === undefined || known === "text" || isTime(known);
-  return isString ? common(known, isTime(type) ? type : "text", "text") : "jsonb";
+  if (kind === "object" || kind === "array") return ["jsonb"];
+  if (kind !== "string") {
+    const types = typesOfText(json, environment);
+    return common(known, [...(types.length > 0 ? types : ["text"]), "jsonb"]);
+  }
+  const types = json.length < 50 ? typesOfText(unquoteJson(json) ?? "", environment) : [];
+  return common(known, [...types.filter(isTime), "text", "jsonb"]);
 }
 
 async function csvColumns(context: FileContext, file: BucketFile, options: CsvOptions): Promise<InferredColumns> {
   const { delimiter = await delimiterOf(context, file) } = options;
   let first: CsvRow = [];
-  let types: readonly (string | undefined)[] = [];
-  const withRow = (row: CsvRow): typeof types =>
-    first.map((_, i) => (typeof row[i] === "string" ? common(types[i], typeOfText(row[i]), "text") : types[i]));
+  let known: readonly Candidates[] = [];
+  const withRow = (row: CsvRow): typeof known =>
+    first.map((_, i) => {
+      const text = row[i] ?? null;
+      return text === null || known[i]?.length === 0
+        ? known[i]
+        : common(known[i], typesOfText(text, context.environment));
+    });
   await sample(context, file, { pump: csvPump(context, file, delimiter) }, (row, number) => {
-    if (number > 1) types = withRow(row);
+    if (number > 1) known = withRow(row);
     else if ((first = row).length > COLUMNS_MAX) throw tooMany(file);
   });
   // The first row is data if it fits the other rows, and these have more than text.
-  const all = withRow(first);
+  const [types, all] = [known.map(narrowest), withRow(first).map(narrowest)];
   const isData =
-    all.some((type = "text") => type !== "text") &&
-    all.every((type, i) => type !== "text" || (types[i] ?? "text") === "text");
+    all.some((type) => type !== "text") && all.every((type, i) => type !== "text" || (types[i] ?? "text") === "text");
   const { header = !isData } = options;
   const names = headerNames(header ? first : first.map(() => null), file);
   const columns = new Map(names.map((name, i) => [name, (header ? types : all)[i] ?? "text"]));
@@ -207,25 +222,36 @@ async function delimiterOf(context: FileContext, file: BucketFile): Promise<stri
   return best.delimiter;
 }
 
-/** A number with a leading zero, such as a postal code, is text. */
-function typeOfText(text: string): string {
-  if (text.length > 400) return "text";
-  if (/^-?(0|[1-9]\d*)$/.test(text)) return BigInt.asIntN(64, BigInt(text)) === BigInt(text) ? "int8" : "numeric";
+const ISO_TIME = /^[1-9]\d{3}-\d\d-\d\d([T ]\d\d:\d\d(?::\d\d(?:\.\d{1,30})?)?(Z|[+-]\d\d(?::?\d\d)?)?)?$/;
+
+/** The types other than `text` that accept it. A number with a leading zero, such as a postal code, has none. */
+function typesOfText(text: string, environment: SqlEnvironment): readonly string[] {
+  if (text.length > 400) return [];
+  if (/^-?(0|[1-9]\d*)$/.test(text)) {
+    if (BigInt.asIntN(64, BigInt(text)) !== BigInt(text)) return ["numeric"];
+    return isRounded(text) ? ["int8", "numeric"] : ["int8", "float8", "numeric"];
+  }
   if (/^-?((0|[1-9]\d*)(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?$/i.test(text))
-    return WIDE_NUMBER.test(text) ? "numeric" : "float8";
-  if (/^(true|false|t|f)$/i.test(text)) return "bool";
-  const [date, time, zone] =
-    /^[1-9]\d{3}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])([T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(Z|[+-]\d\d(?::?\d\d)?)?)?$/.exec(
-      text,
-    ) ?? [];
-  return date === undefined ? "text" : time === undefined ? "date" : zone === undefined ? "timestamp" : "timestamptz";
+    return !isRounded(text) && isValid(text, float8Type, environment) ? ["float8", "numeric"] : ["numeric"];
+  if (/^(true|false|t|f)$/i.test(text)) return ["bool"];
+  const [date, time, zone] = ISO_TIME.exec(text) ?? [];
+  if (date === undefined) return [];
+  if (time === undefined) return isValid(text, dateType, environment) ? ["date", "timestamp", "timestamptz"] : [];
+  if (zone === undefined) return isValid(text, timestampType, environment) ? ["timestamp", "timestamptz"] : [];
+  return isValid(text, timestamptzType, environment) ? ["timestamptz"] : [];
 }
 
-/** Each of these has the values of those before it. */
-const widening = ["int8", "float8", "numeric", "date", "timestamp", "timestamptz"];
-
-function common(known: string | undefined, type: string, fallback: string): string {
-  if (known === undefined || known === type) return type;
-  if (![isNumber, isTime].some((is) => is(known) && is(type))) return fallback;
-  return widening.indexOf(known) > widening.indexOf(type) ? known : type;
+function isValid(text: string, type: SqlType, environment: SqlEnvironment): boolean {
+  try {
+    type.parse(text, -1, environment);
+    return true;
+  } catch (error) {
+    if (error instanceof SqlError && error.sqlState.startsWith("22")) return false;
+    throw error;
+  }
 }
+
+const common = (known: Candidates, types: readonly string[]): Candidates =>
+  known?.filter((type) => types.includes(type)) ?? types;
+
+const narrowest = (known: Candidates): string => known?.[0] ?? "text";

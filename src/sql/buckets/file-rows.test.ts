@@ -1,0 +1,100 @@
+/** Inference and decoding, with files in memory. Statements are tested in `server/sql-buckets.test.ts`. */
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { fileOf } from "../../formats/testing/parquet-files.ts";
+import { nodeCompression } from "../../host/node-compression.ts";
+import { SqlError } from "../sql-error.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import { testEnvironment } from "../values/testing/test-environment.ts";
+import { builtinTypes } from "../values/type-registry.ts";
+import { fileRows, type ReadOptions } from "./file-rows.ts";
+import { inferColumns } from "./infer-columns.ts";
+import { type FileContext, type FileFormat, fileContext, type SqlBuckets } from "./sql-buckets.ts";
+
+const URL = "s3://lake/a";
+
+const typeNamed = (name: string): SqlType => builtinTypes.byName(name) ?? expect.unreachable(name);
+
+function contextOf(bytes: Uint8Array): FileContext {
+  const buckets: SqlBuckets = {
+    compression: nodeCompression,
+    find: () => expect.unreachable(),
+    write: () => expect.unreachable(),
+    stat: (path) => Promise.resolve({ path, size: bytes.length, etag: "1" }),
+    read: (_, from, to) => Promise.resolve(bytes.subarray(from, to)),
+    async *contents() {
+      yield await Promise.resolve(bytes);
+    },
+  };
+  return fileContext(buckets, testEnvironment(), () => undefined);
+}
+
+async function rowsOf(context: FileContext, options: ReadOptions, type: SqlType): Promise<readonly SqlRow[]> {
+  const all: SqlRow[] = [];
+  for await (const { rows } of fileRows(context, URL, options, [{ name: "v", type, typmod: -1 }], [true]))
+    all.push(...rows);
+  return all;
+}
+
+/** Infers the type of a column with these CSV fields or JSON values, and reads them with it. */
+async function inferredType(format: FileFormat, texts: readonly string[]): Promise<string> {
+  const lines = format === "csv" ? ["v", ...texts] : texts.map((text) => `{"v":${text}}`);
+  const context = contextOf(utf8(lines.join("\n")));
+  const options = { format, header: true, delimiter: ",", isExact: true };
+  const name = (await inferColumns(context, URL, options)).columns.get("v") ?? "";
+  expect(await rowsOf(context, options, typeNamed(name))).toHaveLength(texts.length);
+  return name;
+}
+
+test.each([
+  ["csv", "float8", ["9007199254740992", "1.5"]],
+  ["csv", "int8", ["9007199254740993", "1"]],
+  ["csv", "numeric", ["9007199254740993", "1", "1.5"]],
+  ["json", "numeric", ["1.5", "9007199254740993"]],
+  ["csv", "numeric", ["9007199254740993.0"]],
+  ["csv", "numeric", ["1e400"]],
+  ["json", "numeric", ["1e-400", "1.5"]],
+  ["csv", "date", ["2024-02-29"]],
+  ["csv", "text", ["2024-02-30", "2024-01-01"]],
+  ["csv", "text", ["2024-01-01 25:00"]],
+  ["json", "text", ['"2024-01-01"', '"2024-01-01T10:00+99"']],
+  ["json", "timestamp", ['"2024\\u002d01-01"', '"2024-01-01T10:00"']],
+] as const)("inferColumns() of %s chooses %s for %j", async (format, type, texts) => {
+  expect(await inferredType(format, texts)).toBe(type);
+});
+
+const numbers = fc.oneof(
+  fc.stringMatching(/^-?(0|[1-9]\d{0,21})(\.0|\.\d{1,20})?(e[+-]?\d{1,3})?$/, { size: "max" }),
+  fc.bigInt(-(2n ** 64n), 2n ** 64n).map(String),
+  fc.double({ noNaN: true, noDefaultInfinity: true }).map(String),
+);
+const times = fc.stringMatching(
+  /^(1900|2023|2024|9999)-(02|04|12)-(01|29|30|31)([T ](00|23|24|25):(00|59|60)(:(00|59|60|61)(\.9{1,9}|\.\d{110})?)?(Z|[+-](02|15|16)(:?(30|60))?)?)?$/,
+);
+const words = fc.constantFrom("t", "FALSE", "true", "007", ".5", "1.", "x");
+const quoted = (texts: fc.Arbitrary<string>): fc.Arbitrary<string> => texts.map((text) => `"${text}"`);
+
+test.each([
+  ["csv", [numbers, times, words]],
+  ["json", [numbers, quoted(times), quoted(words), fc.constantFrom("true", "null", "[1]", "{}")]],
+] as const)("the type that inferColumns() chooses for %s accepts every sampled value", async (format, kinds) => {
+  const columns = [...kinds, fc.oneof(...kinds)].map((kind) => fc.array(kind, { minLength: 1, maxLength: 3 }));
+  const property = fc.asyncProperty(fc.oneof(...columns), async (texts) => void (await inferredType(format, texts)));
+  await fc.assert(property, { numRuns: 2_000 });
+});
+
+test.each([
+  ["csv", utf8("v\nx\n")],
+  ["parquet", fileOf([{ name: "v", type: { type: "string" } }], [["x"]])],
+] as const)("fileRows() of %s suggests another type only if a value does not fit", async (format, bytes) => {
+  const failure = (state: string): Promise<unknown> => {
+    const parse = (): never => {
+      throw new SqlError(state, "failed");
+    };
+    return rowsOf(contextOf(bytes), { format }, { ...typeNamed("int4"), parse }).catch((error: unknown) => error);
+  };
+  expect(await failure("22P02")).toMatchObject({ code: "22P02", hint: expect.stringContaining("type") as unknown });
+  for (const code of ["57014", "53200"]) expect(await failure(code)).toMatchObject({ code, hint: undefined });
+});
