@@ -133,8 +133,8 @@ async function fuzzedCluster(probe: Probe, strangerShare: number): Promise<Episo
       return openNode(probe, { node, dev });
     }),
   );
-  const [first, , fuzzed] = nodes as [SecuredNode, SecuredNode, SecuredNode]; // one for each member
-  await checkPeers(fuzzed);
+  const [first, second, fuzzed] = nodes as [SecuredNode, SecuredNode, SecuredNode]; // one for each member
+  await checkPeers([fuzzed, first, second]);
   await runWorkload(fuzzed);
   await fuzzed.close();
   const handshakes = new Map(
@@ -182,12 +182,30 @@ async function fuzzedCluster(probe: Probe, strangerShare: number): Promise<Episo
       if (!isAccepted) pipe?.close();
       return { isAccepted, name: `${kind} ${isAccepted ? "taken" : "closed"}` };
     },
-    check: () => checkPeers(first),
-    close: async () => void (await Promise.all(nodes.slice(0, 2).map((node) => node.close()))),
+    check: () => checkPeers([first, second]),
+    close: async () => void (await Promise.all([first, second].map((node) => node.close()))),
   };
 }
 
-/** A frame may rightly have caused an election. */
-async function checkPeers(node: SecuredNode): Promise<void> {
-  while ((await node.post(node.root, "/v3/kv/put", { key: btoa("alive") })).status !== 200) await sleep(50);
+/** Less than the engine's limit, which ends the thread without a description of the nodes. */
+const STALL_MS = 35_000;
+
+/** Writes a key through the first node. A frame may rightly have caused an election. */
+async function checkPeers(nodes: readonly [SecuredNode, ...SecuredNode[]]): Promise<void> {
+  const [node] = nodes;
+  const signal = AbortSignal.timeout(STALL_MS);
+  const request = { method: "POST", body: JSON.stringify({ key: btoa("alive") }), signal };
+  let last = "none";
+  try {
+    for (;;) {
+      const response = await node.fetch(node.root, "/v3/kv/put", request);
+      last = await response.text();
+      if (response.ok) return;
+      await sleep(50);
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    const states = nodes.map(({ server }) => ({ ...server.node.group.status(), configuration: undefined }));
+    throw new Error(`No write succeeds. Last response: ${last}. Nodes: ${JSON.stringify(states)}`, { cause: error });
+  }
 }
