@@ -368,6 +368,16 @@ test("oracle/confirmed-clock: after a pause the next timestamp is the time of da
   expect(await rig.lagMs()).toBeGreaterThan(HOUR_MS - 15_000);
 });
 
+test("oracle/confirmed-clock: busy timestamps catch up after a suspend, which the monotonic clock misses", async () => {
+  const rig = new Rig("linearizable", { hasVoters: true });
+  await rig.lagMs();
+  await rig.clock.advance(1_000);
+  rig.clock.wallOffsetMs += HOUR_MS;
+  rig.peerErrorsMs = [HOUR_MS, HOUR_MS];
+  await rig.lagMs();
+  expect(await rig.lagMs()).toBe(-HOUR_MS); // the rig's true time has missed the hour too
+});
+
 test.each([
   ["from the start", 0],
   ["later", 20],

@@ -182,12 +182,11 @@ export class TimestampOracle {
     if (upTo === undefined) return;
     state.isReserving = true;
     if (upTo <= bound + RESERVED_MAX_US || checkClock === undefined) return this.#propose(state, upTo, false);
-    const skips = state.isCatchingUp && bound > 0;
     void checkClock().then((verdict) => {
       if (verdict.type !== "ahead") {
         // The clock may have been wrong at the first reading, and corrected before the second.
         const isStillAhead = clock.wallMs() * 1_000 >= wallUs;
-        return this.#propose(state, upTo, skips && verdict.type === "confirmed" && isStillAhead);
+        return this.#propose(state, upTo, bound > 0 && verdict.type === "confirmed" && isStillAhead);
       }
       this.#outvoted = { offsetMs: verdict.offsetMs, untilMs: clock.monotonicMs() + OUTVOTED_MS };
       this.#propose(state, Math.min(upTo, Math.max(bound, this.#wallUs()) + WINDOW_US + missing), false);

@@ -12,9 +12,9 @@
  * oracle/paced-clock. After the first reservation, the leader's clock advances the timestamps by at most
  *     `RESERVED_MAX_US` per `PACE_MS` (on the monotonic clock). If the clock stops or jumps back, no caller waits: the
  *     next timestamp is the last one plus 1.
- * oracle/confirmed-clock. After a pause, the timestamps skip to the time of day immediately if a majority of the voters
- *     agree on it. Otherwise they would lag after every idle period or outage, and a read or a restore at a point in
- *     time would include later writes.
+ * oracle/confirmed-clock. Timestamps that lag skip to the time of day if a majority of the voters agree on it.
+ *     Otherwise they would lag after every idle period, outage or suspend, and a read or a restore at a point in time
+ *     would include later writes. After a pause, requests wait for the skip.
  *
  * Why the bound is durable before a timestamp is used (times in seconds, a window is 3 s):
  *
