@@ -113,6 +113,21 @@ test("rejects the id of a node that is not a member", async () => {
   await expect(node.group.transferLeader(nodeId(2))).rejects.toThrow("node 2 is not a voter that may lead");
 });
 
+test("a listener that subscribes during a change is not called for that change", async () => {
+  await using node = await open();
+  let calls = 0;
+  const listenOnce = (): void => {
+    const stop = node.group.onChange(() => {
+      stop();
+      if (++calls < 1_000) listenOnce();
+    });
+  };
+  listenOnce();
+  await node.addMember({ id: 2, address: "127.0.0.1:1" });
+  expect(calls).toBeGreaterThan(0);
+  expect(calls).toBeLessThan(10);
+});
+
 test("the caller may reuse the buffer of a command", async () => {
   await using node = await open();
   const buffer = Buffer.alloc(1);

@@ -38,7 +38,8 @@ export class LeaderTracker {
   }
 
   changed(): void {
-    for (const listener of this.#listeners) listener();
+    // A copy, because the loop would not end if each listener added another.
+    for (const listener of Array.from(this.#listeners)) if (this.#listeners.has(listener)) listener();
   }
 
   /** Called after each step of the core. */
