@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { run } from "./mapreduce.ts";
 
-test("run() keeps its relative paths when the application changes its working directory", async () => {
+test("run() keeps its options and relative paths when the application changes them and its working directory", async () => {
   const [folder, before] = [mkdtempSync(join(tmpdir(), "althing-run-")), process.cwd()];
   onTestFinished(() => {
     process.chdir(before);
@@ -30,7 +30,10 @@ test("run() keeps its relative paths when the application changes its working di
   }
 
   process.chdir(join(folder, "home"));
-  const result = run("job.ts", { input: "input.txt", output: "out", executors: 1 });
+  const options = { input: ["input.txt"], output: "out", executors: 1 };
+  const result = run("job.ts", options);
+  options.input[0] = "missing.txt";
+  options.output = "other";
   const withProfile = run("job.ts", { profile: "profile.json" });
   process.chdir(join(folder, "elsewhere"));
 

@@ -18,6 +18,7 @@
 import { fileURLToPath } from "node:url";
 import { AlthingError } from "./base/errors.ts";
 import { checkChoice, checkKnownOptions } from "./base/known-options.ts";
+import { copyOfArgument } from "./database/argument-copy.ts";
 import type { JobResult, RunJobOptions } from "./jobs/job-options.ts";
 import { runAwaiting } from "./mapreduce/engine/task-steps.ts";
 import { type InlineOptions, type InlineResult, inlineSteps } from "./mapreduce/inline.ts";
@@ -139,10 +140,11 @@ export async function run<R, K, V, S>(
   if (typeof what === "string" || what instanceof URL) {
     checkKnownOptions("run the job", options, runOptions);
     checkChoice("run the job", "where", Reflect.get(options, "where"), ["auto", "here", "nodes"]);
-    const cwd = process.cwd(); // before the first `await`, during which the application may change it
+    // Before the first `await`, during which the application may change them.
+    const own = { ...copyOfArgument(options as RunJobOptions), cwd: process.cwd() };
     // Loaded late, because the file of every job imports this module.
     const { runJobFile } = await import("./jobs/run-job.ts");
-    return await runJobFile(what instanceof URL ? fileURLToPath(what) : what, { ...(options as RunJobOptions), cwd });
+    return await runJobFile(what instanceof URL ? fileURLToPath(what) : what, own);
   }
   if ("inline" in options && options.inline) {
     checkKnownOptions("run the job inline", options, ["inline", "input", "inputs", "params", "engine"]);
