@@ -23,6 +23,16 @@ export function checkWaitOptions(action: string, { signal, timeoutMs }: WaitOpti
     throw invalid("signal must be an AbortSignal");
 }
 
+/** Settles like `work`, or rejects with the signal's reason as soon as it is aborted. */
+export function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => reject(signal.reason);
+    if (signal.aborted) onAbort();
+    signal.addEventListener("abort", onAbort, { once: true });
+    void work.then(resolve, reject).finally(() => signal.removeEventListener("abort", onAbort));
+  });
+}
+
 /** Combines the caller's signal and timeout into one signal. The owner must call `close`. */
 export class Deadline {
   readonly #controller = new AbortController();
@@ -53,13 +63,7 @@ export class Deadline {
 
   /** Settles like `work`, or rejects as soon as the deadline passes. */
   race<T>(work: Promise<T>): Promise<T> {
-    const { signal } = this;
-    return new Promise((resolve, reject) => {
-      const onAbort = (): void => reject(signal.reason);
-      if (signal.aborted) onAbort();
-      signal.addEventListener("abort", onAbort, { once: true });
-      void work.then(resolve, reject).finally(() => signal.removeEventListener("abort", onAbort));
-    });
+    return abortable(work, this.signal);
   }
 
   /** Acts like the caller's signal. */

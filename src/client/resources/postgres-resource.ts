@@ -4,6 +4,7 @@
  */
 
 import { hasEndedTransaction } from "../../database/transaction-control.ts";
+import { abortable } from "../../ports/deadline.ts";
 import type { Resource } from "../../tm/resource.ts";
 import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
@@ -16,7 +17,7 @@ import {
   settingsOf,
 } from "./dialect.ts";
 import { PostgresDialect } from "./postgres-dialect.ts";
-import { abortable, SqlResource } from "./sql-resource.ts";
+import { SqlResource } from "./sql-resource.ts";
 
 /** The part of `pg.Pool` that the resource uses. The second signature lets TypeScript infer `Client` from `pg`'s. */
 export interface PostgresPool<Client> {

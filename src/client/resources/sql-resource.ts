@@ -14,6 +14,7 @@
  */
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import { nextIteration } from "../../database/running-statements.ts";
+import { abortable } from "../../ports/deadline.ts";
 import type { Decision } from "../../tm/log/records.ts";
 import type {
   BeginOptions,
@@ -272,13 +273,4 @@ function release(connection: Connection): void {
       () => connection.destroy(),
     );
   }
-}
-
-export function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(signal.reason as unknown);
-    if (signal.aborted) onAbort();
-    signal.addEventListener("abort", onAbort);
-    void work.then(resolve, reject).then(() => signal.removeEventListener("abort", onAbort));
-  });
 }

@@ -191,7 +191,9 @@ export class InodeHandle implements FileHandle {
 
   async #write(bytes: Uint8Array, position: number | "end", call: FileCallOptions): Promise<void> {
     for (let at = 0; at < bytes.length && call.signal?.aborted !== true; at += WRITE_BYTES_MAX) {
-      const part = bytes.subarray(at, at + WRITE_BYTES_MAX);
+      const view = bytes.subarray(at, at + WRITE_BYTES_MAX);
+      // A write can still take effect after its call was aborted, when the buffer is the caller's again.
+      const part = call.signal === undefined ? view : new Uint8Array(view);
       const ranges = [{ offset: position === "end" ? position : position + at, byteCount: part.length }];
       this.noteChange(
         await this.#parts.inSession((session) => session.write({ file: this.#file, ranges }, part, call)),

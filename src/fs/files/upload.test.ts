@@ -144,6 +144,23 @@ describe("upload()", () => {
     await nothing();
   });
 
+  it("releases its source if the upload cannot start", async () => {
+    const source = Readable.from(numbers(900));
+    await expect(upload(service, nodeKernels, "missing/x", source, {}, tenBytes)).rejects.toThrow("missing");
+    await expect.poll(() => source.destroyed).toBe(true);
+  });
+
+  it("files/atomic-upload: an aborted upload does not wait for a stalled source", async () => {
+    const stop = new AbortController();
+    const stalled = async function* (): AsyncGenerator<string> {
+      yield* numbers(10);
+      setImmediate(() => stop.abort(new Error("stopped")));
+      await Promise.withResolvers().promise;
+    };
+    await expect(upload(service, nodeKernels, "box/x", stalled(), { signal: stop.signal }, tenBytes)).rejects.toThrow();
+    expect((await service.call("uploads", { path: "box" })).uploads).toEqual([]);
+  });
+
   it("has space for a terabyte of unknown length, and for S3's largest object", () => {
     let bytes = 0;
     for (let i = 0; i < PARTS_MAX; i++) bytes += streamedPartBytes(i);

@@ -10,6 +10,7 @@
  *     aborted and nothing appears.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { abortable } from "../../ports/deadline.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { PARTS_MAX } from "../objects/object-store.ts";
 import { type DataPart, type FileData, partsOf } from "./file-data.ts";
@@ -66,14 +67,15 @@ export async function upload(
     const target = { type: "file", path, ...attributes, ...checks } as const;
     return await service.write(target, bytes, digestOf(kernels, bytes), calls);
   }
-  const { upload: id } = await service.call("start-upload", { path, ...attributes }, calls);
+  let id: string | undefined;
   try {
+    ({ upload: id } = await service.call("start-upload", { path, ...attributes }, calls));
     const uploaded = await uploadParts(service, kernels, { path, upload: id }, first.value, parts, calls);
     return await service.call("complete-upload", { path, upload: id, parts: uploaded, ...checks }, calls);
   } catch (error) {
-    await parts.return().catch(() => undefined); // the source may be what has failed
+    void parts.return().catch(() => undefined); // not awaited, because the source may have stalled in a read
     // If it fails too, `uploads` still shows it
-    await service.call("abort-upload", { path, upload: id }).catch(() => undefined);
+    if (id !== undefined) await service.call("abort-upload", { path, upload: id }).catch(() => undefined);
     throw error;
   }
 }
@@ -114,15 +116,16 @@ async function uploadParts(
       if (part > PARTS_MAX) throw tooLarge(to.path);
       begin(part, next.value.bytes);
       if (running.size >= PART_CONCURRENCY) await Promise.race(running);
-      next = await others.next();
+      next = await abortable(others.next(), stop.signal);
     }
   } catch (error) {
-    failure ??= { error }; // the source has failed
+    if (!stop.signal.aborted) failure = { error }; // the source has failed
     stop.abort(error);
   }
   await Promise.all(running);
   signal?.removeEventListener("abort", onAbort);
   if (failure !== undefined) throw failure.error;
+  stop.signal.throwIfAborted();
   return done.sort((a, b) => a.part - b.part);
 }
 
