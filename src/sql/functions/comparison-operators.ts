@@ -80,8 +80,8 @@ const LATE_DATE = splitTimestamp(TIMESTAMP_END).days + 7;
 const midnightOf = (date: number): bigint =>
   isFiniteDate(date) ? joinTimestamp(Math.min(date, LATE_DATE), 0) : timestampOfDate(date);
 
-/** A date counts as its midnight, and a timestamp without a zone is in the session's zone. */
-const instant = (type: string, value: SqlValue, hasZone: boolean, environment: SqlEnvironment): bigint => {
+/** A date counts as its midnight, and a timestamp without a zone is in the session's zone. Never out of range. */
+export const comparedTime = (type: string, value: SqlValue, hasZone: boolean, environment: SqlEnvironment): bigint => {
   const local = type === "date" ? midnightOf(value as number) : (value as bigint); // guaranteed by its type
   return hasZone && type !== "timestamptz" ? instantOf(local, environment) : local;
 };
@@ -91,7 +91,7 @@ const times = ["date", "timestamp", "timestamptz"].flatMap((left, _, names) =>
     .flatMap((right) => {
       const hasZone = left === "timestamptz" || right === "timestamptz";
       const code = byOrder((environment, a, b) => {
-        const [from, to] = [instant(left, a, hasZone, environment), instant(right, b, hasZone, environment)];
+        const [from, to] = [comparedTime(left, a, hasZone, environment), comparedTime(right, b, hasZone, environment)];
         return from < to ? -1 : from > to ? 1 : 0;
       });
       return all(left, right, code, hasZone ? "stable" : "immutable");

@@ -1,5 +1,6 @@
 /** Cross-type comparisons (`int = bigint`, `created_at > current_date`). Hash tables and indexes need one key type. */
 import { findCast } from "../../functions/casts.ts";
+import { comparedTime } from "../../functions/comparison-operators.ts";
 import type { ResolvedCast } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
 import {
@@ -37,6 +38,27 @@ export function widened(e: Expression, to: SqlType): Expression {
 
 const times = new Set(["date", "timestamp", "timestamptz"]);
 const DAY = BigInt(MICROS_PER_DAY);
+
+/**
+ * The operands of `left = right` as keys of one type that are equal exactly if the operands are. Undefined if there is
+ * no such type. Different local times can have the same key, for example 02:30 and 03:30 when the clocks go forward.
+ */
+export function equalityKeys(
+  left: Expression,
+  right: Expression,
+): { readonly left: Expression; readonly right: Expression } | undefined {
+  const keys = { left: keyOf(left, right.dataType), right: keyOf(right, left.dataType) };
+  return keys.left.dataType.oid === keys.right.dataType.oid ? keys : undefined;
+}
+
+function keyOf(e: Expression, other: SqlType): Expression {
+  const { name } = e.dataType;
+  const areTimes = name !== other.name && times.has(name) && times.has(other.name);
+  const cast = areTimes ? findCast(e.dataType, other, "implicit") : undefined;
+  if (cast === undefined) return widened(e, other);
+  const hasZone = other.name === "timestamptz";
+  return castOf(e, { ...cast, convert: (environment, value) => comparedTime(name, value, hasZone, environment) });
+}
 
 /**
  * Bounds of type `to` for a date or timestamp of another type: no value below `earliest` is at or after it, and none

@@ -4,7 +4,7 @@ import type { Table } from "../../catalog/relation.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { hasIcuOrder } from "../../values/collation.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { widened } from "../bound/cross-type.ts";
+import { equalityKeys } from "../bound/cross-type.ts";
 import {
   conjunction,
   conjunctsOf,
@@ -207,10 +207,8 @@ export function pairOf(condition: Expression, left: ReadonlySet<number>, right: 
   const [onLeft, onRight] = readsAny(a, right) ? [b, a] : [a, b];
   if (readsAny(onLeft, right) || !readsAny(onRight, right) || readsAny(onRight, left) || !readsAny(onLeft, left))
     return undefined;
-  const [lefts, rights] = [widened(onLeft, onRight.dataType), widened(onRight, onLeft.dataType)];
-  return lefts.dataType.oid === rights.dataType.oid
-    ? { left: lefts, right: rights, condition, original: onRight }
-    : undefined;
+  const keys = equalityKeys(onLeft, onRight);
+  return keys && { ...keys, condition, original: onRight };
 }
 
 const variablesOfJoin = (kind: Join["kind"], left: Operator, right: Operator): readonly Variable[] =>
@@ -304,6 +302,9 @@ function planReversedSemiJoin(
   needed: ReadonlySet<number>,
   required: RequiredProperties,
 ): Operator | undefined {
+  // Distinct local times can be the same instant, whose rows would then be returned twice.
+  if (pairs.some(({ right, original }) => right !== original && right.dataType.name === "timestamptz"))
+    return undefined;
   const variables = pairs.map(({ original }) => hiddenVariable(planner, original.dataType, original.typmod));
   const values = variables.map((variable) => variableOf(variable));
   const conditions = pairs.map(({ condition, original }, i) =>

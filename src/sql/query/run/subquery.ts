@@ -11,7 +11,7 @@ import type { SqlRow } from "../../values/sql-row.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import { sizeOf } from "../../values/value-size.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
-import { widened } from "../bound/cross-type.ts";
+import { equalityKeys } from "../bound/cross-type.ts";
 import { conjunctsOf, differsPerCall, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";
 import { idsOf } from "../bound/query-node.ts";
 import { arrayOfItems } from "./array-values.ts";
@@ -312,8 +312,7 @@ function equalityOf(
     const [leftIds, rightIds] = [variablesIn(left), variablesIn(right)];
     const isInner = (ids: ReadonlySet<number>): boolean => ids.size > 0 && [...ids].every((id) => inner.has(id));
     if ([...leftIds].some((id) => inner.has(id)) || !isInner(rightIds)) return undefined;
-    const pair = { left: widened(left, right.dataType), right: widened(right, left.dataType) };
-    return pair.left.dataType.oid === pair.right.dataType.oid ? pair : undefined;
+    return equalityKeys(left, right);
   });
   if (pairs.some((pair) => pair === undefined)) return undefined;
   const known = pairs as readonly { readonly left: Expression; readonly right: Expression }[];
