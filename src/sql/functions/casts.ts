@@ -10,6 +10,7 @@ import {
   DATE_INFINITY,
   DATE_NEGATIVE_INFINITY,
   isFiniteTimestamp,
+  joinTimestamp,
   splitTimestamp,
   TIMESTAMP_INFINITY,
   timestampOfDate,
@@ -274,8 +275,9 @@ function conversion(from: SqlType, to: SqlType): Step {
       return (_, value) => new Interval(0, 0, BigInt(value as number));
     case "time timetz":
       return (environment, value) => {
-        const now = environment.transactionTimestamp;
-        return new TimeWithZone(value as number, 0 - Number((localOf(now, environment) - now) / 1_000_000n));
+        const { days } = splitTimestamp(localOf(environment.transactionTimestamp, environment));
+        const local = joinTimestamp(days, value as number);
+        return new TimeWithZone(value as number, Number((instantOf(local, environment) - local) / 1_000_000n));
       };
     case "timetz time":
       return (_, value) => (value as TimeWithZone).micros;

@@ -11,8 +11,9 @@ import { parsePosixZone } from "./posix-zone.ts";
 
 /** Seconds from 1970 to 2000. */
 export const UNIX_TO_2000 = 946_684_800;
-const SPAN_SECONDS = 2 ** 20;
-const SPANS_MAX = 4_096;
+/** Six days. A span has at most one change of the offset, and some periods of summer time lasted only a week. */
+const SPAN_SECONDS = 2 ** 19;
+const SPANS_MAX = 8_192;
 const DAY = 86_400;
 /** No zone changes its offset before this. */
 const YEAR_1800 = -73_048 * DAY;
