@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { drizzle } from "drizzle-orm/node-postgres";
 import { Kysely, PostgresDialect } from "kysely";
 import pg from "pg";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { type Sql, type SqlTransactionOptions, start } from "../althing.ts";
 
 const node = await start({ memory: true });
@@ -130,6 +130,15 @@ test.each(["+012345-01-02T03:04:05.678Z", "0000-02-29T00:00:00Z", "-000100-01-01
 test("sql.pg() accepts null for no values, as pg does", async () => {
   const query = JSON.parse('{ "text": "select 1 as n", "values": null }') as { readonly text: string };
   expect((await node.sql.transaction((sql) => sql.pg().query(query))).rows).toEqual([{ n: 1 }]);
+});
+
+test.each(["Europe/Paris", "America/Caracas"])("sql.pg() keeps a date whose offset in %s has seconds", async (zone) => {
+  vi.stubEnv("TZ", zone);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const day = new Date(1905, 0, 1);
+  const text = "select $1::date as date, $2::timestamp as local, $3::timestamptz as instant";
+  const { rows } = await node.sql.transaction((sql) => sql.pg().query(text, [day, day, day]));
+  expect(rows).toEqual([{ date: day, local: day, instant: day }]);
 });
 
 test("sql.pg() calls toPostgres(), as pg does", async () => {

@@ -157,7 +157,11 @@ function asPgWrites(value: unknown): SqlParameter {
   if (typeof custom?.toPostgres === "function")
     return asPgWrites(custom.toPostgres((inner) => parameterText(asPgWrites(inner))));
   if (!isDate(value) || Number.isNaN(value.getTime())) return value as SqlParameter; // as `pg`, unchecked
-  const minutes = -value.getTimezoneOffset();
-  const offset = new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
-  return dateText(new Date(value.getTime() + minutes * 60_000), `${minutes < 0 ? "-" : "+"}${offset}`);
+  // `getTimezoneOffset()` lacks the seconds of a historical offset.
+  const local = new Date(0);
+  local.setUTCFullYear(value.getFullYear(), value.getMonth(), value.getDate());
+  local.setUTCHours(value.getHours(), value.getMinutes(), value.getSeconds(), value.getMilliseconds());
+  const offsetMs = local.getTime() - value.getTime();
+  const offset = new Date(Math.abs(offsetMs)).toISOString().slice(11, offsetMs % 60_000 === 0 ? 16 : 19);
+  return dateText(local, `${offsetMs < 0 ? "-" : "+"}${offset}`);
 }
