@@ -25,7 +25,7 @@ const PUT_PART = "select althing.put_file_part($1, $2, $3) as etag";
 
 export function checkedTransaction(action: string, tx: FileTransaction | undefined): FileTransaction {
   if (typeof tx?.query === "function" && !isPool(tx)) return tx;
-  const what = "the sql of sql.transaction(), or a client of pg, and not a pool";
+  const what = "the sql of sql.transaction(), or a client of pg, and not a pool or the transaction of an ORM";
   throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: tx must be a SQL transaction, such as ${what}`);
 }
 
