@@ -24,6 +24,37 @@ describe("the key of an index scan", async () => {
   });
 });
 
+describe("a stable call in a join", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create table a (id int primary key); create table b (id int primary key, a int, tenant int);
+    create index on b (a); insert into a select generate_series(1, 2000);
+    insert into b select i, i, i % 2 from generate_series(1, 2000) i; analyze; set my.id = ''; set my.tenant = 1;
+    create function fixed() returns int stable language plpgsql as 'begin return 1; end'`);
+
+  test.each([
+    ["a join b on b.a = a.id where a.id = fixed()", "1|1"],
+    ["a left join b on b.a = a.id where a.id = current_setting('my.tenant')::int", "1|1"],
+    ["a join b on b.a = a.id where a.id in (3, 4) and b.tenant = fixed()", "3|3"],
+    ["a left join b on b.a = a.id and b.tenant = fixed() where a.id = 4", "4|0"],
+  ])("leaves both tables their indexes: %s", async (from, row) => {
+    const query = `select a.id, coalesce(b.id, 0) from ${from}`;
+    expect((await session.run(`explain ${query}`)).join()).not.toContain("Seq Scan");
+    expect(await session.run(query)).toEqual([row]);
+  });
+
+  test("is not computed before its guard", async () => {
+    const guarded = "current_setting('my.id') <> '' and b.id = current_setting('my.id')::int";
+    expect(await session.run(`select count(*) from a join b on b.a = a.id where ${guarded}`)).toEqual(["0"]);
+  });
+
+  test.each([
+    "select b.id from b, (select set_config('my.key', '7', true) offset 0) s",
+    "with s as (select set_config('my.key', '7', true)) select b.id from b, s",
+  ])("is not computed before an input that changes it: %s", async (query) => {
+    expect(await session.run(`${query} where b.id = current_setting('my.key')::int`)).toEqual(["7"]);
+  });
+});
+
 test("a default can call an inlined function that computes a value once", async () => {
   const session = await new MemoryServer().connect();
   await session.run(`create function tenant() returns int stable language sql

@@ -188,7 +188,7 @@ const isScanned = (node: QueryNode): boolean =>
 export function supportsLookup(node: QueryNode): boolean {
   const isOverTable = (at: QueryNode): boolean =>
     at.type === "scan" || (passesConditions.has(at.type) && inputsOf(at).every(isOverTable));
-  return isOverTable(node) && !isDeeper(node, TRIED_LEVELS_MAX) && !hasVolatile(node);
+  return isOverTable(node) && !isDeeper(node, TRIED_LEVELS_MAX) && !(hasVolatile(node) && differsPerRun(node));
 }
 
 const passesConditions: ReadonlySet<QueryNode["type"]> = new Set(["filter", "project", "aggregate"]);

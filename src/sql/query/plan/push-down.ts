@@ -13,6 +13,7 @@ import {
   childrenOf,
   conjunction,
   differsPerCall,
+  differsPerRun,
   isNullFor,
   isVolatile,
   keyOf,
@@ -24,7 +25,7 @@ import {
   variableOf,
   variablesIn,
 } from "../bound/expression.ts";
-import { idsOf, mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
+import { idsOf, inputsOf, mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
 import { isLeakproof } from "./barriers.ts";
 import { factoredConjuncts } from "./or-factors.ts";
 import { pullUp } from "./pull-up.ts";
@@ -74,10 +75,7 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
       return filtered({ ...mapExpressions(node, pushInside), input } as QueryNode, above);
     }
     case "window": {
-      const partition = new Set(node.partition.map(keyOf));
-      const [below, above] = split(conditions, (condition) =>
-        [...columnsIn(condition, node)].every((variable) => partition.has(keyOf(variableOf(variable)))),
-      );
+      const [below, above] = split(conditions, (condition) => readsOnly(node.partition, condition, node));
       return filtered({ ...mapExpressions(node, pushInside), input: pushDown(node.input, below) } as QueryNode, above);
     }
     case "sort":
@@ -87,10 +85,9 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
       return filtered({ ...node, input: pushDown(node.input, below) }, above);
     }
     case "distinct":
-      if (node.on !== undefined) return filtered({ ...node, input: pushDown(node.input) }, conditions);
       return partly(
         conditions,
-        () => true,
+        (condition) => node.on === undefined || readsOnly(node.on, condition, node),
         (below) => ({ ...node, input: pushDown(node.input, below) }),
       );
     case "project-set": {
@@ -150,9 +147,11 @@ const pushInside = (e: Expression): Expression => mapSubqueries(e, (query) => pu
 const substituteAll = (conditions: Conditions, expressions: ReadonlyMap<number, Expression>): Conditions =>
   conditions.map((condition) => substitute(condition, expressions));
 
-function split(conditions: Conditions, test: (condition: Expression) => boolean): readonly [Conditions, Conditions] {
+type Test = (condition: Expression) => boolean;
+
+function split(conditions: Conditions, test: Test, isFixed: Test = isVolatile): readonly [Conditions, Conditions] {
   const [yes, no]: [Expression[], Expression[]] = [[], []];
-  for (const condition of conditions) (test(condition) && !isVolatile(condition) ? yes : no).push(condition);
+  for (const condition of conditions) (test(condition) && !isFixed(condition) ? yes : no).push(condition);
   return [yes, no];
 }
 
@@ -199,16 +198,37 @@ function columnsIn(e: Expression, node: QueryNode): readonly Variable[] {
   return variablesOf(node).filter(({ id }) => ids.has(id));
 }
 
+/** Whether each column of `node` that the condition reads is one of `keys`. */
+function readsOnly(keys: readonly Expression[], condition: Expression, node: QueryNode): boolean {
+  const names = new Set(keys.map(keyOf));
+  return columnsIn(condition, node).every((variable) => names.has(keyOf(variableOf(variable))));
+}
+
+/** Whether it is volatile only because of stable session calls that read no column, as `id = current_account()`. */
+const hasOnlyStableCalls = (e: Expression): boolean =>
+  !differsPerCall(e) &&
+  !some(e, (at) => at.type === "subquery" || (at.type === "session-call" && variablesIn(at).size > 0));
+
+const readsCte = (node: QueryNode): boolean => node.type === "cte-scan" || inputsOf(node).some(readsCte);
+
 function pushIntoJoin(node: QueryNode & { readonly type: "join" }, conditions: Conditions): QueryNode {
   const left = idsOf(variablesOf(node.left));
   const right = idsOf(variablesOf(node.right));
   const kind = reduceOuterJoin(node.kind, conditions, left, right);
   const joinConditions = factoredConjuncts(node.condition && pushInside(node.condition));
+  // A predicate that stays, or that reads no side, may guard the others. An input may call `set_config`.
+  const calls = [...joinConditions, ...conditions].filter(isVolatile);
+  const movesCalls =
+    calls.length > 0 &&
+    calls.every((e) => hasOnlyStableCalls(e) && readsAny(e, left) !== readsAny(e, right)) &&
+    !differsPerRun(node) &&
+    !readsCte(node);
+  const isFixed: Test = (e) => !movesCalls && isVolatile(e);
 
   if (kind === "inner") {
     const all = [...joinConditions, ...conditions];
-    const [onlyLeft, rest] = split(all, (condition) => !readsAny(condition, right));
-    const [onlyRight, both] = split(rest, (condition) => !readsAny(condition, left));
+    const [onlyLeft, rest] = split(all, (condition) => !readsAny(condition, right), isFixed);
+    const [onlyRight, both] = split(rest, (condition) => !readsAny(condition, left), isFixed);
     const inner: QueryNode & { readonly type: "join" } = {
       ...node,
       kind,
@@ -221,9 +241,9 @@ function pushIntoJoin(node: QueryNode & { readonly type: "join" }, conditions: C
     return filtered({ ...inner, condition: conjunction(guardsFirst(plain)) }, queries);
   }
   const keepsLeft = kind === "left" || kind === "semi" || kind === "anti";
-  const [toLeft, above] = split(conditions, (condition) => keepsLeft && !readsAny(condition, right));
-  const [toRight, on] = split(joinConditions, (condition) => keepsLeft && !readsAny(condition, left));
-  const [rightAbove, rest] = split(above, (condition) => kind === "right" && !readsAny(condition, left));
+  const [toLeft, above] = split(conditions, (condition) => keepsLeft && !readsAny(condition, right), isFixed);
+  const [toRight, on] = split(joinConditions, (condition) => keepsLeft && !readsAny(condition, left), isFixed);
+  const [rightAbove, rest] = split(above, (condition) => kind === "right" && !readsAny(condition, left), isFixed);
   return filtered(
     {
       ...node,

@@ -268,3 +268,17 @@ describe("estimates", () => {
     expect(planText(analyzed, "SELECT * FROM place WHERE zone = 1").operator.info.title).toContain("Index Scan");
   });
 });
+
+describe("a filter on DISTINCT ON", () => {
+  const latest = "SELECT id FROM (SELECT DISTINCT ON (id / 10) id / 10 AS ten, id FROM sale ORDER BY 1, id DESC) x";
+
+  it("reaches the index if it reads only the keys", async () => {
+    expect(await resultOf("SELECT amount FROM (SELECT DISTINCT ON (id) * FROM sale) x WHERE id = 5")).toBe("3");
+    expect(tables.counts.gets + tables.counts.scanned).toBe(1);
+  });
+
+  it("does not change which row of a key is returned", async () => {
+    expect(await resultOf(`${latest} WHERE ten = 2`)).toBe("29");
+    expect(await resultOf(`${latest} WHERE ten = 2 AND id < 25`)).toBe("");
+  });
+});
