@@ -30,6 +30,24 @@ test("barrier/leakproof-only: a condition that can fail does not see a hidden ro
     expect(await session.run(`select id from t where id = 2 and ${condition}`), condition).toEqual([""]);
 });
 
+test.each(["org = (select 1)", "org < 0 or exists (select from mine where mine.n = doc.org)"])(
+  "barrier/leakproof-only: a join with a grouped table does not see a row that %s hides",
+  async (policy) => {
+    const session = await new MemoryServer().connect();
+    await session.run(`create table doc (id int primary key, org int, secret text); create table mine (id int, n int);
+      insert into doc select i, 2, 'secret' from generate_series(1, 300) i; insert into mine values (7, 1); analyze;
+      create role clerk; grant select on doc, mine to clerk; alter table doc enable row level security;
+      create policy own on doc using (${policy}); set role clerk`);
+    for (const joined of [
+      "(select id, secret from doc group by 1, 2) x on x.id = mine.id and x.secret::int = mine.n",
+      "(select id, secret::int as n from doc group by 1, 2) x using (id, n)",
+      "(select id, secret from doc union all select 0, '0') x on x.id = mine.id and x.secret::int = mine.n",
+      "(select distinct id, secret from doc) x on x.id = mine.id and x.secret::int = mine.n",
+    ])
+      expect(await session.run(`select count(*) from mine join ${joined}`), joined).toEqual(["0"]);
+  },
+);
+
 test("the detail of a violation stays hidden whatever the key's value, and after the schema is renamed", async () => {
   const server = new MemoryServer();
   const [owner, clerk] = [await server.connect(), await server.connect()];

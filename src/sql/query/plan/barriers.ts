@@ -11,7 +11,7 @@ import { ancestorsOf } from "../../catalog/partitions.ts";
 import type { Table, TableStatistics } from "../../catalog/relation.ts";
 import type { Expression, QueryNode } from "../bound/bound-tree.ts";
 import { childrenOf, isVolatile, mapSubqueries, some } from "../bound/expression.ts";
-import { mapExpressions, mapInputs } from "../bound/query-node.ts";
+import { inputsOf, mapExpressions, mapInputs } from "../bound/query-node.ts";
 import type { PlanContext } from "../query-plan.ts";
 
 const COMPARISONS = /^([<>]=?|=|<>)$/;
@@ -90,6 +90,11 @@ function passedOn(node: QueryNode, above: Above): Above {
     return above !== "anything" && (node.condition === undefined || isLeakproof(node.condition))
       ? "leakproof"
       : "anything";
-  if (node.type !== "project" || above === "nothing") return "nothing";
-  return node.outputs.every(({ expression }) => isLeakproof(expression)) ? above : "anything";
+  // A lookup join also moves its conditions into a grouped table (`supportsLookup`).
+  const isLookedUp = node.type === "aggregate" && isOneTable(node);
+  const columns = node.type === "project" ? node.outputs : isLookedUp ? node.keys : undefined;
+  if (columns === undefined || above === "nothing") return "nothing";
+  return columns.every(({ expression }) => isLeakproof(expression)) ? above : "anything";
 }
+
+const isOneTable = (node: QueryNode): boolean => node.type !== "join" && inputsOf(node).every(isOneTable);
