@@ -97,3 +97,44 @@ test("a statement in the place of a parameter is rejected, and a string in the p
   // @ts-expect-error: programs in JavaScript can do it
   await expect(async () => await sql("select 1")).rejects.toThrow("sql.query(text, parameters)");
 });
+
+const BATCHES = `do $$ begin insert into t values (2); commit; insert into t values (3);
+  set local lock_timeout = 1; update t set name = 'b' where id = 1; end $$`;
+const LOCKED = "set local lock_timeout = 1; update t set name = 'b' where id = 1";
+
+test.each([
+  ["a routine that has committed", BATCHES, "55P03", "unsafe"],
+  ["a script that has committed", `begin; insert into t values (2); commit; ${LOCKED}`, "55P03", "unsafe"],
+  ["a script that has only read", `begin; table t; commit; ${LOCKED}`, "55P03", "safe"],
+  ["a routine that has rolled back", BATCHES.replace("commit", "rollback"), "55P03", "safe"],
+  ["a routine that times out", BATCHES.replace("set local lock_timeout = 1", "perform pg_sleep(9)"), "57014", "unsafe"],
+  ["a duplicate after a commit", "insert into t values (2); commit; insert into t values (1)", "23505", "never"],
+])("the failure of %s says whether a retry is safe", async (_, script, code, retry) => {
+  const { server, ids } = await setUp();
+  const holder = await server.connect();
+  await holder.run("insert into t values (1); alter database althing set statement_timeout = '5s'");
+  if (code === "55P03") await holder.run("begin; update t set name = 'a'");
+  // A new session has the timeout.
+  const fresh = openSql(localSqlSessions(server.server), { clock: new NodeClock(), random: new NodeRandom() });
+  const failure = (text: string) => server.until(fresh.exec(text).catch((error: unknown) => error));
+  expect(await failure(script)).toMatchObject({ code, retry });
+  expect(await ids()).toEqual(retry === "safe" ? [1] : [1, 2]);
+  expect(await failure("do 'begin raise serialization_failure; end'")).toMatchObject({ retry: "safe" });
+});
+
+test("a conflict in the last transaction of a routine does not claim that nothing has changed", async () => {
+  const { server } = await setUp();
+  const [{ session }, other] = [await server.connect(), await server.connect()];
+  await other.run("insert into t values (1), (2)");
+  const call = `do $$ begin insert into t values (3); commit; set transaction isolation level serializable;
+    perform from t; update t set name = 'a' where id = 1; end $$`;
+  await server.until(session.prepare("", call, []));
+  await session.bind("", "", []);
+  await server.until(session.execute("", 0, false));
+  await other.run("begin isolation level serializable; table t; update t set name = 'b' where id = 2; commit");
+  await expect(server.until(session.sync())).rejects.toMatchObject({
+    code: "40001",
+    retry: "unsafe",
+    hint: "Earlier transactions of this request have committed. Read what they have changed before you retry it.",
+  });
+});

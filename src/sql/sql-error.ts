@@ -37,6 +37,9 @@ export const isRaised = (error: unknown): boolean =>
 const SAFE = /^(?:40001|40P01|55P03|57014|57P03|53100|53300|53400)$/;
 /** An unknown commit, a terminated session, and connection and system errors. */
 const UNSAFE = /^(?:40003|57P01|080|58)/;
+/** See `afterCommit`. The hint also marks the error, because the wire protocol has no field for `retry`. */
+const COMMITTED_HINT =
+  "Earlier transactions of this request have committed. Read what they have changed before you retry it.";
 
 /** `code` is the SQLSTATE. It and the getters have the names that `pg` gives them. */
 export class SqlError extends ProtocolError {
@@ -54,6 +57,7 @@ export class SqlError extends ProtocolError {
   /** In a transaction, `safe` applies to the whole transaction, not to the statement. */
   override get retry(): RetrySafety {
     if (isCoreError(this.cause) && this.cause.retry === "unsafe") return "unsafe";
+    if (this.hint?.endsWith(COMMITTED_HINT) === true) return "unsafe";
     return SAFE.test(this.sqlState) ? "safe" : UNSAFE.test(this.sqlState) ? "unsafe" : "never";
   }
 
@@ -89,6 +93,13 @@ export class SqlError extends ProtocolError {
   with(fields: SqlErrorFields): SqlError {
     return new SqlError(this.sqlState, this.message, { ...fields, ...this.fields });
   }
+}
+
+/** The error of a routine or a script that has already committed changes, which a retry would repeat. */
+export function afterCommit(error: SqlError): SqlError {
+  if (!SAFE.test(error.sqlState) || error.hint?.endsWith(COMMITTED_HINT) === true) return error;
+  const hint = isRaised(error) && error.hint !== undefined ? `${error.hint} ${COMMITTED_HINT}` : COMMITTED_HINT;
+  return new SqlError(error.sqlState, error.message, { ...error.fields, hint });
 }
 
 /** A feature of PostgreSQL that Althing does not have: 0A000. */

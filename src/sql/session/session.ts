@@ -34,7 +34,7 @@ import { dropTemporarySlots } from "../feed/session-slots.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
-import { notSupported, SqlError, transactionFailed } from "../sql-error.ts";
+import { afterCommit, hasState, notSupported, SqlError, transactionFailed } from "../sql-error.ts";
 import { CurrentValues } from "../state/current-values.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { Portal, Prepared, RowGuard, StatementRun } from "../state/portal.ts";
@@ -101,6 +101,8 @@ export class Session implements SqlSession, SessionContext {
   #waiting: { abort(): void } | undefined;
   #isCancelled = false;
   #isTimedOut = false;
+  /** A routine or a script of the client's current request has committed changes. */
+  #hasCommitted = false;
   /** True from the start of a call until the client has the whole result. Only then can it be cancelled. */
   #isRunning = false;
   readonly #queries: SimpleQueries;
@@ -280,6 +282,7 @@ export class Session implements SqlSession, SessionContext {
       throw error;
     }
     this.activity.counts.commits++;
+    if (this.#queries.isInScript || this.runner.routines.isRunning) this.#hasCommitted ||= block.hasEffects;
     this.#end(block.state.settings);
     const { channels } = block.state;
     if (channels !== undefined) {
@@ -547,6 +550,7 @@ export class Session implements SqlSession, SessionContext {
     this.#isRunning = true;
     this.#isCancelled = false;
     this.#otherTransaction = undefined;
+    this.#hasCommitted &&= this.#block?.isExplicit === false; // Sync commits the last transaction of a routine
     if (this.#block !== undefined) this.#block.rowsSincePause = 0; // the protocol yields between calls
     this.#beginBudget();
   }
@@ -626,6 +630,11 @@ export class Session implements SqlSession, SessionContext {
   }
 
   #errorOf(thrown: unknown): SqlError {
+    const error = this.#failWith(thrown);
+    return this.#hasCommitted ? afterCommit(error) : error;
+  }
+
+  #failWith(thrown: unknown): SqlError {
     const error = withoutHiddenRows(afterWrites(thrown), this); // COPY receives its rows outside the retry loop
     // Before the rollback undoes SET LOCAL
     const hasTimeout = this.budget.hasTimeout || this.settings.timeouts.statementMs > 0;
@@ -633,8 +642,8 @@ export class Session implements SqlSession, SessionContext {
     if (isCoreError(error)) return hasTimeout ? storageError(error) : withoutTimeout(storageError(error));
     if (!(error instanceof SqlError)) return limitErrorOf(error) ?? internalError(this, error);
     // A transaction that had not started yet ends with a cancellation.
-    if (error.sqlState === "57014" || error.sqlState === "25P02") this.check();
-    return hasTimeout ? error : withoutTimeout(error);
+    const interruption = hasState(error, "57014", "25P02") ? this.#interruption() : undefined;
+    return interruption ?? (hasTimeout ? error : withoutTimeout(error));
   }
 
   /** The statement may be waiting for a lock. If it is between two calls, its next call fails (`check`). */
@@ -667,9 +676,15 @@ export class Session implements SqlSession, SessionContext {
   };
 
   check(): void {
+    const interruption = this.#interruption();
+    if (interruption !== undefined) throw interruption;
+  }
+
+  /** Fails if the session is closed. */
+  #interruption(): SqlError | undefined {
     this.#checkOpen();
-    if (this.#isCancelled) throw new SqlError("57014", "canceling statement due to user request");
-    if (this.#isTimedOut) throw statementTimeout();
+    if (this.#isCancelled) return new SqlError("57014", "canceling statement due to user request");
+    return this.#isTimedOut ? statementTimeout() : undefined;
   }
 
   cancel(): void {
