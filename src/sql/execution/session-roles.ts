@@ -329,7 +329,8 @@ export class SessionRoles implements RoleRules, RoleClient {
 
   /**
    * Commits a transaction with its changes of roles, which are in another store. New and altered roles are published
-   * first, and are undone if the commit certainly fails. Fails with 40001 if another client has changed a role.
+   * first, and are undone if the commit certainly fails. Fails with 40001 if another client has changed a role,
+   * and with 40003 if the undo fails.
    */
   async commitWith({ changes }: RoleDraft, commit: () => MaybePromise<void>): Promise<void> {
     const all = [...changes.values()];
@@ -340,13 +341,7 @@ export class SessionRoles implements RoleRules, RoleClient {
     try {
       await commit();
     } catch (error) {
-      if (error instanceof SqlError && error.retry !== "unsafe") {
-        await this.#apply(early.map(({ name, before, after }) => ({ name, before: after, after: before }))).catch(
-          (failure: unknown) => {
-            if (!isCoreError(failure)) throw failure; // the first error is the one to report
-          },
-        );
-      }
+      if (error instanceof SqlError && error.retry !== "unsafe") await this.#undo(early, error);
       throw error;
     }
     await this.#remove(all.filter(({ after }) => after === undefined));
@@ -354,20 +349,31 @@ export class SessionRoles implements RoleRules, RoleClient {
     await this.#session.services.queryPeers?.({ type: "refresh-roles" }, new AbortController().signal);
   }
 
+  /** `cause` is the error of the commit. It would tell the client that nothing has changed. */
+  async #undo(changes: readonly RoleChange[], cause: SqlError): Promise<void> {
+    const undo = this.#apply(changes.map(({ name, before, after }) => ({ name, before: after, after: before })));
+    if (await undo.catch(notApplied)) return;
+    const message = `the transaction has failed, but may have created or changed the roles ${namesOf(changes)}`;
+    throw new SqlError("40003", message, {
+      detail: `Its other changes were rolled back: ${cause.message}.`,
+      hint: "Check pg_roles before you retry the transaction.",
+      cause,
+    });
+  }
+
   /** session-roles/removal-last. The failure must not be one after which a client retries the transaction. */
   async #remove(changes: readonly RoleChange[]): Promise<void> {
     if (changes.length === 0) return;
     const dropped = changes.map(({ name }) => name);
     const removal = removeIfUnused(this.#session.services.transactions, dropped, () => this.#apply(changes));
-    const isRemoved = await removal.catch((failure: unknown) => {
-      if (!isCoreError(failure) && !(failure instanceof SqlError)) throw failure;
-      return false;
-    });
-    if (isRemoved) return;
-    const names = dropped.map((name) => `"${name}"`).join(", ");
-    throw new SqlError("40003", `the transaction has committed, but may not have removed the roles ${names}`, {
-      hint: "Check pg_roles, and run DROP ROLE again.",
-    });
+    if (await removal.catch(notApplied)) return;
+    throw new SqlError(
+      "40003",
+      `the transaction has committed, but may not have removed the roles ${namesOf(changes)}`,
+      {
+        hint: "Check pg_roles, and run DROP ROLE again.",
+      },
+    );
   }
 
   async #apply(changes: readonly RoleChange[]): Promise<boolean> {
@@ -405,6 +411,13 @@ export class SessionRoles implements RoleRules, RoleClient {
 
 export const restricted = (what: string): SqlError =>
   new SqlError("42501", `cannot ${what} within security-restricted operation`);
+
+const namesOf = (changes: readonly RoleChange[]): string => changes.map(({ name }) => `"${name}"`).join(", ");
+
+function notApplied(failure: unknown): false {
+  if (!isCoreError(failure) && !(failure instanceof SqlError)) throw failure;
+  return false;
+}
 
 const AUTHORITIES_MAX = 16;
 /** No role can have this name. */
