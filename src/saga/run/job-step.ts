@@ -131,7 +131,10 @@ export class JobSteps {
     }
   }
 
-  /** Cancels the job of a step, and waits for its end. Undefined: it has no output, or `isNeeded` became false. */
+  /**
+   * Cancels the job of a step, and waits for its end. Undefined: it has no result, or `isNeeded` became false. A job
+   * with `mayHaveOutput` does not park the run, because the run would find the same job whenever it is resumed.
+   */
   async withdraw(key: string, isNeeded: () => boolean): Promise<CallOutcome | undefined> {
     const id = jobIdOf(key);
     for (let isCancelled = false; isNeeded(); await sleep(this.#clock, POLL_MS)) {
