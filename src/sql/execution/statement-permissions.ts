@@ -7,7 +7,10 @@
  *     UPDATE or a data-modifying WITH, needs `write` at the point where a read-only transaction would reject it.
  */
 import type { Node } from "@pgsql/types";
+import type { Catalog } from "../catalog/catalog.ts";
+import { isTemporary } from "../catalog/relation.ts";
 import type { SqlAction } from "../contract/sql-session.ts";
+import type { StatementChange } from "../dml/plan-change.ts";
 import { readOnly } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { asOfIn } from "../syntax/as-of-clause.ts";
@@ -78,4 +81,11 @@ function actionOf(node: Node): SqlAction {
 export function checkWritable({ roles, database }: Session, block: TransactionBlock, what: string): void {
   roles.requireClass("write", database.name);
   if (block.isReadOnly) throw readOnly(what);
+}
+
+/** Fails with 25006. A read-only transaction may change temporary tables. */
+export function checkReadOnly(block: TransactionBlock, change: StatementChange, catalog: Catalog): void {
+  if (!block.isReadOnly) return;
+  if (isTemporary(change.table) && change.written.every((oid) => isTemporary(catalog.objectOf(oid) ?? { oid }))) return;
+  throw readOnly(change.verb.split(" ")[0] ?? "");
 }

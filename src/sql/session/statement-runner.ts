@@ -24,7 +24,6 @@ import type { DirectResult, ParameterReader, StatementDescription } from "../con
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import { isDdl, runDdl } from "../ddl/run-ddl.ts";
 import { finishWrites } from "../dml/large-writes.ts";
-import type { StatementChange } from "../dml/plan-change.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
@@ -46,7 +45,7 @@ import { applySagaWrites } from "../execution/saga-writes.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "../execution/session-context.ts";
 import { StatementAttempts } from "../execution/statement-attempts.ts";
 import type { OuterStatement } from "../execution/statement-changes.ts";
-import { checkStatement, checkWritable } from "../execution/statement-permissions.ts";
+import { checkReadOnly, checkStatement, checkWritable } from "../execution/statement-permissions.ts";
 import { hasSameTypes, StatementPlans } from "../execution/statement-plans.ts";
 import { afterWrites, isRetryable, StatementSetup } from "../execution/statement-setup.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
@@ -60,7 +59,7 @@ import { addsOnlyChecks, alterTableOnline, type Definition } from "../schema-cha
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { changeOnline } from "../schema-change/online-change.ts";
 import { reindexOnline } from "../schema-change/reindex-online.ts";
-import { concurrentUpdate, hasState, readOnly, SqlError } from "../sql-error.ts";
+import { concurrentUpdate, hasState, SqlError } from "../sql-error.ts";
 import { type Prepared, runOfRows, type StatementRun } from "../state/portal.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
@@ -365,8 +364,7 @@ export class StatementRunner implements StatementServices {
         throw error;
       }
     }
-    if (block.isReadOnly && !changesOnlyTemporary(planned.plan, catalog))
-      throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
+    checkReadOnly(block, planned.plan, catalog);
     const { columns, verb, byKey } = planned.plan;
     // A deposed leader would fail the commit. Clients do not expect that without BEGIN, so the statement must remain
     // retryable (sql-session/safe-retry).
@@ -660,11 +658,6 @@ export class StatementRunner implements StatementServices {
       attempts.end();
     }
   }
-}
-
-/** A read-only transaction may change temporary tables. */
-function changesOnlyTemporary({ table, written }: StatementChange, catalog: SessionExecution["catalog"]): boolean {
-  return isTemporary(table) && written.every((oid) => isTemporary(catalog.objectOf(oid) ?? { oid }));
 }
 
 function descriptionOf(planned: PlannedStatement, usesCachedCatalog: boolean): StatementDescription {

@@ -185,3 +185,13 @@ test("dropped-storage/owned: rows are removed when their session ends or its nod
   removed.add(2);
   expect(await listed()).toBe(0);
 });
+
+test("EXPLAIN ANALYZE may change only temporary tables in a read-only transaction", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run("create temp table own (id int); create table shared (id int)");
+  await session.run("begin read only; explain analyze insert into own values (1)");
+  expect(await session.run("table own; explain analyze insert into shared values (1)")).toEqual([
+    "1",
+    "25006 cannot execute INSERT in a read-only transaction",
+  ]);
+});

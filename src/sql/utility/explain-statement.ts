@@ -8,7 +8,7 @@ import { changesInWith, isChange, planChange } from "../dml/plan-change.ts";
 import { discardExecution } from "../execution/nested-effects.ts";
 import type { BoundParameters, SessionContext, SessionExecution } from "../execution/session-context.ts";
 import { StatementAttempts } from "../execution/statement-attempts.ts";
-import { checkWritable } from "../execution/statement-permissions.ts";
+import { checkReadOnly, checkWritable } from "../execution/statement-permissions.ts";
 import { afterWrites, isRetryable } from "../execution/statement-setup.ts";
 import { runCoroutine } from "../maybe-promise.ts";
 import { changeOperator, type ExplainOptions, explain, type TablePlacement } from "../query/explain.ts";
@@ -64,7 +64,10 @@ export async function explainQuery(
         }
         const plan = planChange({ node: query, text }, context);
         execution.work.reads = plan.reads;
-        if (options.isAnalyzed) checkWritable(session, block, plan.verb.split(" ")[0] ?? "");
+        if (options.isAnalyzed) {
+          session.roles.requireClass("write", session.database.name); // sql-access/nested-writes
+          checkReadOnly(block, plan, catalog);
+        }
         // The planner created it
         const operator = changeOperator(plan.description.title, plan.description.source as Operator | undefined);
         const run = async (measured: Execution): Promise<void> => {
