@@ -6,6 +6,7 @@ import { eightTablets, MemoryServer, type TestSession } from "../session/testing
 import { defaultBatchSizes } from "../storage/batch-sizes.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import { CLAIM_MS } from "./analyze-policy.ts";
+import { StatisticsStore } from "./statistics-store.ts";
 
 const INTERVAL_MS = 8_000;
 
@@ -247,4 +248,21 @@ test("a column that ANALYZE has omitted is analyzed after the commit", async () 
   await session.run("BEGIN; ALTER TABLE t ADD c int; UPDATE t SET c = n; ANALYZE t; COMMIT");
   await pass(2 * INTERVAL_MS);
   expect(await estimate(session, "SELECT * FROM t WHERE c = 3")).toBe(50);
+});
+
+test.each([0, INTERVAL_MS])("the statistics of a dropped table are removed with analyzeMs %i", async (analyzeMs) => {
+  const { server, session, pass } = await cluster({ analyzeMs });
+  await session.run(`${TABLE}; ${fill(1, 10)}; CREATE TABLE kept AS TABLE t`);
+  await session.run("ANALYZE");
+  await session.run("DROP TABLE t");
+  const [oid] = await session.run("SELECT oid FROM pg_database WHERE datname = 'althing'");
+  const store = new StatisticsStore(server.cluster.newGateway());
+  const storedAfter = async (ms: number): Promise<number> => {
+    await pass(ms);
+    await session.run("SELECT count(*) FROM kept");
+    await pass(1_000);
+    await server.until(store.refresh(Number(oid)));
+    return store.statistics(Number(oid)).tables.size;
+  };
+  expect([await storedAfter(60_000), await storedAfter(3_600_000)]).toEqual([2, 1]);
 });

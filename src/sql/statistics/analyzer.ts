@@ -191,8 +191,10 @@ export class Analyzer {
       if (!use.isPending) continue;
       use.isPending = false;
       try {
-        if (this.#intervalMs === 0) await this.#store.refresh(database);
-        else await this.#maintain(database, use);
+        await this.#store.refresh(database);
+        if (this.#intervalMs > 0) await this.#maintain(database, use);
+        else if (this.#oldStorages(database).length > 0)
+          await this.#removeUnused(database, await this.#tables(database));
       } catch (error) {
         use.isPending = true;
         if (!hasState(error, "3D000")) {
@@ -206,12 +208,8 @@ export class Analyzer {
   }
 
   async #maintain(database: Oid, use: DatabaseUse): Promise<void> {
-    const { clock, store } = this.#options;
-    await this.#store.refresh(database);
-    const catalog = await store.current(database);
-    const tables = new Map(
-      [...catalog.objects()].flatMap((it) => (it.kind === "table" ? [[it.rows.storage, it] as const] : [])),
-    );
+    const { clock } = this.#options;
+    const tables = await this.#tables(database);
     for (const known of [use.unreported, use.empty, use.failed])
       for (const storage of known.keys()) if (!tables.has(storage)) known.delete(storage);
     const activity = (table: Table): TableActivity | undefined =>
@@ -247,14 +245,26 @@ export class Analyzer {
       use.isPending = true;
       this.task.wake(Math.min(UNUSED_MS, Math.max(Math.min(DELAY_MS, this.#intervalMs), nextMs - clock.wallMs())));
     }
-    const unused = [...this.#store.activity(database)].filter(
-      ([storage, { writtenAtMs }]) => !tables.has(storage) && writtenAtMs + UNUSED_MS < clock.wallMs(),
+    await this.#removeUnused(database, tables);
+  }
+
+  /** By storage id. */
+  async #tables(database: Oid): Promise<ReadonlyMap<number, Table>> {
+    const catalog = await this.#options.store.current(database);
+    return new Map(
+      [...catalog.objects()].flatMap((it) => (it.kind === "table" ? [[it.rows.storage, it] as const] : [])),
     );
-    if (unused.length > 0)
-      await this.#store.remove(
-        database,
-        unused.slice(0, REMOVED_TABLES_MAX).map(([storage]) => storage),
-      );
+  }
+
+  /** The storages whose activity has not been written for `UNUSED_MS`. */
+  #oldStorages(database: Oid): readonly number[] {
+    const beforeMs = this.#options.clock.wallMs() - UNUSED_MS;
+    return [...this.#store.activity(database)].flatMap(([storage, it]) => (it.writtenAtMs < beforeMs ? storage : []));
+  }
+
+  async #removeUnused(database: Oid, tables: ReadonlyMap<number, Table>): Promise<void> {
+    const unused = this.#oldStorages(database).filter((storage) => !tables.has(storage));
+    if (unused.length > 0) await this.#store.remove(database, unused.slice(0, REMOVED_TABLES_MAX));
   }
 
   /** Adds this node's changes to the stored count, if there are enough. */
