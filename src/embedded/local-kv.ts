@@ -36,7 +36,8 @@ async function* responses(
       wake();
     },
   });
-  signal.addEventListener("abort", () => wake(), { once: true });
+  const onAbort = (): void => wake();
+  signal.addEventListener("abort", onAbort);
   try {
     stream.request(request);
     while (!signal.aborted) {
@@ -47,6 +48,7 @@ async function* responses(
       else yield next.response;
     }
   } finally {
+    signal.removeEventListener("abort", onAbort); // a listener keeps a combined signal alive as long as its sources
     stream.close();
   }
 }
