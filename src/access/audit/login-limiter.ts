@@ -17,6 +17,7 @@
  * login-limit/unguessable-passes. Tokens and certificates are never blocked. Neither is a valid signature from a
  *     network that has used its access key before: key ids are public, and a signature can be attacked offline anyway.
  */
+import { BoundedMap } from "../../base/bounded-map.ts";
 import { networkOf } from "../../base/ip-network.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { LoginAttempt } from "./audit-log.ts";
@@ -124,21 +125,5 @@ class Buckets {
   take(key: string, nowMs: number): void {
     const fullAtMs = Math.max(nowMs, this.#fullAtMs.get(key) ?? nowMs) + this.#refillMs;
     this.#fullAtMs.put(key, Math.min(fullAtMs, nowMs + this.#size * this.#refillMs));
-  }
-}
-
-class BoundedMap<V> extends Map<string, V> {
-  readonly #entriesMax: number;
-
-  constructor(entriesMax: number) {
-    super();
-    this.#entriesMax = entriesMax;
-  }
-
-  /** Evicts the entry that was written least recently. */
-  put(key: string, value: V): void {
-    this.delete(key);
-    this.set(key, value);
-    if (this.size > this.#entriesMax) this.delete(this.keys().next().value ?? key);
   }
 }
