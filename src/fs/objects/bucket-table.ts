@@ -4,6 +4,7 @@
  * bucket-cache/freshness. After a bucket is changed or deleted through this node, the next request reads it again.
  *     Changes through other nodes are visible within `FRESH_MS`.
  */
+import { BoundedMap } from "../../base/bounded-map.ts";
 import { equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -15,6 +16,8 @@ import { type BucketInfo, type BucketSettings, ObjectStoreError, type SnapshotIn
 import type { BucketSubscriber } from "./subscribers.ts";
 
 const FRESH_MS = 1_000;
+/** A bucket that is deleted through another node leaves the cache only by eviction. */
+const CACHED_MAX = 10_000;
 
 export interface BucketSnapshot extends TreeSnapshot, SnapshotInfo {}
 
@@ -99,9 +102,9 @@ interface CachedBucket {
 export class BucketTable {
   readonly #database: Database<Uint8Array>;
   readonly #clock: Clock;
-  readonly #known = new Map<string, CachedBucket>();
+  readonly #known = new BoundedMap<CachedBucket>(CACHED_MAX);
   /** Cached bucket ids. They are guesses that let one call read both the bucket and its objects. */
-  readonly #ids = new Map<string, string>();
+  readonly #ids = new BoundedMap<string>(CACHED_MAX);
 
   constructor(database: Database<Uint8Array>, clock: Clock) {
     this.#database = database;
@@ -113,7 +116,7 @@ export class BucketTable {
   }
 
   noteId(name: string, id: string): void {
-    this.#ids.set(name, id);
+    this.#ids.put(name, id);
   }
 
   /** bucket-cache/freshness. Concurrent requests share one read. */
@@ -123,7 +126,7 @@ export class BucketTable {
     if (known !== undefined && nowMs - known.sinceMs < FRESH_MS) return known.row;
     const row = bucketIn(this.#database, name);
     const cached = { row, sinceMs: nowMs };
-    this.#known.set(name, cached);
+    this.#known.put(name, cached);
     row.catch(() => {
       if (this.#known.get(name) === cached) this.forget(name);
     });
