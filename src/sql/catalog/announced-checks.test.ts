@@ -1,8 +1,9 @@
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { PlanCache } from "../execution/plan-cache.ts";
-import { MemoryServer } from "../session/testing/memory-server.ts";
+import { eagerLeases, MemoryServer } from "../session/testing/memory-server.ts";
 import { Analyzer } from "../statistics/analyzer.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
+import { CatalogLeases } from "./catalog-leases.ts";
 import { CatalogStore } from "./catalog-store.ts";
 
 beforeAll(loadParser);
@@ -44,4 +45,22 @@ test("each node evicts the plans of a dropped database, which keep its catalog i
   await memory.cluster.pass(60_000);
   expect(havePlans()).toEqual([false, false]);
   expect([...(caches[0]?.cachedDatabases() ?? [])]).not.toEqual([]);
+});
+
+test("a node forgets the counters and leases of a dropped database, and still counts its sessions", async () => {
+  const find = vi.spyOn(CatalogLeases.prototype, "find");
+  onTestFinished(() => void vi.restoreAllMocks());
+  const memory = new MemoryServer([], eagerLeases);
+  const own = await memory.connect();
+  await own.run("create database second");
+  const user = await memory.connect(memory.server, "second");
+  await user.lease();
+  await memory.until(user.session.close());
+  const leases = find.mock.contexts.at(-1) as CatalogLeases;
+  await own.run("drop database second");
+  await memory.cluster.pass(60_000);
+  const oid = Number(await own.run("select oid from pg_database where datname = 'althing'"));
+  expect(memory.server.report({ type: "databases" })).toMatchObject([{ database: oid }]);
+  expect([...leases.cachedDatabases()]).toEqual([oid]);
+  expect(memory.server.sessionCounts().opened).toBe(2);
 });

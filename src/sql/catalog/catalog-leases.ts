@@ -108,6 +108,16 @@ export class CatalogLeases implements LeaseRevoker {
     }
   }
 
+  cachedDatabases(): Iterable<Oid> {
+    return this.#databases.keys();
+  }
+
+  /** Called when the database has been dropped. If it has a lease, a call after the end of that lease removes it. */
+  forget(database: Oid): void {
+    const leases = this.#databases.get(database);
+    if ((leases?.lease ?? leases?.acquiring) === undefined) this.#databases.delete(database);
+  }
+
   /** Returns the leases, so that DDL need not wait for them. Gives up soon if the cluster is unavailable. */
   async close(): Promise<void> {
     this.#isClosed = true;

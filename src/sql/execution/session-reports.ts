@@ -86,7 +86,7 @@ function stateOf({ block }: SessionContext, isRunning: boolean): SessionReport["
 export function sessionCounts(services: SharedServices): SessionCounts {
   const states = { active: 0, idle: 0, idle_in_transaction: 0 };
   const nowMs = services.clock.wallMs();
-  let [oldestTransactionMs, opened] = [0, 0];
+  let [oldestTransactionMs, opened] = [0, services.activity.formerSessions];
   for (const { activity, block } of services.sessions()) {
     states[activity.call().isRunning ? "active" : block === undefined ? "idle" : "idle_in_transaction"]++;
     if (block !== undefined) oldestTransactionMs = Math.max(oldestTransactionMs, nowMs - wallMsOf(block.startedAt));

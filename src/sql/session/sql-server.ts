@@ -70,6 +70,7 @@ export class LocalSqlServer implements SqlServer {
       environmentOf: (catalog, budget) => defaultEnvironment(options, catalog, budget),
     });
     const plans = new PlanCache();
+    const activity = new NodeActivity();
     this.#tasks = [
       analyzer.task,
       cleanDroppedStorages(options, transactions, (owner) =>
@@ -77,7 +78,7 @@ export class LocalSqlServer implements SqlServer {
           ? ![...sessions()].some(({ runner }) => runner.setup.temporary.owns(owner))
           : owner.cluster !== options.cluster || options.isRemoved?.(owner.node) === true,
       ),
-      withdrawAbandoned(options, transactions, store, [analyzer, plans]),
+      withdrawAbandoned(options, transactions, store, [analyzer, plans, leases, activity]),
     ];
     this.#longTransactions = new LongTransactions(options, () => [
       ...[...this.#sessions.values()].flatMap(({ block }) => block ?? []),
@@ -93,7 +94,7 @@ export class LocalSqlServer implements SqlServer {
       analyzer,
       plans,
       statements,
-      activity: new NodeActivity(),
+      activity,
       sequences: new SequenceValues(transactions, clock),
       rowNumbers: new RowNumbers(clock, options.node, random),
       transactionNumbers: new TransactionNumbers(clock, options.node),

@@ -119,6 +119,7 @@ export async function dropDatabase(
   if (slotsOf(await session.services.store.current(database.oid)).length > 0)
     await changeOwnSubscribers(session, dropSlots, database.oid);
   await session.services.store.dropDatabase(database);
-  session.services.plans.forget(database.oid);
+  const { plans, leases, activity } = session.services;
+  for (const cache of [plans, leases, activity]) cache.forget(database.oid);
   return "DROP DATABASE";
 }
