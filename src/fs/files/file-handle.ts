@@ -196,9 +196,21 @@ export class InodeHandle implements FileHandle {
       const part = call.signal === undefined ? view : new Uint8Array(view);
       const ranges = [{ offset: position === "end" ? position : position + at, byteCount: part.length }];
       this.noteChange(
-        await this.#parts.inSession((session) => session.write({ file: this.#file, ranges }, part, call)),
+        await this.#parts
+          .inSession((session) => session.write({ file: this.#file, ranges }, part, call))
+          .catch((error: unknown) => {
+            throw position === "end" && at > 0 ? this.#afterAppending(at, error) : error;
+          }),
       );
     }
+  }
+
+  /** A retry of the whole call would append the first bytes twice. */
+  #afterAppending(bytesWritten: number, cause: unknown): unknown {
+    if (!(cause instanceof AlthingError) || cause.retry !== "safe") return cause;
+    const why = `${cause.code} after at least ${bytesWritten} bytes were appended; check its size before you retry`;
+    const message = `Cannot append all data to ${this.#parts.bucket}/${this.#file.path}: ${why}`;
+    return new AlthingError("OUTCOME_UNKNOWN", message, { details: { bytesWritten }, cause });
   }
 
   #writable(action: string, data: Uint8Array | string): Uint8Array {
