@@ -2,9 +2,14 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { Authority } from "../../host/tls/authority.ts";
 import { ClusterDirectory } from "../certs/cluster-directory.ts";
 import type { CommandContext } from "../context.ts";
 import { issue, renew, rotateCa } from "./cert.ts";
+
+const ignore = (): void => undefined;
+const output = { record: ignore, table: ignore, note: ignore };
+const context = { env: {}, output } as unknown as CommandContext; // nothing else is used
 
 test("renewal keeps a key under the same CA, and replaces it under a new one", async () => {
   const dir = mkdtempSync(join(tmpdir(), "althing-cert-"));
@@ -14,9 +19,6 @@ test("renewal keeps a key under the same CA, and replaces it under a new one", a
   const subject = { type: "node", node: { cluster: "althing", nodeId: 1 }, hosts: ["localhost"] } as const;
   const stolen = directory.issue(subject).key;
   const key = (): string => readFileSync(directory.filesOf(subject).keyFile, "utf8");
-  const ignore = (): void => undefined;
-  const output = { record: ignore, table: ignore, note: ignore };
-  const context = { env: {}, output } as unknown as CommandContext; // nothing else is used
 
   await renew(context, { dir });
   expect(key()).toBe(stolen);
@@ -25,6 +27,22 @@ test("renewal keeps a key under the same CA, and replaces it under a new one", a
   expect(key()).not.toBe(stolen);
   await rotateCa(context, { dir, finish: true });
   expect(directory.trusted()).toHaveLength(1);
+});
+
+test("a rotation that was interrupted before it stored the new key cannot be finished, and starts again", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "althing-cert-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const directory = new ClusterDirectory(dir);
+  const stolen = directory.addAuthority([]).certificate;
+  directory.issue({ type: "user", name: "anna" });
+  directory.trust([Authority.create().certificate, stolen]);
+
+  await expect(rotateCa(context, { dir, finish: true })).rejects.toThrow("none is in progress");
+  await rotateCa(context, { dir });
+  await expect(rotateCa(context, { dir })).rejects.toMatchObject({ next: expect.stringContaining("cert renew") });
+  await renew(context, { dir });
+  await rotateCa(context, { dir, finish: true });
+  expect(directory.trusted().map(({ fingerprint256 }) => fingerprint256 === stolen.fingerprint256)).toEqual([false]);
 });
 
 test("the hint for an existing certificate renews only that one, in the same directory", async () => {

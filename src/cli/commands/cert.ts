@@ -105,12 +105,19 @@ export async function rotateCa(
 ): Promise<void> {
   const directory = directoryOf(context, options);
   const { certificate } = directory.authority();
-  const isRotating = directory.trusted().length > 1;
+  // The new CA comes first. If its key is missing, the first step was interrupted, and must be repeated.
+  const [first, ...others] = directory.trusted();
+  const isRotating = others.length > 0 && first?.fingerprint256 === certificate.fingerprint256;
   const command = (words: string): string => hint(`cert ${words} --dir ${shellWord(directory.path)}`);
+  const old = directory
+    .issued()
+    .map(read)
+    .find((one) => anchorOf([one.certificate], [certificate]) === undefined);
+  const renewal = `when all nodes and clients have the new ${CA_FILE}, ${command("renew")}`;
   if (options.finish !== true) {
     if (isRotating)
       throw new CliFailure("conflict", "Cannot rotate the CA: a rotation is in progress", {
-        next: command("rotate-ca --finish"),
+        next: old === undefined ? command("rotate-ca --finish") : renewal,
       });
     directory.addAuthority([certificate]);
   } else {
@@ -118,12 +125,8 @@ export async function rotateCa(
       throw new CliFailure("conflict", "Cannot finish the rotation: none is in progress", {
         next: command("rotate-ca"),
       });
-    const old = directory
-      .issued()
-      .map(read)
-      .find((one) => anchorOf([one.certificate], [certificate]) === undefined);
     if (old !== undefined) {
-      const next = `${command("renew")}, or delete the certificate`;
+      const next = `${renewal}, or delete the certificate if its node or user was removed`;
       throw new CliFailure("conflict", `Cannot finish the rotation: the old CA has signed ${old.certFile}`, { next });
     }
     directory.trust([certificate]);
