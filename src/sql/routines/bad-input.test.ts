@@ -103,3 +103,9 @@ test("routines/loops-yield: a cancel request ends a loop that catches every erro
   const sql = inline("loop begin loop end loop; exception when others or query_canceled then end; end loop;");
   expect(await client.run(sql)).toEqual(["57014 canceling statement due to user request"]);
 });
+
+test("GROUPING in an expression of a routine is a grouping error", async () => {
+  const client = await new MemoryServer().connect();
+  const [error] = await client.run(inline("raise using errcode = grouping('x');"));
+  expect(error).toMatch(/^42803 /);
+});

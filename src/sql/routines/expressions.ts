@@ -231,7 +231,7 @@ export class ExpressionSite {
     );
     const names = new NameScope(undefined);
     const e = binders.expression(binding, names, node);
-    if (names.aggregates.length + names.windows.length + names.sets.length > 0) return asQuery;
+    if (names.aggregates.length + names.groupings.length + names.windows.length + names.sets.length > 0) return asQuery;
     if (some(e, ({ type }) => type === "subquery")) return asQuery;
     const [to, from] = [this.#to && { ...this.#to, type: currentType(binding, this.#to.type) }, e.dataType];
     // As in PostgreSQL, a literal that is not valid for the target has no position.
