@@ -6,6 +6,7 @@
  *     different idempotency keys in the first and the second month.
  * saga-checkpoint/signals. Signals pending at a checkpoint are received after it. Received ones are not received again.
  *     While the checkpoint waits for steps that were not awaited, none is received: the next input is already fixed.
+ *     A timer that would overtake such a signal never fires. Others do, because they may end the race of such a step.
  */
 import type { Entry, JsonValue } from "../entry.ts";
 

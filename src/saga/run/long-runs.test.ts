@@ -76,6 +76,53 @@ describe("ctx.checkpoint()", () => {
     },
   );
 
+  describe.each(["stays in memory", "is evicted", "is taken over"])(
+    "while it waits for a child, and the run %s",
+    (how) => {
+      const ship = saga("ship", (ctx) => ctx.sleep(20_000));
+
+      it.each([
+        { timer: "timeout", wait: (ctx: SagaContext<boolean>) => ctx.signal("paid", { timeoutMs: 10_000 }) },
+        { timer: "sleep", wait: (ctx: SagaContext<boolean>) => Promise.race([ctx.signal("paid"), ctx.sleep(10_000)]) },
+      ])("saga-checkpoint/signals: a $timer does not overtake a signal that arrived in time", async ({ wait }) => {
+        const rig = new SagaRig();
+        let voided = 0;
+        const order = saga("order", async (ctx, isFirst: boolean) => {
+          if (!isFirst) return await ctx.signal("paid", { timeoutMs: 1_000 });
+          void wait(ctx).then((paid) => paid ?? ctx.step("void-order", () => ++voided));
+          void ctx.child("ship", ship, undefined);
+          return await ctx.checkpoint(false);
+        });
+        const settings = { evictAfterMs: how === "is evicted" ? 100 : Number.POSITIVE_INFINITY };
+        let engine = await rig.engine([order, ship], settings);
+        const run = await rig.until(engine.start(order, true));
+        await rig.clock.advance(1_000);
+        await rig.until(run.signal("paid", "in time"));
+        await rig.clock.advance(12_000);
+        if (how === "is taken over") {
+          await rig.until(engine.close());
+          engine = await rig.engine([order, ship], settings);
+        }
+        expect(await rig.until(engine.run(run.id).result())).toBe("in time");
+        expect(voided).toBe(0);
+      });
+    },
+  );
+
+  it("a timer still ends the race of a child that it waits for", async () => {
+    const never = saga("never", (ctx) => ctx.signal("never"));
+    const order = saga("order", async (ctx, isFirst: boolean) => {
+      if (!isFirst) return "restarted";
+      void ctx.race({ child: (c) => c.child("ship", never, undefined), timeout: (c) => c.sleep(10_000) });
+      return await ctx.checkpoint(false);
+    });
+    const rig = new SagaRig();
+    const run = await rig.until((await rig.engine([order, never])).start(order, true));
+    await rig.clock.advance(1_000);
+    await rig.until(run.signal("not awaited"));
+    expect(await rig.until(run.result())).toBe("restarted");
+  });
+
   it("deletes what came before from the journal, and another process continues", async () => {
     const rig = new SagaRig();
     const counter = saga("counter", async (ctx, count: number) => {

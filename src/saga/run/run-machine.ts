@@ -378,7 +378,7 @@ export class RunMachine {
     }
     const { call, dueMs = 0 } = operation;
     if ((call?.type === "signal" && this.#signals.has(call.name)) || this.#signals.hasEarlier(dueMs)) {
-      this.#ledger.wait(operation, SIGNAL_PAUSE_MS);
+      if (!this.#signals.isClosed) this.#ledger.wait(operation, SIGNAL_PAUSE_MS); // saga-checkpoint/signals
       return;
     }
     this.#ledger.write({ type: "done", path });

@@ -18,16 +18,20 @@ export class SignalQueue {
   #hasRequestedTick = false;
   #isClosed = false;
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   /** A message can be delivered several times, until its entry is durable. */
   add(message: Message): void {
     if (!this.#messages.some(({ id }) => id === message.id)) this.#messages.push(message);
   }
 
   has(name: string): boolean {
-    return !this.#isClosed && this.#messages.some((message) => message.name === name);
+    return this.#messages.some((message) => message.name === name);
   }
 
-  /** Whether a signal that was sent before this wall time is about to be received. */
+  /** Whether an operation waits for a pending signal that was sent before this wall time. */
   hasEarlier(wallMs: number): boolean {
     return (this.#messages[this.#next()]?.sentMs ?? wallMs) < wallMs;
   }
@@ -49,13 +53,14 @@ export class SignalQueue {
 
   /** True once for each `take`, if a signal can be received. */
   requestTick(): boolean {
-    if (this.#hasRequestedTick) return false;
+    if (this.#hasRequestedTick || this.#isClosed) return false;
     this.#hasRequestedTick = this.#next() >= 0;
     return this.#hasRequestedTick;
   }
 
   take(): readonly [RunOperation, Message] | undefined {
     this.#hasRequestedTick = false;
+    if (this.#isClosed) return undefined;
     const at = this.#next();
     const [message] = at < 0 ? [] : this.#messages.splice(at, 1);
     const operation = message && this.#listenersOf(message.name)[0];
@@ -63,8 +68,7 @@ export class SignalQueue {
   }
 
   #next(): number {
-    if (this.#isClosed || this.#listeners.size === 0) return -1;
-    return this.#messages.findIndex(({ name }) => this.#listenersOf(name).length > 0);
+    return this.#listeners.size === 0 ? -1 : this.#messages.findIndex(({ name }) => this.#listenersOf(name).length > 0);
   }
 
   #listenersOf(name: string): RunOperation[] {
