@@ -98,11 +98,12 @@ export class Admitter {
 
   /** saga-due/soon. A backlog that fills every page must not starve timers, delayed starts and schedules. */
   async #withTimedEntries(due: readonly DueEntry[], nowMs: number): Promise<readonly DueEntry[]> {
-    if (due.length < this.#page || due.some(({ atMs }) => atMs >= SOON_END_MS)) return due;
     const [list, half] = [this.#options.queue ?? COMMON, Math.ceil(this.#page / 2)];
+    const soon = due.filter(({ atMs }) => atMs < SOON_END_MS);
+    if (due.length < this.#page || due.length - soon.length >= half) return due;
     const entries = await this.#ports.journal.share((rows) => dueEntries(rows, list, half, SOON_END_MS));
     const timed = entries.filter(({ atMs }) => atMs >= SOON_END_MS && atMs <= nowMs);
-    return [...due.slice(0, this.#page - timed.length), ...timed];
+    return [...soon.slice(0, this.#page - timed.length), ...timed];
   }
 
   /** saga-due/postponed */

@@ -48,14 +48,19 @@ describe("saga-due/soon: after a clock that was a year ahead is corrected", () =
   });
 });
 
-it.each(journalKinds)("saga-due/soon: a backlog is served in order, and shares each page (%s)", async (kind) => {
+const backlogs = journalKinds.flatMap((kind) => [
+  { kind, backlog: "fedcba", pages: "fexy dcbz a " },
+  { kind, backlog: "fed", pages: "fexy dz " },
+]);
+
+it.each(backlogs)("saga-due/soon: a backlog is served in order, and shares each page (%o)", async (one) => {
+  const { kind, backlog, pages } = one;
   const rig = new SagaRig(kind);
   const { clock, random } = rig;
   const journal = rig.openJournal();
   const nowMs = clock.wallMs();
   const written = journal.share(async (rows) => {
-    for (const [ms, run] of ["f", "e", "d", "c", "b", "a"].entries())
-      rows.put(dueRow(COMMON, soonTime(nowMs + ms), "locks", run), "");
+    for (const [ms, run] of [...backlog].entries()) rows.put(dueRow(COMMON, soonTime(nowMs + ms), "locks", run), "");
     for (const [run, ms] of Object.entries({ x: -3, y: -2, z: -1, later: 60_000 }))
       rows.put(dueRow(COMMON, nowMs + ms, "locks", run), "");
   });
@@ -66,5 +71,5 @@ it.each(journalKinds)("saga-due/soon: a backlog is served in order, and shares e
   const options = { queue: undefined, limits: {}, handlers, emit: () => undefined, onWork: () => (served += " ") };
   const admitter = new Admitter({ journal, clock, random, sizes: { page: 4, moved: 4, written: 4 } }, options);
   while ((await rig.until(admitter.round(true))) === 0);
-  expect(served).toBe("fexy dcbz a ");
+  expect(served).toBe(pages);
 });
