@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { SagaAbort, saga } from "./saga.ts";
-import { crashEverywhere, memoryDatabase, rehearse } from "./saga-testing.ts";
+import { crashEverywhere, memoryDatabase, rehearse, replay } from "./saga-testing.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -145,4 +145,21 @@ it("a time that has passed and steps without results do not park a run, and an e
   const end = await rehearse(late, undefined, { interact: async (run) => resolve(run) });
   expect(end.output).toStrictEqual([undefined, undefined]);
   await expect((await handle).signal("more")).rejects.toMatchObject({ code: "CONFLICT", retry: "never" });
+});
+
+describe("replay()", () => {
+  const sagas = [saga("order", (ctx) => ctx.step("ship", () => 1))];
+  const unclaimed = { run: "r", saga: "order", version: 0, seed: "", createdMs: 0, entries: [] };
+
+  it("accepts a run that has no version yet, also if it was cancelled", async () => {
+    expect((await replay(sagas, unclaimed)).difference).toBeUndefined();
+    const entries = [{ type: "unwinding", failure: { type: "abort", message: "a typo" } }, { type: "ended" }] as const;
+    expect((await replay(sagas, { ...unclaimed, entries })).difference).toBeUndefined();
+  });
+
+  it("reports a version that is missing", async () => {
+    expect((await replay(sagas, { ...unclaimed, version: 2 })).difference).toBe(
+      "there is no saga order with version 2",
+    );
+  });
 });

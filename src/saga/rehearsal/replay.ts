@@ -8,6 +8,7 @@
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Entry, JsonValue } from "../entry.ts";
+import { LATEST_VERSION } from "../journal.ts";
 import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
 import type { AnySaga } from "../saga.ts";
 import type { RealTime } from "./rehearse.ts";
@@ -40,6 +41,7 @@ export async function replayRun(
 ): Promise<ReplayedRun> {
   const { run: id, version, input, seed, createdMs } = exported;
   const found = { run: id, saga: exported.saga };
+  if (version === LATEST_VERSION) return { ...found, difference: undefined }; // it was never claimed: no code has run
   const saga = sagas.find((one) => one.name === exported.saga && one.version === version);
   if (saga === undefined) return { ...found, difference: `there is no saga ${exported.saga} with version ${version}` };
   const host = new ReplayHost(createdMs, afterMicrotasks);
