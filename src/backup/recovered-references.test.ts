@@ -14,6 +14,7 @@ import { decodeObject, encodeObject } from "../fs/objects/object-row.ts";
 import type { ObjectStore } from "../fs/objects/object-store.ts";
 import { decodePart, encodePart } from "../fs/objects/part-rows.ts";
 import { GROUP_BLOBS } from "../fs/objects/shared-blobs.ts";
+import { InodeWorld } from "../fs/testing/inode-world.ts";
 import { MemoryContents } from "../fs/testing/memory-contents.ts";
 import { ObjectWorld } from "../fs/testing/object-world.ts";
 import { RandomRequests } from "../fs/testing/random-requests.ts";
@@ -186,5 +187,38 @@ describe("recover/references-counted", () => {
     const [head] = rows.find(([key]) => key[1] === "l") ?? expect.unreachable();
     const entry: Row = [garbageKey(head[2] as string), encodeGarbage({ type: "layout", bucket: "photos" })];
     expect(await recoveredRows([...rows.filter(([key]) => key !== head), entry])).toEqual(rows);
+  });
+
+  /** The file a has lost its layout, and b is intact. Nothing is cached. */
+  async function withLostLayout(recover: typeof recoveredRows): Promise<InodeWorld> {
+    const world = new InodeWorld({ blobBytes: BLOB_BYTES, partBytesMin: 5, extentsMax: 6 });
+    await (await uploading(world))();
+    await world.until(world.put("b", "intact"));
+    await world.cluster.pass(30_000);
+    const rows = (await world.until(rowsIn(world.cluster.db))).filter(([key]) => key[1] !== "l");
+    await world.until(replaceRows(world.cluster.db, await recover(rows)));
+    return world;
+  }
+
+  const corrupt = { status: "rejected", reason: { code: "DATA_CORRUPT" } };
+
+  test("a file whose layout is lost fails its own reads and writes, and can be deleted", async () => {
+    const world = await withLostLayout(recoveredRows);
+    const { store, paths, cluster } = world;
+    const done = { status: "fulfilled" };
+    const settled = (...requests: readonly Promise<unknown>[]) => world.until(Promise.allSettled(requests));
+    expect(await settled(store.get(nameOf("a")), store.get(nameOf("b")))).toMatchObject([corrupt, done]);
+    expect(await settled(paths.read("a"), paths.read("b"))).toMatchObject([corrupt, done]);
+    expect(await settled(paths.write("a", [1, "x"]), paths.write("b", [1, "x"]))).toMatchObject([corrupt, done]);
+    await world.until(store.delete(nameOf("a")));
+    await cluster.pass(30_000);
+    await expect(world.text("a")).rejects.toMatchObject({ code: "NOT_FOUND" });
+    expect((await world.until(rowsIn(cluster.db))).filter(([key]) => key[1] === "l")).toEqual([]);
+  });
+
+  test("a change that needs a user count which was not recovered fails alone", async () => {
+    const world = await withLostLayout((rows) => Promise.resolve(rows));
+    const changes = Promise.allSettled([world.store.delete(nameOf("a")), world.put("c", "new")]);
+    expect(await world.until(changes)).toMatchObject([corrupt, { status: "fulfilled" }]);
   });
 });

@@ -10,6 +10,9 @@
  * shared. Without this rule, deleting a would delete the blobs of b.
  *
  * No count is lowered. The audit does not read the counts, so it frees a blob whose count is too high.
+ *
+ * Memory is not bounded. A blob takes about 8 bytes if its neighbors are referenced too. But each shared small file,
+ * lineage, layout and file of several blobs takes about 240 bytes.
  */
 import { FILE_ROWS } from "../database/reserved-rows.ts";
 import type { RowVisitor } from "../database/restore-source.ts";
@@ -46,7 +49,7 @@ const GARBAGE = allGarbage.from[1];
 
 export class RecoveredReferences {
   readonly #blobBytes: number;
-  /** The references to each blob, by session and by `pageStart`. About 8 bytes for each blob. */
+  /** The references to each blob, by session and by `pageStart`. */
   readonly #blobs = new Map<number, Map<number, number[]>>();
   readonly #layoutUsers = new Map<string, number>();
   readonly #lineageRows = new Map<string, number>();

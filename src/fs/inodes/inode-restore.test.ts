@@ -8,6 +8,7 @@ import { storedRows } from "../namespace/transaction-rows.ts";
 import { stagingName } from "../objects/bucket-names.ts";
 import { abandonBucket, type BucketSource, restoreBucket } from "../objects/bucket-restore.ts";
 import { BucketTable } from "../objects/bucket-table.ts";
+import { LAYOUTS } from "../objects/object-keys.ts";
 import { InodeModel } from "../testing/inode-model.ts";
 import { InodePaths } from "../testing/inode-paths.ts";
 import { type InodeWorld, inWorld } from "../testing/inode-world.ts";
@@ -75,6 +76,39 @@ it("bucket-restore/inodes: a restore keeps attributes, links, holes and long pat
       await world.quiet();
       const { named, problems } = await referenceCounts(world.cluster.db, BLOB_BYTES_MAX);
       expect([problems, [...world.contents.blobs.keys()].sort()]).toEqual([[], [...named].sort()]);
+    },
+    { extentsMax: 3 },
+  ));
+
+it("bucket-restore/no-truncation: files whose layout rows are lost are omitted, and reported", () =>
+  inWorld(
+    async (world, paths) => {
+      const { store, cluster } = world;
+      await paths.create("damaged");
+      for (let i = 0; i < 6; i++) await paths.write("damaged", [2 ** 20 + 9 * i, "data"]);
+      for (let i = 10; i < 31; i++) await store.copy(world.nameOf("damaged"), world.nameOf(`later${i}`), {});
+      await world.put("intact", "text");
+      const database = cluster.db.withValues(storedRows, "reserved");
+      const lost: Tuple[] = [];
+      for await (const [key] of database.scan<Tuple>({ prefix: LAYOUTS })) if (key.length === 4) lost.push(key);
+      expect(lost).not.toEqual([]);
+      for (const key of lost) await database.transaction((tx) => tx.delete(key));
+
+      const commit = vi.fn(() => Promise.resolve());
+      const control = { id: "1", signal: new AbortController().signal, progress: () => {}, commit };
+      const source = await backupOf(world);
+      const restore = () => restoreBucket(store, { bucket: "photos", newName: "copy" }, source, control);
+      const result = await restore();
+      expect(await new InodePaths(world.inodes, "copy").names("")).toEqual(["intact"]);
+      const { objects, warnings } = result;
+      expect([objects, warnings.length, warnings[0], warnings.at(-1)]).toEqual([
+        1,
+        21,
+        'Object "damaged" is not restored: its list of blobs is incomplete in the backup',
+        "Objects that are not restored for this reason: 22 in total",
+      ]);
+      expect(commit.mock.calls).toEqual([[{ name: "copy", count: 1, warnings }]]);
+      expect(await restore()).toEqual(result); // an attempt that finds the bucket published
     },
     { extentsMax: 3 },
   ));

@@ -5,6 +5,8 @@
  * bucket-restore/atomic. The bucket appears with all its objects, or not at all. A restore that is abandoned renames
  *     the staging bucket before it deletes the objects, so that a delayed attempt cannot publish the rest of them.
  * bucket-restore/inodes. Files keep their POSIX attributes, hard links and holes.
+ * bucket-restore/no-truncation. An object whose layout is incomplete (layout/user-count) is omitted, with a warning.
+ *     To fail instead would make the other objects of the bucket impossible to restore.
  * bucket-restore/resumable. An object of the staging bucket is complete, so a new attempt skips it.
  * bucket-restore/bounded-memory. The number of folders in memory is limited. Otherwise a restore could exhaust the heap
  *     of its node, and then of each node that takes over the job.
@@ -55,6 +57,8 @@ export interface BucketSource extends RestoreSource {
 
 const CONCURRENT_OBJECTS = 8;
 const PAGE_OBJECTS = 256;
+/** bucket-restore/no-truncation. The warnings are stored with the job, so further objects are only counted. */
+const NAMED_OMISSIONS_MAX = 20;
 /** A file that was written in place alternates between an old blob and newer ones. */
 const RECENT_BLOBS = 2;
 /** Folders of the bucket, and folders whose bucket is not known yet. Each takes about 200 bytes. */
@@ -97,19 +101,23 @@ export async function restoreBucket(
   const warnings = isLessened ? ["The bucket policy and lifecycle rules are not restored under another name"] : [];
   if (isCopy && objectLock !== undefined) warnings.push("Object lock is not restored under another name");
   if (old.subscribers !== undefined) warnings.push("Notifications and the subscriptions of sagas are not restored");
-  if (id === undefined) return { name: newName, objects, warnings };
+  let omitted = 0;
+  const omit = (key: string): void => {
+    objects--;
+    if (++omitted > NAMED_OMISSIONS_MAX) return;
+    warnings.push(`Object ${JSON.stringify(key)} is not restored: its list of blobs is incomplete in the backup`);
+  };
   for await (const page of objectsIn(source, paths)) {
     const queue = page.values();
     const copyAll = async (cached: BucketSource): Promise<void> => {
       for (const [key, row] of queue) {
         control.signal.throwIfAborted();
-        await copyObject(
-          store,
-          { source: cached, adoptKeys },
-          { bucket: staging, key },
-          isCopy ? { ...row, lock: undefined } : row,
-          control.signal,
-        );
+        const content = await wholeContent(source, row.content);
+        if (content === undefined) omit(key);
+        else if (id !== undefined) {
+          const object = { ...row, content, lock: isCopy ? undefined : row.lock };
+          await copyObject(store, { source: cached, adoptKeys }, { bucket: staging, key }, object, control.signal);
+        }
         doneBytes += byteCountOf(row.content);
         control.progress(doneBytes, totalBytes);
       }
@@ -119,6 +127,9 @@ export async function restoreBucket(
     );
     for (const copy of copies) if (copy.status === "rejected") throw copy.reason;
   }
+  if (omitted > NAMED_OMISSIONS_MAX)
+    warnings.push(`Objects that are not restored for this reason: ${omitted} in total`);
+  if (id === undefined) return { name: newName, objects, warnings }; // the same as the attempt that published it
   const [root] = await valuesBelow(source, rootDirectoryKey(bucket));
   await control.commit({ name: newName, count: objects, warnings });
   await store.publishBucket({ staging, id }, newName, { owner: old.owner, settings }, root); // bucket-restore/atomic
@@ -245,11 +256,22 @@ interface Backup {
   readonly adoptKeys: () => Promise<DigestSeal>;
 }
 
+/** The content with all its extents. Undefined: some are missing (bucket-restore/no-truncation). */
+async function wholeContent(source: RestoreSource, stored: StoredContent): Promise<Content | undefined> {
+  if (stored.type === "inline") return stored;
+  const rowsOf = async (id: string): Promise<readonly Uint8Array[]> =>
+    (await valuesBelow(source, layoutKey(id))).slice(1);
+  const extents: Extent[] = [];
+  for await (const some of extentsOfLayout(stored.layout, rowsOf)) extents.push(...some);
+  extents.push(...stored.extents);
+  return bytesIn(extents) === stored.byteCount ? { type: "blobs", byteCount: stored.byteCount, extents } : undefined;
+}
+
 async function copyObject(
   store: RestoredBuckets,
   backup: Backup,
   name: ObjectName,
-  { content: stored, etag, checksum, attributes, lock, posix }: ObjectRow,
+  { content: stored, etag, checksum, attributes, lock, posix }: ObjectRow & { readonly content: Content },
   signal: AbortSignal,
 ): Promise<void> {
   try {
@@ -267,15 +289,11 @@ async function copyObject(
 async function copyContent(
   store: RestoredBuckets,
   { source, adoptKeys }: Backup,
-  stored: StoredContent,
+  stored: Content,
   signal: AbortSignal,
 ): Promise<Content> {
   if (stored.type === "inline") return { type: "inline", bytes: stored.bytes.slice() };
-  const rowsOf = async (id: string): Promise<readonly Uint8Array[]> =>
-    (await valuesBelow(source, layoutKey(id))).slice(1);
-  const extents: Extent[] = [];
-  for await (const some of extentsOfLayout(stored.layout, rowsOf)) extents.push(...some);
-  extents.push(...stored.extents);
+  const { extents } = stored;
   if (!extents.some(isHole) && !extents.some(isEncrypted))
     return await copyExtents(store, source, extents, { signal, inline: true });
   const copies: Content[] = [];

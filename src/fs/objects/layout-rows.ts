@@ -2,8 +2,8 @@
  * The rows of a layout (`stored-content.ts`): a head with the number of its users, and numbered rows with its entries.
  * An entry is an extent, or another layout: the one that it extends, or a page of an extent tree (`inodes/slices.ts`).
  */
-import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import { isHole } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
@@ -77,22 +77,24 @@ export function layoutsIn({ b: base, c = [] }: LayoutRow): readonly Layout[] {
 export const rowKeysOf = ({ id, rowCount }: Layout): readonly Tuple[] =>
   Array.from({ length: rowCount }, (_, i) => layoutKey(id, i));
 
+/** layout/user-count. Fails with DATA_CORRUPT, because a recovery may have lost the row. */
+async function requiredRow(rows: TransactionRows, key: Tuple): Promise<Uint8Array> {
+  const row = await rows.get(key);
+  if (row !== undefined) return row;
+  const next = "delete the file, and restore it from a backup";
+  throw new AlthingError("DATA_CORRUPT", `Cannot access the file: its list of blobs is incomplete; ${next}`, {
+    details: { row: JSON.stringify(key) },
+  });
+}
+
 export async function headOf(rows: TransactionRows, { id }: Layout): Promise<LayoutHead> {
-  const row = await rows.get(layoutKey(id));
-  assert(row !== undefined, "layout/user-count: a layout exists as long as a version has it", { id });
-  return decodeHead(row);
+  return decodeHead(await requiredRow(rows, layoutKey(id)));
 }
 
 export async function rowsOf(rows: TransactionRows, layout: Layout): Promise<readonly Uint8Array[]> {
   const keys = rowKeysOf(layout);
   await rows.load(keys);
-  return await Promise.all(
-    keys.map(async (key) => {
-      const row = await rows.get(key);
-      assert(row !== undefined, "layout/user-count: a layout has all its rows", { key });
-      return row;
-    }),
-  );
+  return await Promise.all(keys.map((key) => requiredRow(rows, key)));
 }
 
 /** The entries of a layout. The one that it extends is the first. */

@@ -3,7 +3,8 @@
  * copies of the object share. So a listing reads little, and a copy of 5 TiB writes two small rows.
  *
  * layout/user-count. A layout exists as long as it has a user: a version, or a layout that extends or contains it.
- *     Its first row counts them.
+ *     Its first row counts them. A recovery that lost a tablet restores the count, but not the numbered rows. A request
+ *     that needs a missing row fails with DATA_CORRUPT, and the file can still be deleted.
  * layout/one-reference. A layout holds one reference to each of its blobs (`shared-blobs.ts`), however many users it
  *     has. After the last user, `garbage.ts` drops them row by row, because there may be more than one transaction can
  *     hold.
@@ -255,7 +256,10 @@ function partsOf({ partSizes = [], partChecksums = [] }: Parts): Parts {
   return { ...(partSizes.length > 0 && { partSizes }), ...(partChecksums.length > 0 && { partChecksums }) };
 }
 
-/** The extents of a layout and of those that it extends, row by row. `numberedRows` returns those of a layout. */
+/**
+ * The extents of a layout and of those that it extends, row by row. `numberedRows` returns those of a layout. Missing
+ * rows are not detected.
+ */
 export async function* extentsOfLayout(
   layout: Layout | undefined,
   numberedRows: (id: string) => Promise<readonly Uint8Array[]>,
