@@ -3,6 +3,7 @@
  * function. Only the ancestors of such a node may return a promise, so CASE, AND and OR still short-circuit.
  */
 import { BATCH_BYTES, LONG_WORK } from "../../budget/budget.ts";
+import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { MapKey, SqlType } from "../../values/sql-type.ts";
@@ -320,43 +321,74 @@ function compileSubscript(e: Expression & { readonly type: "subscript" }, layout
 interface KeySet {
   readonly keys: ReadonlySet<MapKey>;
   readonly hasNull: boolean;
-  readonly isEmpty: boolean;
+  readonly bytes: number;
+}
+
+/** The last long array that a comparison has searched. */
+interface LastArray {
+  list?: SqlArray;
+  set?: KeySet | undefined;
+  /** The memory of the largest set so far. */
+  retainedBytes: number;
+}
+
+/** The hash key for both operands of `=` or `<>`, if they have a common one. */
+function commonKeyOf({ argumentTypes, oid }: ResolvedCall): ((value: SqlValue) => MapKey) | undefined {
+  const [type, other] = argumentTypes as readonly [SqlType, SqlType];
+  if (type.oid === other.oid) return (value) => type.keyOf(value);
+  const areIntegers = oid === undefined && argumentTypes.every(({ name }) => /^int[248]$/.test(name));
+  return areIntegers ? (value) => BigInt(value as number | bigint) : undefined;
+}
+
+function keySetOf(list: SqlArray, keyOf: (value: SqlValue) => MapKey, { budget }: Runtime): KeySet {
+  const collect = (): Set<MapKey> => new Set(list.items.flatMap((item) => (item === null ? [] : [keyOf(item)])));
+  const keys = workOf(list) < LONG_WORK ? collect() : budget.watched(sizeOf(list), collect);
+  return { keys, hasNull: list.items.includes(null), bytes: 32 * keys.size + sizeOf(list) };
 }
 
 function compileQuantified(e: Expression & { readonly type: "quantified" }, layout: RowLayout): Compute {
   const { call, isAll } = e;
   const left = compile(e.left, layout);
   const array = compile(e.array, layout);
-  const isEquality = (isAll && call.name === "<>") || (!isAll && call.name === "=");
-  const [type, other] = call.argumentTypes as readonly [SqlType, SqlType];
+  const keyOf = call.name === (isAll ? "<>" : "=") ? commonKeyOf(call) : undefined;
+  const owner = {};
+  const resultOf = ({ keys, hasNull }: KeySet, key: MapKey): SqlValue =>
+    keys.has(key) ? !isAll : hasNull ? null : isAll;
   // a list that is constant across rows becomes a hash set, built once per execution
-  if (isEquality && type.oid === other.oid && variablesIn(e.array).size === 0 && !isVolatile(e.array)) {
-    const owner = {};
+  if (keyOf !== undefined && variablesIn(e.array).size === 0 && !isVolatile(e.array)) {
     const keysOf = (runtime: Runtime): KeySet | null => {
       const list = array([], runtime) as SqlArray | null;
-      if (list === null) return null;
-      const collect = (): Set<MapKey> =>
-        new Set(list.items.flatMap((item) => (item === null ? [] : [type.keyOf(item)])));
-      const keys = workOf(list) < LONG_WORK ? collect() : runtime.budget.watched(sizeOf(list), collect);
-      runtime.retain(32 * keys.size + sizeOf(list));
-      return { keys, hasNull: list.items.includes(null), isEmpty: list.items.length === 0 };
+      const set = list && keySetOf(list, keyOf, runtime);
+      if (set !== null) runtime.retain(set.bytes);
+      return set;
     };
     return (row, runtime) => {
       const { set } = runtime.stateOf(owner, () => ({ set: keysOf(runtime) }));
       if (set === null) return null;
-      if (set.isEmpty) return isAll;
+      if (set.keys.size === 0 && !set.hasNull) return isAll;
       const value = left(row, runtime);
-      if (value === null) return null;
-      return set.keys.has(type.keyOf(value)) ? !isAll : set.hasNull ? null : isAll;
+      return value === null ? null : resultOf(set, keyOf(value));
     };
   }
+  const isHashable = call.oid === undefined && call.argumentTypes.every(({ isComparable }) => isComparable);
   return (row, runtime) => {
-    const list = array(row, runtime);
+    const list = array(row, runtime) as SqlArray | null;
     if (list === null) return null;
-    const { items } = list as SqlArray;
+    const { items } = list;
     if (items.length === 0) return isAll;
     const value = left(row, runtime);
     if (value === null && call.isStrict) return null;
+    // A long array is also hashed if the previous row had the same one, as with an uncorrelated subquery.
+    if (keyOf !== undefined && isHashable && value !== null && items.length > ROW_NODES) {
+      const last = runtime.stateOf<LastArray>(owner, () => ({ retainedBytes: 0 }));
+      if (last.list === list) {
+        const set = (last.set ??= keySetOf(list, keyOf, runtime));
+        if (set.bytes > last.retainedBytes) runtime.retain(set.bytes - last.retainedBytes);
+        last.retainedBytes = Math.max(last.retainedBytes, set.bytes);
+        return resultOf(set, keyOf(value));
+      }
+      [last.list, last.set] = [list, undefined];
+    }
     let result: SqlValue = isAll;
     for (const item of items) {
       if (items.length > ROW_NODES) runtime.budget.spend(NODE_WORK);
