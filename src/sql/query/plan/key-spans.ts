@@ -21,20 +21,25 @@ import { timeBounds, widened } from "../bound/cross-type.ts";
 import { childrenOf, conjunctsOf, constantOf, isVolatile, keyOf, readsAny, some } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
-import type { AsyncCompute } from "../run/compute.ts";
 import { batchRows, mapInOrder } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
 import { type Runtime, workUnitsMax } from "../run/runtime.ts";
 import { type Sortable, sortItems } from "../run/sort.ts";
 
 /** `column op value`, with the column on the left. */
-interface Comparison {
+export interface Comparison {
   readonly operator: "=" | "<" | "<=" | ">" | ">=" | "any" | "null";
   /** One value, or several for `=`. For `any`, an array. */
   readonly values: readonly Expression[];
   readonly condition: Expression;
   /** The predicate is stricter than this comparison. */
   readonly isLossy?: boolean;
+  /** For a bound from an OR: the branches that a row can satisfy if its column equals the bound. */
+  readonly ties?: readonly Expression[];
+  /** The bound on the following column for the rows whose column equals this bound (`row-spans.ts`). */
+  readonly next?: Comparison;
+  /** Each value occurs only with the value at the same position of the preceding equality (`row-spans.ts`). */
+  readonly isPaired?: boolean;
 }
 
 export interface Span {
@@ -69,6 +74,8 @@ export interface IndexColumn {
 }
 
 const isEquality = ({ operator }: Comparison): boolean => operator === "=" || operator === "any" || operator === "null";
+const isStrict = ({ operator }: Comparison): boolean => operator === "<" || operator === ">";
+const isLower = ({ operator }: Comparison): boolean => operator === ">" || operator === ">=";
 
 /** Whether the expression is constant across all rows of the table whose variables are `tableIds`. */
 export const isRowIndependent = (e: Expression, tableIds: ReadonlySet<number>): boolean =>
@@ -103,7 +110,7 @@ function comparisonsOf(
   if (type.name === "bool" && (isColumn(condition) || (condition.type === "not" && isColumn(condition.argument)))) {
     return [{ operator: "=", values: [constantOf(condition.type !== "not", type)], condition }];
   }
-  if (condition.type === "or") return alternativeComparisons(condition, column, tableIds);
+  if (condition.type === "or") return alternativeComparisons(condition, condition.args, column, tableIds);
   if (condition.type === "quantified") {
     const { left, array, call, isAll } = condition;
     const element = array.dataType.element;
@@ -131,18 +138,19 @@ function comparisonsOf(
 }
 
 /**
- * Derives a comparison that holds in every branch of an OR:
+ * Derives a comparison that holds in each of these branches of an OR:
  *
  *     (a = 1 AND b = 2) OR a = 3       a is 1 or 3
  *     a < 5 OR (a = 5 AND b < 2)       a <= 5, which is how `(a, b) < (5, 2)` is bound
  */
-function alternativeComparisons(
-  condition: Expression & { readonly args: readonly Expression[] },
+export function alternativeComparisons(
+  condition: Expression,
+  branches: readonly Expression[],
   column: IndexColumn,
   tableIds: ReadonlySet<number>,
 ): readonly Comparison[] {
   const alternatives: (readonly Comparison[])[] = [];
-  for (const arg of condition.args) {
+  for (const arg of branches) {
     const parts = conjunctsOf(arg);
     const found = parts.flatMap((part) => comparisonsOf(part, column, tableIds));
     if (found.length === 0) return [];
@@ -159,7 +167,7 @@ function alternativeComparisons(
   };
   const equal = inEach("=");
   if (equal !== undefined) {
-    const isLossy = equal.some((one, i) => one.isLossy === true || one.condition !== condition.args[i]);
+    const isLossy = equal.some((one, i) => one.isLossy === true || one.condition !== branches[i]);
     return [{ operator: "=", values: ofOneType(equal), condition, isLossy }];
   }
   const [lower, upper] = [inEach("=", ">", ">="), inEach("=", "<", "<=")];
@@ -170,7 +178,10 @@ function alternativeComparisons(
   const { dataType: first } = args[0] as Expression; // each has a value
   const dataType = first.uncollated ?? first; // collation/keys-are-bytewise
   const value: Expression = { type: "min-max", isGreatest: lower === undefined, args, dataType, typmod: -1 };
-  return [{ operator: lower === undefined ? "<=" : ">=", values: [value], condition, isLossy: true }];
+  // The value is the weakest of the bounds, so a row that equals it fails every strict one.
+  const ties = bounds.flatMap((bound, i) => (isStrict(bound) ? [] : (bound.ties ?? branches.slice(i, i + 1))));
+  const [strict, inclusive] = lower === undefined ? (["<", "<="] as const) : ([">", ">="] as const);
+  return [{ operator: ties.length === 0 ? strict : inclusive, values: [value], condition, isLossy: true, ties }];
 }
 
 /** Widens the values to one type, which encodes all keys. `id = 1 OR id = 5000000000` has two types. */
@@ -216,7 +227,7 @@ export function spanOf(
       if (same.isLossy === true) break;
       continue;
     }
-    const lowers = found.filter(({ operator }) => operator === ">" || operator === ">=");
+    const lowers = found.filter(isLower);
     const lower = lowers.find(({ values }) => values.length > 0) ?? lowers[0];
     const upper = found.find(({ operator }) => operator === "<" || operator === "<=");
     for (const bound of [lower, upper]) if (bound !== undefined && bound.isLossy !== true) covered.add(bound.condition);
@@ -251,6 +262,12 @@ export function valuesOf(
     );
 }
 
+/** Keeps the positions of paired values. The recheck rejects the rows that a key with a null finds. */
+function valuesWithNulls({ values }: Comparison, layout: RowLayout): ReturnType<typeof valuesOf> {
+  const computes = values.map((value) => compileAsync(value, layout));
+  return (runtime) => mapInOrder(computes, (compute) => compute([], runtime));
+}
+
 const NO_ROW: readonly SqlValue[] = [];
 
 /** Encoded key prefixes, one for each combination of the values. */
@@ -270,7 +287,10 @@ export function prefixesOf(
       return row.includes(null) ? [] : [encodeKey(row, typed, types, storage)];
     };
   }
-  const values = equal.map((comparison) => valuesOf(comparison, layout));
+  const isPaired = (i: number): boolean => equal[i]?.isPaired === true;
+  const values = equal.map((comparison, i) =>
+    isPaired(i) || isPaired(i + 1) ? valuesWithNulls(comparison, layout) : valuesOf(comparison, layout),
+  );
   const [only] = values;
   if (only !== undefined && values.length === 1) {
     const keyFor = (value: SqlValue): Uint8Array => encodeKey([value], typed, types, storage);
@@ -284,13 +304,13 @@ export function prefixesOf(
     andThen(
       mapInOrder(values, (list) => list(runtime)),
       (lists) => {
-        const count = lists.reduce((product, list) => product * list.length, 1);
+        const count = lists.reduce((product, list, i) => (isPaired(i) ? product : product * list.length), 1);
         checkItemCount(count);
-        // The digits of a combination's number choose one value from each list.
+        // The digits of a combination's number choose one value from each list. Paired lists share a digit.
         const keyFor = (number: number): Uint8Array => {
-          const row = lists.map((list) => {
+          const row = lists.map((list, i) => {
             const value = list[number % list.length] ?? null;
-            number = Math.floor(number / list.length);
+            if (!isPaired(i + 1)) number = Math.floor(number / list.length);
             return value;
           });
           return encodeKey(row, typed, types, storage);
@@ -348,6 +368,39 @@ function keysWith(prefix: Uint8Array, last: KeyColumn | undefined): KeyRange {
   return { from: prefix, to: afterColumns(prefix) };
 }
 
+/** The key at which a range starts or ends, given the encoded columns before its bound. */
+type Edge = (prefix: Uint8Array) => Uint8Array | undefined;
+
+/** `columns` begin with that of the bound. The edge is null if the bound is, because no value then satisfies it. */
+function edgeOf(
+  bound: Comparison | undefined,
+  isStart: boolean,
+  columns: readonly KeyColumn[],
+  layout: RowLayout,
+  types: SqlTypes,
+): ((runtime: Runtime) => MaybePromise<Edge | null>) | undefined {
+  const [column, ...later] = columns;
+  if (column === undefined || bound?.values[0] === undefined) return undefined;
+  // With `(a, b) > (1, 5)` on the index (a, b DESC), the matching keys of (1) are its first ones.
+  if ((isLower(bound) !== column.isDescending) !== isStart) return undefined;
+  const compute = compileAsync(bound.values[0], layout);
+  const next = edgeOf(bound.next, isStart, later, layout, types);
+  const side = isStrict(bound) === isStart ? "to" : "from";
+  return (runtime) =>
+    andThen(compute([], runtime), (value) => {
+      if (value === null) return null;
+      const key = encodeKey([value], [typedAs(column, bound)], types);
+      return andThen(
+        next?.(runtime),
+        (rest): Edge =>
+          (prefix) => {
+            const own = concatBytes([prefix, key]);
+            return rest === undefined || rest === null ? keysWith(own, column)[side] : rest(own);
+          },
+      );
+    });
+}
+
 /** The key ranges of a span, in key order. */
 export function rangesOf(
   index: StoredIndex,
@@ -366,32 +419,24 @@ export function rangesOf(
       return found instanceof Promise ? found.then(toRanges) : toRanges(found);
     };
   }
-  const bound = (comparison: Comparison | undefined): AsyncCompute | undefined =>
-    comparison?.values[0] === undefined ? undefined : compileAsync(comparison.values[0], layout);
-  const [low, high] = [bound(lower), bound(upper)];
-  const encode = (value: SqlValue, comparison: Comparison | undefined): Uint8Array =>
-    encodeKey([value], [typedAs(column, comparison)], types);
-  const between = (found: readonly Uint8Array[], from?: SqlValue, to?: SqlValue): readonly KeyRange[] => {
-    if (from === null || to === null) return [];
-    // in a descending index the greatest value comes first
-    const [first, last] = column.isDescending ? [to, from] : [from, to];
-    const [opening, closing] = column.isDescending ? [upper, lower] : [lower, upper];
+  // in a descending index the greatest value comes first
+  const [opening, closing] = (column.isDescending ? [upper, lower] : [lower, upper]).map((bound, i) =>
+    edgeOf(bound, i === 0, columns.slice(equal.length), layout, types),
+  );
+  const between = (found: readonly Uint8Array[], first?: Edge | null, last?: Edge | null): readonly KeyRange[] => {
+    if (first === null || last === null) return [];
     return found.flatMap((prefix): readonly KeyRange[] => {
       const null_ = prefixRange(encodeKey([null], [column], types, prefix));
       const all = equal.length === 0 ? entriesOf(prefix) : below(prefix);
-      const at = (value: SqlValue, comparison: Comparison | undefined): KeyRange =>
-        keysWith(concatBytes([prefix, encode(value, comparison)]), column);
-      const isStrict = (comparison: Comparison | undefined): boolean =>
-        comparison?.operator === "<" || comparison?.operator === ">";
       const values = column.areNullsFirst ? { from: null_.to, to: all.to } : { from: all.from, to: null_.from };
-      const start = first === undefined ? values.from : at(first, opening)[isStrict(opening) ? "to" : "from"];
-      const end = last === undefined ? values.to : at(last, closing)[isStrict(closing) ? "from" : "to"];
+      const start = first === undefined ? values.from : first(prefix);
+      const end = last === undefined ? values.to : last(prefix);
       if (start === undefined || (end !== undefined && compareBytes(start, end) >= 0)) return [];
       return [{ from: start, to: end }];
     });
   };
   return (runtime) =>
     andThen(prefixes(runtime), (found) =>
-      andThen(low?.([], runtime), (from) => andThen(high?.([], runtime), (to) => between(found, from, to))),
+      andThen(opening?.(runtime), (first) => andThen(closing?.(runtime), (last) => between(found, first, last))),
     );
 }

@@ -38,6 +38,7 @@ import {
   spanOf,
 } from "./key-spans.ts";
 import { type Planned, type Planning, type RequiredProperties, takesAllRows, withColumns } from "./planning.ts";
+import { extendedSpan } from "./row-spans.ts";
 import { tidKeys, tidSpan } from "./tid-lookups.ts";
 
 export type Scan = QueryNode & { readonly type: "scan" };
@@ -103,9 +104,24 @@ export function planScan(
     const costs = { rows: 1, entriesRead: 1, cost: startCost + ROW_COST, total: 0 };
     paths.push({ index: table.rows, secondary: undefined, span, direction: undefined, isByTid: true, ...costs });
   }
-  const best = paths.reduce((a, b) => (b.total < a.total ? b : a));
+  const paired = paths.filter((path) => path.span.equal.at(-1)?.isPaired === true);
+  const best = paths
+    .filter((path) => !paired.some((other) => isNarrower(other, path)))
+    .reduce((a, b) => (b.total < a.total ? b : a));
   const properties = best.gin === undefined ? required : { ...required, grouping: undefined, limit: undefined };
   return planPath(planner, node, best, conditions, properties);
+}
+
+/**
+ * Whether `a` uses more columns of a list of rows than `b`, and all of its other predicates. The estimates do not show
+ * that, because both have the selectivity of the whole list.
+ */
+function isNarrower({ span: a }: Path, { span: b, index, secondary, isByTid }: Path): boolean {
+  const list = a.equal.at(-1)?.condition;
+  const width = ({ equal }: Span): number => equal.filter(({ condition }) => condition === list).length;
+  const isByKey = isByTid === true || (secondary?.isUnique !== false && b.equal.length === index.key.length);
+  if (isByKey || b.equal.at(-1)?.condition !== list || width(a) <= width(b)) return false;
+  return (b.lower ?? b.upper) === undefined && b.equal.every((x) => a.equal.some((y) => x.condition === y.condition));
 }
 
 function planPath(
@@ -338,7 +354,7 @@ function pathOf(
 ): Path {
   spend(100);
   const columns = columnsOf(planner, node, index);
-  const span = spanOf(columns, conditions, tableIds);
+  const span = extendedSpan(spanOf(columns, conditions, tableIds), columns, tableIds);
   const tables = forAccessPaths(planner);
   const all = tableRows(node.table, tables);
   const isUnique = secondary === undefined ? index.key.length > 0 : secondary.isUnique;

@@ -40,8 +40,8 @@ export interface TableDefinition {
   /** Names of columns. */
   readonly primaryKey?: readonly string[];
   /**
-   * Each with its columns; `-x` is descending, `(x + 1)` an expression, and `WHERE …` at the end makes it a partial
-   * one.
+   * Each with its columns; `-x` is descending, `x NULLS FIRST` or `-x NULLS LAST` moves the nulls, `(x + 1)` is an
+   * expression, and `WHERE …` at the end makes it a partial one.
    */
   readonly indexes?: readonly (readonly string[])[];
   /** Values as strings; null is NULL. */
@@ -96,7 +96,7 @@ export function createSql(tables: readonly TableDefinition[], views: readonly Vi
     ...indexes.map(
       (keys) =>
         `CREATE INDEX ON ${name} (${keysOf(keys)
-          .map((key) => (key.startsWith("-") ? `${key.slice(1)} DESC` : key))
+          .map((key) => key.replace(/^-(\w+)/, "$1 DESC"))
           .join(", ")}) ${whereOf(keys) ?? ""}`,
     ),
     ...(rows.length === 0
@@ -200,12 +200,12 @@ export class MemoryTables implements StatementReads {
       if (key.startsWith("(")) {
         return { expression: stored(key), type: expressionOf(key).type.oid, isDescending, nullsFirst: isDescending };
       }
-      const column = typed.findIndex((other) => other.name === key.replace(/^-/, ""));
+      const column = typed.findIndex((other) => other.name === key.replaceAll(/^-| NULLS \w+$/g, ""));
       return {
         column: column + 1,
         type: (typed[column] as (typeof typed)[number]).type.oid,
         isDescending,
-        nullsFirst: isDescending,
+        nullsFirst: key.includes(" NULLS ") ? key.endsWith("FIRST") : isDescending,
       };
     };
     const indexOf = (keys: readonly string[], number: number, isPrimary: boolean): Index => ({
