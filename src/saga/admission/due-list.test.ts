@@ -60,7 +60,8 @@ it.each(backlogs)("saga-due/soon: a backlog is served in order, and shares each 
   const journal = rig.openJournal();
   const nowMs = clock.wallMs();
   const written = journal.share(async (rows) => {
-    for (const [ms, run] of [...backlog].entries()) rows.put(dueRow(COMMON, soonTime(nowMs + ms), "locks", run), "");
+    for (const [ms, run] of backlog.split("").entries())
+      rows.put(dueRow(COMMON, soonTime(nowMs + ms), "locks", run), "");
     for (const [run, ms] of Object.entries({ x: -3, y: -2, z: -1, later: 60_000 }))
       rows.put(dueRow(COMMON, nowMs + ms, "locks", run), "");
   });
