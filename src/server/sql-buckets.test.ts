@@ -339,6 +339,44 @@ test("exact => true applies to the elements of JSON arrays", async () => {
   ]);
 });
 
+test.each([
+  ["1.25::numeric(5,2)", "1.255::numeric(6,3)", "1.2::numeric(6,3)", "(1.20)"],
+  ["date '2026-01-01'", "timestamp '2026-01-01 23:30'", "'2026-01-02'", "(2026-01-02)"],
+  ["1", "'007'", "7::int8", "(7)"],
+  ["array[1]", "array['1', '007']", "array[7::int8, null]", '("{7,NULL}")'],
+])("a view of a Parquet file with %s rejects %s, and converts %s", async (first, lossy, lossless, row) => {
+  const write = (value: string) => sql.query(`copy (select ${value} v) to 's3://lake/drift.parquet'`);
+  await write(first);
+  await sql.query("drop view if exists drift; create view drift as select * from read_parquet('s3://lake/drift.parquet')");
+  await write(lossy);
+  expect(await failure("table drift")).toMatchObject({ code: "22018" });
+  await write(lossless);
+  expect(await rowsOf("table drift")).toEqual([row]);
+});
+
+test("an inferred type discards no part of a later partition directory", async () => {
+  await put("shops/shop=1/a.csv", "id\n1\n");
+  await sql.query("create view shops as select * from read_csv('s3://lake/shops/')");
+  await put("shops/shop=001/a.csv", "id\n2\n");
+  const where = expect.stringContaining("column shop in its path") as unknown;
+  expect(await failure("table shops")).toMatchObject({ code: "22018", where });
+});
+
+test.each(['id\tname\n1\t"Heroes" (live)\n2\tc\n', 'id;name\n1;"a\n2;c\n3;d\n'])(
+  "a misplaced quote does not turn %j into one column",
+  async (text) => {
+    await put("quote.csv", text);
+    expect(await failure("select * from read_csv('s3://lake/quote.csv')")).toMatchObject({ code: "22P04" });
+  },
+);
+
+test("COPY FROM loads Parquet files of which only some have a column", async () => {
+  await sql.query(`create table grown (id int, name text default 'x');
+    copy (select 1 id) to 's3://lake/grown/1.parquet'; copy (select 2 id, 'y' as name) to 's3://lake/grown/2.parquet'`);
+  await sql.query("copy grown from 's3://lake/grown/*.parquet'");
+  expect(await rowsOf("select * from grown order by id")).toEqual(["(1,x)", "(2,y)"]);
+});
+
 test("different partition directories keep different values", async () => {
   for (const key of ["v=1.1/status=F/shard=1e3/n=7", "v=1.10/status=F/shard=2e1/n=8"])
     await put(`keys/${key}/a.csv`, "a\n1\n");

@@ -35,7 +35,8 @@ export const COLUMNS_MAX = 1_664;
 const HEADER_DETAIL = "The first row is a header, unless the option header is false.";
 const TYPE_HINT = "Correct the value, or give the columns and their types after the call, as in AS t(a text, b int).";
 
-export function csvPump({ environment }: FileContext, file: BucketFile, separator: string): RecordPump<CsvRow> {
+/** `onRow` is also called for the rows that precede a malformed one in the same bytes. */
+export function csvPump({ environment }: FileContext, file: BucketFile, separator: string, onRow?: (row: CsvRow) => void): RecordPump<CsvRow> {
   const path = urlOf(file);
   const options = { path, separator, recordBytesMax: ROW_BYTES_MAX, head: new Uint8Array(0) };
   const dialect = { header: false, isEmptyNull: true, quotedNewlines: true };
@@ -44,6 +45,7 @@ export function csvPump({ environment }: FileContext, file: BucketFile, separato
       let width: number | undefined;
       const record = (row: CsvRow): void => {
         width ??= row.length;
+        onRow?.(row);
         sink.record(row);
       };
       // PostgreSQL and DuckDB write NULL in the only column as a blank line.

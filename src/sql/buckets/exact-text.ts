@@ -1,6 +1,6 @@
 /**
- * The option `exact` of `read_csv` and `read_json`. PostgreSQL's input functions discard parts of a value: "007" is the
- * integer 7, and "2026-01-31 12:00" is a date. Inference would have chosen another type, had its sample included them.
+ * The option `exact` of the functions that read files. PostgreSQL's input functions discard parts of a value: "007" is
+ * the integer 7, and "2026-01-31 12:00" is a date. Inference would have chosen another type for them.
  */
 import { jsonSlices, kindOfJson, unquoteJson } from "../functions/json-slices.ts";
 import { SqlError } from "../sql-error.ts";

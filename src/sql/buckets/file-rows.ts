@@ -11,6 +11,7 @@ import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { CsvFiles, type CsvOptions } from "./csv-files.ts";
+import { checkExact } from "./exact-text.ts";
 import { JsonLines } from "./json-lines.ts";
 import { ParquetFiles } from "./parquet-files.ts";
 import {
@@ -110,12 +111,16 @@ function fixedValues(
   const exactNames = new Set(fields.map(({ name }) => name));
   const positions = positionsOf(fields, names);
   checkUnambiguous(names, positions, options.format, urlOf(file));
-  return fields.map(({ name, type, typmod }, i) => {
+  return fields.map((field, i) => {
+    const { name, type, typmod } = field;
     const at = positions[i] ?? -1;
     // An exact name takes precedence over one that differs in case.
     const text = names[at] !== name && exactNames.has(names[at] ?? "") ? undefined : texts[at];
     try {
-      return typeof text === "string" ? type.parse(withoutNul(text), typmod, environment) : text;
+      if (typeof text !== "string") return text;
+      const value = type.parse(withoutNul(text), typmod, environment);
+      if (options.isExact === true) checkExact(text, field, environment);
+      return value;
     } catch (error) {
       throw located(error, `${urlOf(file)}, column ${name} in its path`);
     }

@@ -206,17 +206,18 @@ async function csvColumns(context: FileContext, file: BucketFile, options: CsvOp
 async function delimiterOf(context: FileContext, file: BucketFile): Promise<string> {
   let best = { delimiter: ",", score: 0 };
   for (const delimiter of DELIMITERS) {
-    let [width, rows, regular] = [0, 0, 0];
-    const pump = csvPump(context, file, delimiter);
-    await sample(context, file, { pump, bytesMax: DIALECT_BYTES }, (row) => {
+    let [width, rows, regular, fitsQuotes] = [0, 0, 0, true];
+    const pump = csvPump(context, file, delimiter, (row) => {
       if (rows++ === 0) width = row.length;
       if (row.length === width) regular++;
-    }).catch((error: unknown) => {
+    });
+    await sample(context, file, { pump, bytesMax: DIALECT_BYTES }, () => undefined).catch((error: unknown) => {
       if (!hasState(error, "22P04")) throw error;
-      regular = 0; // the quotes do not fit this delimiter
+      fitsQuotes = false;
     });
     // A few malformed rows must be reported, and not turn the file into one column.
-    const score = width < 2 || 2 * regular <= rows ? 0 : width + (regular === rows ? COLUMNS_MAX : 0);
+    if (width < 2 || 2 * regular <= rows) continue;
+    const score = width + (fitsQuotes ? COLUMNS_MAX * (regular === rows ? 2 : 1) : 0);
     if (score > best.score) best = { delimiter, score };
   }
   return best.delimiter;

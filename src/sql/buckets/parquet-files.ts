@@ -1,9 +1,9 @@
 /** Parquet files as rows. Only the needed columns are read, and only the row groups that may have matching rows. */
-import { type Column, checkSameColumns } from "../../formats/columns.ts";
+import { type Column, checkSameColumns, type FileColumns } from "../../formats/columns.ts";
 import type { Condition, ParquetFile } from "../../formats/parquet/parquet.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { extraColumn } from "./json-lines.ts";
-import { parquetConditions, sqlConverter } from "./parquet-values.ts";
+import { exactConverter, parquetConditions, sqlConverter } from "./parquet-values.ts";
 import { checkUnambiguous, type FileBatch, type FileRead, located, missingColumn, positionsOf } from "./record-pump.ts";
 import { type BucketFile, type FileContext, urlOf } from "./sql-buckets.ts";
 
@@ -45,7 +45,7 @@ export class ParquetMemory {
 
 export class ParquetFiles {
   readonly #context: FileContext;
-  #first: Parameters<typeof checkSameColumns>[0] | undefined;
+  #first: FileColumns | undefined;
 
   constructor(context: FileContext) {
     this.#context = context;
@@ -81,14 +81,17 @@ export class ParquetFiles {
     }
   }
 
-  #sourcesOf({ file, fields, isNeeded, isFixed, load }: FileRead, { columns }: ParquetFile): readonly Source[] {
+  #sourcesOf({ file, fields, isNeeded, isFixed, isExact, load }: FileRead, { columns }: ParquetFile): readonly Source[] {
     const path = urlOf(file);
     const names = columns.map(({ name }) => name);
     const positions = positionsOf(fields, names);
     checkUnambiguous(names, positions, "parquet", path);
     const found = positions.map((at) => columns[at]);
     const used = { path, columns: columns.filter((column) => found.includes(column)) };
-    checkSameColumns((this.#first ??= used), used);
+    const first = (this.#first ??= used);
+    // COPY gives a missing column its default.
+    if (load?.isStrict === true) checkSameColumns(sharedWith(first, used), sharedWith(used, first));
+    else checkSameColumns(first, used);
     const extra = load?.isStrict === true ? columns.find((column) => !found.includes(column)) : undefined;
     if (extra !== undefined) throw extraColumn(extra.name, path);
     return fields.flatMap((field, position) => {
@@ -97,7 +100,8 @@ export class ParquetFiles {
       if (column === undefined && load?.isStrict === true) return [];
       if (column === undefined) throw missingColumn(path, field.name, names);
       if (isNeeded[position] !== true) return [];
-      return { ...column, position, convert: sqlConverter(column.type, field, this.#context.environment) };
+      const converter = isExact === true ? exactConverter : sqlConverter;
+      return { ...column, position, convert: converter(column.type, field, this.#context.environment) };
     });
   }
 
@@ -133,6 +137,11 @@ export class ParquetFiles {
     }
     return { rows, whereOf };
   }
+}
+
+function sharedWith({ path, columns }: FileColumns, other: FileColumns): FileColumns {
+  const names = new Set(other.columns.map(({ name }) => name));
+  return { path, columns: columns.filter(({ name }) => names.has(name)) };
 }
 
 /** About 200 nanoseconds. */

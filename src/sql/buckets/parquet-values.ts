@@ -12,6 +12,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
+import { checkExact, checkExactJson } from "./exact-text.ts";
 import { holdsTimes, withoutNanos } from "./nanoseconds.ts";
 import { type FieldComparison, type FileField, withoutNul } from "./record-pump.ts";
 
@@ -99,6 +100,24 @@ export function sqlConverter(
     budget.created(bytes.length);
     if (isSame) return new Uint8Array(bytes); // a view would retain its page
     return type.parse(hexText(bytes, environment), typmod, environment);
+  };
+}
+
+/** As `sqlConverter`, with the option `exact`. A value that has the type of the field needs no check. */
+export function exactConverter(
+  from: ColumnType,
+  field: FileField,
+  environment: SqlEnvironment,
+): (value: unknown) => SqlValue {
+  const convert = sqlConverter(from, field, environment);
+  const { type, typmod } = field;
+  const isSame = typeName(parquetColumn(type, typmod, environment).type) === typeName(from);
+  if (isJsonType(type) || (isSame && !(holdsTimes(type) && (type.baseTypmod ?? typmod) >= 0))) return convert;
+  return (value) => {
+    const converted = convert(value);
+    if (isNested(from)) checkExactJson(jsonOf(value, from, environment), converted, field, environment);
+    else if (from.type !== "bytes") checkExact(textOf(value), field, environment);
+    return converted;
   };
 }
 

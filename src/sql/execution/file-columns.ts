@@ -76,7 +76,7 @@ async function define(session: SessionContext, { range, call, url }: OpenCall): 
   if (options.header === undefined && header !== undefined) add("header", String(header));
   if (options.isByName === undefined && header === true) add("by_name", "true");
   if (options.delimiter === undefined && delimiter !== undefined) add("delim", delimiter);
-  if (options.isExact === undefined && call.format !== "parquet") add("exact", "true");
+  if (options.isExact === undefined) add("exact", "true");
 }
 
 const typeNameOf = (type: string) =>

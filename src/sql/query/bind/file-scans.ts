@@ -43,8 +43,8 @@ export function fileOptionsOf({
   format,
   node,
 }: FileCall): ReadOptions & { readonly isAllText?: boolean | undefined } {
-  const own = { csv: ["exact", "header", "by_name", "delim", "all_varchar"], json: ["exact"], parquet: [] }[format];
-  const known = ["filename", "glob", ...own];
+  const own = format === "csv" ? ["header", "by_name", "delim", "all_varchar"] : [];
+  const known = ["filename", "glob", "exact", ...own];
   const invalid = (problem: string): SqlError =>
     new SqlError("22023", `${name}: ${problem}`, {
       hint: `Its arguments are a path, and optionally ${known.join(", ")}.`,
