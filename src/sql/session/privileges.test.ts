@@ -48,6 +48,29 @@ test.each(["org = (select 1)", "org < 0 or exists (select from mine where mine.n
   },
 );
 
+/** The policy hides all rows of `doc`. No `secret` and no `word` is a number, so a cast shows the rows that it sees. */
+async function setUpHidden(policy: string) {
+  const session = await new MemoryServer().connect();
+  await session.run(`create table doc (id int primary key, org int, secret text);
+    create table mine (id int primary key, n int); create table words (id int primary key, n int, word text);
+    insert into doc select i, i + 1000, 'secret' from generate_series(1, 300) i; insert into mine values (7, 1);
+    insert into words select i, i, 'word' from generate_series(1, 900) i; analyze;
+    create role clerk; grant all on doc, mine, words to clerk; alter table doc enable row level security;
+    create policy own on doc using (${policy}); set role clerk`);
+  return session;
+}
+
+test("barrier/final-subqueries: a subquery of a looked-up table does not see a hidden row", async () => {
+  const session = await setUpHidden("org = (select 1)");
+  for (const condition of [
+    "words.n in (select secret::int from doc where doc.id = words.id)",
+    "(select count(*) from mine where words.n in (select distinct secret::int from doc)) > 0",
+  ]) {
+    const sql = `select count(words.id) from mine left join words on words.id = mine.id and ${condition}`;
+    expect(await session.run(sql), condition).toEqual(["0"]);
+  }
+});
+
 test("the detail of a violation stays hidden whatever the key's value, and after the schema is renamed", async () => {
   const server = new MemoryServer();
   const [owner, clerk] = [await server.connect(), await server.connect()];

@@ -142,6 +142,8 @@ export interface SubqueryExpression {
   readonly query: QueryNode;
   /** For any and all: a predicate over variables of the subquery and of the outer row. */
   readonly test?: Expression | undefined;
+  /** No predicate may move in or into its query any more (barrier/final-subqueries). */
+  readonly isFinal?: boolean;
 }
 
 export interface Computed {

@@ -4,13 +4,16 @@
  *
  * barrier/leakproof-only. Only a condition that can neither fail nor have an effect moves below a barrier. So an
  *     index or a tablet evaluates no other condition of the user on a hidden row.
+ * barrier/final-subqueries. A lookup join pushes predicates down a second time, after idle barriers have been removed.
+ *     It leaves subqueries as they are. Otherwise `n IN (SELECT secret::int FROM doc WHERE …)` could become a join, and
+ *     move its cast below the policy.
  * barrier/no-sampled-values. The plan for a role does not depend on the sampled values of a table whose policies apply
  *     to it. Otherwise the choice between an index and a full scan would reveal which values are frequent.
  */
 import { ancestorsOf } from "../../catalog/partitions.ts";
 import type { Table, TableStatistics } from "../../catalog/relation.ts";
 import type { Expression, QueryNode } from "../bound/bound-tree.ts";
-import { childrenOf, isVolatile, mapSubqueries, some } from "../bound/expression.ts";
+import { childrenOf, isVolatile, mapChildren, some } from "../bound/expression.ts";
 import { inputsOf, mapExpressions, mapInputs } from "../bound/query-node.ts";
 import type { PlanContext } from "../query-plan.ts";
 
@@ -81,8 +84,13 @@ export function withoutIdleBarriers(node: QueryNode, above: Above = "nothing"): 
   if (node.type === "limit" && node.isBarrier === true && above !== "anything")
     return withoutIdleBarriers(node.input, above);
   const below = passedOn(node, above);
-  const inner = mapExpressions(node, (e) => mapSubqueries(e, (query) => withoutIdleBarriers(query)));
-  return mapInputs(inner, (input) => withoutIdleBarriers(input, below));
+  return mapInputs(mapExpressions(node, withFinalSubqueries), (input) => withoutIdleBarriers(input, below));
+}
+
+/** barrier/final-subqueries */
+function withFinalSubqueries(original: Expression): Expression {
+  const e = mapChildren(original, withFinalSubqueries);
+  return e.type === "subquery" ? { ...e, query: withoutIdleBarriers(e.query), isFinal: true } : e;
 }
 
 function passedOn(node: QueryNode, above: Above): Above {

@@ -17,7 +17,7 @@ import {
   isNullFor,
   isVolatile,
   keyOf,
-  mapSubqueries,
+  mapChildren,
   mayFail,
   readsAny,
   some,
@@ -142,7 +142,10 @@ function distinguishesEqualKeys(e: Expression, keys: ReadonlyMap<number, Express
 
 const mayCopy = (e: Expression): boolean => !isVolatile(e) && !differsPerCall(e);
 
-const pushInside = (e: Expression): Expression => mapSubqueries(e, (query) => pushDown(query));
+function pushInside(original: Expression): Expression {
+  const e = mapChildren(original, pushInside);
+  return e.type === "subquery" && e.isFinal !== true ? { ...e, query: pushDown(e.query) } : e;
+}
 
 const substituteAll = (conditions: Conditions, expressions: ReadonlyMap<number, Expression>): Conditions =>
   conditions.map((condition) => substitute(condition, expressions));

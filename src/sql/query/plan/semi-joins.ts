@@ -19,6 +19,7 @@ export function asSemiJoin(left: QueryNode, condition: Expression): Join | undef
   const e = isNegated ? condition.argument : condition;
   if (e.type !== "subquery" || (e.kind !== "exists" && (e.kind !== "any" || isNegated)) || isVolatile(e))
     return undefined;
+  if (e.isFinal === true) return undefined; // barrier/final-subqueries
   const outer = idsOf(variablesOf(left));
   const correlated: Expression[] = e.test === undefined ? [] : [...conjunctsOf(e.test)];
   const right = withoutCorrelation(e.query, outer, correlated, e.kind === "exists");
