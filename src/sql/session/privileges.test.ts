@@ -71,6 +71,21 @@ test("barrier/final-subqueries: a subquery of a looked-up table does not see a h
   }
 });
 
+test("barrier/final-ctes: no part of a statement sees a hidden row through its CTE", async () => {
+  const session = await setUpHidden("org = (select 1)");
+  const count = "(select count(*) from c where secret::int = 1)";
+  for (const statement of [
+    `update mine set n = 1 returning ${count}`,
+    `insert into mine values (7, 1) on conflict (id) do update set n = ${count}`,
+    `merge into mine using words on words.id = mine.id when matched then update set n = ${count}`,
+  ])
+    expect((await session.run(`with c as (select * from doc) ${statement}`)).join()).not.toMatch(/^\w{5} \D/);
+  const nested = "with e as materialized (select from mine where 1 in (select distinct secret::int from doc)) table e";
+  expect(await session.run(`with c as (${nested}), d as (delete from mine using c) select count(*) from c`)).toEqual([
+    "0",
+  ]);
+});
+
 test("the detail of a violation stays hidden whatever the key's value, and after the schema is renamed", async () => {
   const server = new MemoryServer();
   const [owner, clerk] = [await server.connect(), await server.connect()];

@@ -7,6 +7,8 @@
  * barrier/final-subqueries. A lookup join pushes predicates down a second time, after idle barriers have been removed.
  *     It leaves subqueries as they are. Otherwise `n IN (SELECT secret::int FROM doc WHERE …)` could become a join, and
  *     move its cast below the policy.
+ * barrier/final-ctes. A CTE is rewritten in place, and several plans of one statement may read it, such as that of
+ *     RETURNING. Once it has lost its idle barriers, it is materialized as it is.
  * barrier/no-sampled-values. The plan for a role does not depend on the sampled values of a table whose policies apply
  *     to it. Otherwise the choice between an index and a full scan would reveal which values are frequent.
  */
@@ -83,6 +85,7 @@ type Above = "nothing" | "leakproof" | "anything";
 export function withoutIdleBarriers(node: QueryNode, above: Above = "nothing"): QueryNode {
   if (node.type === "limit" && node.isBarrier === true && above !== "anything")
     return withoutIdleBarriers(node.input, above);
+  if (node.type === "with") for (const cte of node.ctes) cte.isFinal = true; // barrier/final-ctes
   const below = passedOn(node, above);
   return mapInputs(mapExpressions(node, withFinalSubqueries), (input) => withoutIdleBarriers(input, below));
 }

@@ -39,6 +39,7 @@ function inline(node: QueryNode, counts: ReadonlyMap<Cte, number>): QueryNode {
 
 function isInlined(cte: Cte, counts: ReadonlyMap<Cte, number>): boolean {
   if (cte.isMaterialized || cte.isRecursive || cte.query === undefined || (counts.get(cte) ?? 0) !== 1) return false;
+  if (cte.isFinal === true) return false; // barrier/final-ctes
   if (hasLocks(cte.query)) return false; // its rows are locked once, whatever is joined with them
   return !hasVolatile(cte.query) && !differsPerRun(cte.query);
 }
