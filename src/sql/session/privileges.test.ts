@@ -86,6 +86,18 @@ test("barrier/final-ctes: no part of a statement sees a hidden row through its C
   ]);
 });
 
+test.each([
+  "org < 0 or exists (select from words w where w.id = doc.org)",
+  "exists (select from words w where w.n = doc.org)",
+])("barrier/guards-first: a row that %s hides looks up no row of another table", async (policy) => {
+  const session = await setUpHidden(policy);
+  for (const rest of [
+    "join words on words.id = doc.id where word::int = 1",
+    "where exists (select from words where words.id = doc.id and word::int = 1)",
+  ])
+    expect(await session.run(`select count(*) from doc ${rest} and doc.id in (7, 8, 9)`), rest).toEqual(["0"]);
+});
+
 test("the detail of a violation stays hidden whatever the key's value, and after the schema is renamed", async () => {
   const server = new MemoryServer();
   const [owner, clerk] = [await server.connect(), await server.connect()];

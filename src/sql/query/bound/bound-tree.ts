@@ -263,7 +263,8 @@ export type QueryNode =
   | { readonly type: "project"; readonly input: QueryNode; readonly outputs: readonly Computed[] }
   /** Each input row yields as many rows as its longest set. Rows keep the input's variables. */
   | { readonly type: "project-set"; readonly input: QueryNode; readonly sets: readonly SetFunction[] }
-  | { readonly type: "filter"; readonly input: QueryNode; readonly condition: Expression }
+  /** `isGuard`, also of a semi or anti join: it hides rows, and has no barrier above it (barrier/guards-first). */
+  | { readonly type: "filter"; readonly input: QueryNode; readonly condition: Expression; readonly isGuard?: boolean }
   | {
       readonly type: "join";
       readonly kind: JoinKind;
@@ -272,6 +273,7 @@ export type QueryNode =
       readonly condition: Expression | undefined;
       /** The right side reads variables of the left one. */
       readonly isLateral: boolean;
+      readonly isGuard?: boolean;
     }
   | {
       readonly type: "aggregate";

@@ -4,6 +4,8 @@
  *
  * barrier/leakproof-only. Only a condition that can neither fail nor have an effect moves below a barrier. So an
  *     index or a tablet evaluates no other condition of the user on a hidden row.
+ * barrier/guards-first. Without its barrier, a subquery of a policy is a step in the join order. It comes directly
+ *     after its table. Otherwise a hidden row would look up rows of another table, whose filter reveals them.
  * barrier/final-subqueries. A lookup join pushes predicates down a second time, after idle barriers have been removed.
  *     It leaves subqueries as they are. Otherwise `n IN (SELECT secret::int FROM doc WHERE …)` could become a join, and
  *     move its cast below the policy.
@@ -84,10 +86,16 @@ type Above = "nothing" | "leakproof" | "anything";
 /** Removes the barriers that hold back no condition, so that their tables can be joined through indexes. */
 export function withoutIdleBarriers(node: QueryNode, above: Above = "nothing"): QueryNode {
   if (node.type === "limit" && node.isBarrier === true && above !== "anything")
-    return withoutIdleBarriers(node.input, above);
+    return asGuards(withoutIdleBarriers(node.input, above));
   if (node.type === "with") for (const cte of node.ctes) cte.isFinal = true; // barrier/final-ctes
   const below = passedOn(node, above);
   return mapInputs(mapExpressions(node, withFinalSubqueries), (input) => withoutIdleBarriers(input, below));
+}
+
+/** barrier/guards-first */
+function asGuards(node: QueryNode): QueryNode {
+  if (node.type === "filter") return { ...node, input: asGuards(node.input), isGuard: true };
+  return node.type === "join" ? { ...node, left: asGuards(node.left), isGuard: true } : node;
 }
 
 /** barrier/final-subqueries */

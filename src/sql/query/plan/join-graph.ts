@@ -13,11 +13,12 @@ import type { Expression, QueryNode } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, hasSideEffects, isVolatile, readsAny, some } from "../bound/expression.ts";
 import { idsOf, variablesOf } from "../bound/query-node.ts";
 
-export type JoinStep =
+export type JoinStep = { readonly isGuard?: boolean } & (
   | { readonly kind: "inner"; readonly node: QueryNode }
   | { readonly kind: "left" | "semi" | "anti"; readonly node: QueryNode; readonly condition: Expression | undefined }
   /** A predicate that is expensive for each row. */
-  | { readonly kind: "filter"; readonly condition: Expression };
+  | { readonly kind: "filter"; readonly condition: Expression }
+);
 
 export interface JoinGraph {
   /** In the order of the query, so each step comes after those that it reads. */
@@ -47,18 +48,22 @@ export function joinGraphOf(node: QueryNode): JoinGraph | undefined {
 }
 
 function collect(node: QueryNode, graph: JoinGraph): void {
+  const isGuard = "isGuard" in node && node.isGuard;
   if (node.type === "join" && isFlattened(node)) {
     const { kind, left, right, condition } = node;
     if (kind === "inner") graph.conditions.push(...conjunctsOf(condition));
     collect(left, graph);
-    if (kind === "left" || kind === "semi" || kind === "anti") graph.steps.push({ kind, node: right, condition });
+    if (kind === "left" || kind === "semi" || kind === "anti")
+      graph.steps.push({ kind, node: right, condition, isGuard });
     else collect(right, graph);
     return;
   }
   if (node.type !== "filter" || !isMovable(node.condition)) return void graph.steps.push({ kind: "inner", node });
   const ids = idsOf(variablesOf(node.input));
+  // A guard stays one step, because a predicate of the graph has no fixed position.
+  const isStep = isGuard && isFlattened(node.input);
   const { expensive = [], cheap = [] } = Object.groupBy(conjunctsOf(node.condition), (e) =>
-    hasCorrelatedSubquery(e, ids) ? "expensive" : "cheap",
+    isStep || hasCorrelatedSubquery(e, ids) ? "expensive" : "cheap",
   );
   const condition = conjunction(cheap);
   if (isFlattened(node.input)) {
@@ -67,5 +72,5 @@ function collect(node: QueryNode, graph: JoinGraph): void {
   } else graph.steps.push({ kind: "inner", node: condition === undefined ? node.input : { ...node, condition } });
   // As one step, so that each still guards the next.
   const all = conjunction(expensive);
-  if (all !== undefined) graph.steps.push({ kind: "filter", condition: all });
+  if (all !== undefined) graph.steps.push({ kind: "filter", condition: all, isGuard });
 }

@@ -18,6 +18,7 @@ import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-t
 import { conjunction, conjunctsOf, mapSubqueries, mayFail, readsAny, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { idsOf, inputsOf, mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
+import { isLeakproof } from "./barriers.ts";
 import { rowGoalOf } from "./cardinality.ts";
 import { forAccessPaths, isKeyColumn, selectivityOf, tableRows, variableIn } from "./estimate.ts";
 import { hashJoinCost, LOOKUP_COST, outputCost, PAIR_COST, ROW_COST, SUBQUERY_COST, scanCost } from "./join-costs.ts";
@@ -135,6 +136,8 @@ class JoinSearch {
   readonly #isReliable: boolean;
   readonly #steps: readonly Step[];
   readonly #predicates: readonly Predicate[];
+  /** The positions of the steps that hide rows. */
+  readonly #guards: readonly number[];
 
   constructor({ steps, conditions }: JoinGraph, planning: Planning, isReliable: boolean) {
     this.#planning = planning;
@@ -146,6 +149,7 @@ class JoinSearch {
       reads: [...new Set([...variablesIn(condition)].flatMap((id) => owners.get(id) ?? []))],
     });
     this.#predicates = conditions.map(predicateOf);
+    this.#guards = steps.flatMap(({ isGuard }, i) => (isGuard === true ? i : []));
     spend(steps.length * conditions.length);
     this.#steps = steps.map((step, i): Step => {
       const own = step.kind === "inner" ? [] : conjunctsOf(step.condition).map(predicateOf);
@@ -172,20 +176,36 @@ class JoinSearch {
         tree = (step as JoinStep & { readonly kind: "inner" }).node; // only such a step starts an order
         continue;
       }
-      const { ready = [], later = [] } = Object.groupBy(remaining, ({ reads }) =>
-        reads.every((i) => done.has(i)) ? "ready" : "later",
+      const has = (i: number): boolean => done.has(i);
+      const hasHiddenRows = this.#dueGuard(has) !== undefined;
+      const { ready = [], later = [] } = Object.groupBy(remaining, ({ reads, condition }) =>
+        reads.every(has) && (!hasHiddenRows || isLeakproof(condition)) ? "ready" : "later",
       );
       remaining = later;
       const conditions = ready.map(({ condition }) => condition);
       const condition = conjunction([...conditions.filter((e) => !mayFail(e)), ...conditions.filter(mayFail)]);
-      if (step.kind === "filter") tree = { type: "filter", input: tree, condition: step.condition };
+      const { isGuard = false } = step;
+      if (step.kind === "filter") tree = { type: "filter", input: tree, condition: step.condition, isGuard };
       else {
         const on = step.kind === "inner" ? condition : step.condition;
-        tree = { type: "join", kind: step.kind, left: tree, right: step.node, condition: on, isLateral: false };
+        tree = {
+          type: "join",
+          kind: step.kind,
+          left: tree,
+          right: step.node,
+          condition: on,
+          isLateral: false,
+          isGuard,
+        };
       }
       if (step.kind !== "inner" && condition !== undefined) tree = { type: "filter", input: tree, condition };
     }
     return tree as QueryNode; // there are two steps at least
+  }
+
+  /** The step that has to come next, if any (barrier/guards-first). */
+  #dueGuard(has: (step: number) => boolean): number | undefined {
+    return this.#guards.find((i) => !has(i) && this.#steps[i]?.after.every(has) === true);
   }
 
   #bestOrder(goal: RowGoal | undefined): readonly number[] {
@@ -247,6 +267,7 @@ class JoinSearch {
     const next = this.#steps[number] as Step; // a valid position
     spend(3 + next.predicates.length + (from.order.length >> 2));
     if (!next.after.every(has)) return undefined;
+    if ((this.#dueGuard(has) ?? number) !== number) return undefined;
     const applying = [...next.predicates.keys()].filter((at) =>
       next.predicates[at]?.reads.every((i) => i === number || has(i)),
     );
