@@ -347,7 +347,9 @@ test.each([
 ])("a view of a Parquet file with %s rejects %s, and converts %s", async (first, lossy, lossless, row) => {
   const write = (value: string) => sql.query(`copy (select ${value} v) to 's3://lake/drift.parquet'`);
   await write(first);
-  await sql.query("drop view if exists drift; create view drift as select * from read_parquet('s3://lake/drift.parquet')");
+  await sql.query(
+    "drop view if exists drift; create view drift as select * from read_parquet('s3://lake/drift.parquet')",
+  );
   await write(lossy);
   expect(await failure("table drift")).toMatchObject({ code: "22018" });
   await write(lossless);

@@ -36,7 +36,12 @@ const HEADER_DETAIL = "The first row is a header, unless the option header is fa
 const TYPE_HINT = "Correct the value, or give the columns and their types after the call, as in AS t(a text, b int).";
 
 /** `onRow` is also called for the rows that precede a malformed one in the same bytes. */
-export function csvPump({ environment }: FileContext, file: BucketFile, separator: string, onRow?: (row: CsvRow) => void): RecordPump<CsvRow> {
+export function csvPump(
+  { environment }: FileContext,
+  file: BucketFile,
+  separator: string,
+  onRow?: (row: CsvRow) => void,
+): RecordPump<CsvRow> {
   const path = urlOf(file);
   const options = { path, separator, recordBytesMax: ROW_BYTES_MAX, head: new Uint8Array(0) };
   const dialect = { header: false, isEmptyNull: true, quotedNewlines: true };

@@ -81,7 +81,10 @@ export class ParquetFiles {
     }
   }
 
-  #sourcesOf({ file, fields, isNeeded, isFixed, isExact, load }: FileRead, { columns }: ParquetFile): readonly Source[] {
+  #sourcesOf(
+    { file, fields, isNeeded, isFixed, isExact, load }: FileRead,
+    { columns }: ParquetFile,
+  ): readonly Source[] {
     const path = urlOf(file);
     const names = columns.map(({ name }) => name);
     const positions = positionsOf(fields, names);
