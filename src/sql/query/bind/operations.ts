@@ -12,7 +12,7 @@ import { folded } from "../../values/folding.ts";
 import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { constantOf, differsPerCall, isVolatile, some, variableOf } from "../bound/expression.ts";
+import { constantOf, differsPerCall, isVolatile, some, variableOf, variablesIn } from "../bound/expression.ts";
 import { spend, stepsSpent } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, resolveUnknown } from "./coercion.ts";
@@ -71,7 +71,7 @@ export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr):
       return nullIf(binding, bind(lexpr), bind(rexpr), location);
     case "AEXPR_IN": {
       const items = as(rexpr, "List")?.items ?? [];
-      return isIn(binding, bind(lexpr), items.map(bind), name === "<>", location);
+      return isIn(binding, scope, bind(lexpr), items.map(bind), name === "<>", location);
     }
     case "AEXPR_LIKE":
     case "AEXPR_ILIKE":
@@ -270,8 +270,22 @@ export function quantified(
 }
 
 /** x IN (a, b, …): one array comparison if all items are constants or parameters, otherwise one comparison per item. */
+/** Whether it is the same for all rows of this query: it has only constants, outer references and such subqueries. */
+function isFixedIn(scope: NameScope, item: Expression): boolean {
+  const isOuter = (id: number, at = scope.parent): boolean =>
+    at !== undefined && (at.owns(id) || isOuter(id, at.parent));
+  return !some(
+    item,
+    (e) =>
+      e.type === "row" ||
+      (e.type === "variable" && (scope.owns(e.variable.id) || !isOuter(e.variable.id))) ||
+      (e.type === "subquery" && [...variablesIn(e)].some((id) => scope.owns(id))),
+  );
+}
+
 function isIn(
   binding: Binding,
+  scope: NameScope,
   left: Expression,
   items: readonly Expression[],
   isNegated: boolean,
@@ -279,9 +293,7 @@ function isIn(
 ): Expression {
   const name = isNegated ? "<>" : "=";
   // Such items get a common type, so `r IN (1 / 10.0, 2)` compares a real with reals, and not in double precision.
-  const isConstant = (item: Expression): boolean =>
-    !some(item, (e) => e.type === "variable" || e.type === "subquery" || e.type === "row");
-  const constants = items.filter(isConstant);
+  const { constants = [], rest = [] } = Object.groupBy(items, (e) => (isFixedIn(scope, e) ? "constants" : "rest"));
   let converted: ReadonlyMap<Expression, Expression | undefined> | undefined;
   if (left.type !== "row" && constants.length > 1) {
     // without a common type, the individual comparisons report the error
@@ -292,7 +304,7 @@ function isIn(
     const array =
       type === undefined || type.element !== undefined ? undefined : binding.catalog.types.byOid(type.arrayOid);
     const args = type === undefined || array === undefined ? [] : constants.map((item) => coerce(binding, item, type));
-    const hasOthers = constants.length < items.length;
+    const hasOthers = items.some((item) => some(item, (e) => ["variable", "subquery", "row"].includes(e.type)));
     // As in PostgreSQL, a volatile operand is evaluated once for all the constants.
     if (hasOthers && !differsPerCall(left)) converted = new Map(constants.map((item, i) => [item, args[i]]));
     else if (array !== undefined && args.every((arg) => arg !== undefined)) {
@@ -301,9 +313,8 @@ function isIn(
         ? constantOf(new SqlArray(args.map(({ value }) => value)), array)
         : { type: "array", args, isNested: false, dataType: array, typmod: -1, location };
       const test = quantified(binding, name, left, list, isNegated, location);
-      if (!hasOthers) return test;
-      const rest = items.filter((item) => !isConstant(item));
-      const others = isIn(binding, left, rest, isNegated, location);
+      if (rest.length === 0) return test;
+      const others = isIn(binding, scope, left, rest, isNegated, location);
       return junction(binding, isNegated ? "and" : "or", [test, others], location);
     }
   }
