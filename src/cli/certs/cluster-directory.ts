@@ -61,10 +61,10 @@ export class ClusterDirectory {
     throw fileError("CA key", file, `it matches no certificate in ${CA_FILE}`, "restore both files from the same copy");
   }
 
-  /** Replaces the trusted CAs, here and in the directory of every node. */
+  /** Replaces the trusted CAs of every node, and then those here, so that an interrupted step can be repeated. */
   trust(certificates: readonly X509Certificate[]): void {
     const directories = this.#nodes().map((name) => this.file(name, CERTS_DIRECTORY));
-    for (const directory of [this.path, ...directories])
+    for (const directory of [...directories, this.path])
       replaceFile(path.join(directory, CA_FILE), pemOf(certificates));
   }
 

@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -43,6 +43,24 @@ test("a rotation that was interrupted before it stored the new key cannot be fin
   await renew(context, { dir });
   await rotateCa(context, { dir, finish: true });
   expect(directory.trusted().map(({ fingerprint256 }) => fingerprint256 === stolen.fingerprint256)).toEqual([false]);
+});
+
+test("the end of a rotation can be repeated if it failed to replace the CAs of a node", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "althing-cert-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const directory = new ClusterDirectory(dir);
+  directory.addAuthority([]);
+  directory.issue({ type: "node", node: { cluster: "althing", nodeId: 1 }, hosts: ["localhost"] });
+  await rotateCa(context, { dir });
+  await renew(context, { dir });
+  const file = directory.file("node-1", "certs", "ca.crt");
+  rmSync(file);
+  mkdirSync(file);
+
+  await expect(rotateCa(context, { dir, finish: true })).rejects.toThrow("EISDIR");
+  rmSync(file, { recursive: true });
+  await rotateCa(context, { dir, finish: true });
+  expect(readFileSync(file, "utf8").match(/BEGIN/g)).toHaveLength(1);
 });
 
 test("the hint for an existing certificate renews only that one, in the same directory", async () => {
