@@ -29,6 +29,7 @@
  * All of this relies on serializable transactions.
  */
 import { assert } from "../../base/assert.ts";
+import { BoundedMap } from "../../base/bounded-map.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Tuple, TupleElement } from "../../keyspace/tuple.ts";
@@ -88,7 +89,7 @@ export class NameTree {
   /** The cached ids are guesses, with which `load` reads all rows of a path in one call. */
   readonly #folders = new FolderCache((parent, name) => this.#folderKey(parent, name), CACHED_MAX);
   /** One cached entry per folder: another guess, which shows cheaply that the folder is not empty. */
-  readonly #entries = new BoundedMap<Tuple>();
+  readonly #entries = new BoundedMap<Tuple>(CACHED_MAX);
 
   /** `space`: the prefix of all keys. It can hold many trees: each root has an id. `newId` generates unique ids. */
   constructor(space: Tuple, newId: () => string, onMovedRemoved?: OnMovedRemoved) {
@@ -154,7 +155,7 @@ export class NameTree {
   async put(rows: TransactionRows, location: TreeLocation, file: Uint8Array): Promise<void> {
     rows.put(location.key, file);
     const folder = location.key[this.space.length] as string; // true of all keys of the tree
-    if (this.#entries.get(folder) === undefined) this.#entries.set(folder, location.key);
+    if (this.#entries.get(folder) === undefined) this.#entries.put(folder, location.key);
     if (isHiddenFile(file)) await this.#markHiding(rows, location.folders);
   }
 
@@ -236,7 +237,7 @@ export class NameTree {
     ];
     for (const span of spans) {
       for await (const [key] of rows.scan({ ...span, limit: 1 })) {
-        this.#entries.set(id, key);
+        this.#entries.put(id, key);
         return false;
       }
     }
@@ -354,25 +355,3 @@ export class NameTree {
 }
 
 const idOf = (root: string, folders: readonly Folder[]): string => folders.at(-1)?.id ?? root;
-
-/** A bounded map that evicts its oldest entries. */
-class BoundedMap<V> {
-  readonly #values = new Map<string, V>();
-
-  get(name: string): V | undefined {
-    return this.#values.get(name);
-  }
-
-  set(name: string, value: V): void {
-    if (this.#values.get(name) === value) return;
-    this.#values.delete(name);
-    this.#values.set(name, value);
-    if (this.#values.size <= CACHED_MAX) return;
-    const [oldest] = this.#values.keys();
-    if (oldest !== undefined) this.#values.delete(oldest);
-  }
-
-  delete(name: string): void {
-    this.#values.delete(name);
-  }
-}
