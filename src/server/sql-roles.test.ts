@@ -120,6 +120,18 @@ describe("a role from CREATE ROLE", () => {
     expect([await logIn("rotating"), await logIn("rotating", "althing", "new")]).toEqual(["28P01", "ok"]);
   });
 
+  test("user-api/current-password: cannot change its password with the token of a login", async () => {
+    await newRole("robbed");
+    const { json } = await node.post({ name: "", token: "" }, "login", { name: "robbed", password: PASSWORD });
+    const login = { name: "robbed", token: String(json["token"]) };
+    for (const text of [
+      "alter role robbed password 'stolen'",
+      "do $$ begin alter role robbed password 'stolen'; end $$",
+    ])
+      expect(JSON.stringify((await node.post(login, "console/sql", { text })).json)).toContain("that has a token");
+    expect([await logIn("robbed"), await logIn("robbed", "althing", "stolen")]).toEqual(["ok", "28P01"]);
+  });
+
   test("begins a session with the settings of its database and its own", async () => {
     await admin.query("alter database other set work_mem = '1MB'; alter database other set app.a = 'database'");
     await newRole("tuned");

@@ -55,6 +55,10 @@ export class SessionPermissions implements SqlPermissions {
     return credential.type === "password" && !isToken;
   }
 
+  get hasSignedToken(): boolean {
+    return this.#principal.tokenKey !== undefined;
+  }
+
   async changeUsers(changes: readonly RoleChange[], apply: () => Promise<boolean>): Promise<boolean> {
     const own = this.hasPassword ? changes.find(({ name }) => name === this.#principal.user) : undefined;
     if (own !== undefined) this.#watching?.stop();

@@ -70,6 +70,8 @@ export interface SqlPermissions {
   readonly isNarrowed: boolean;
   /** Has proven its password in this session. */
   readonly hasPassword: boolean;
+  /** Has a token that the cluster has signed, such as that of a login. */
+  readonly hasSignedToken: boolean;
   /** Calls `apply`, and records the changes in the audit log. The session survives a change of its own password. */
   changeUsers(changes: readonly RoleChange[], apply: () => Promise<boolean>): Promise<boolean>;
   /** False if the client has a narrowed token that excludes the action. No GRANT overrides that. */

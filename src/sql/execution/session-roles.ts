@@ -266,6 +266,10 @@ export class SessionRoles implements RoleRules, RoleClient {
     return this.#session.permissions?.hasPassword ?? false;
   }
 
+  get hasSignedToken(): boolean {
+    return this.#session.permissions?.hasSignedToken ?? false;
+  }
+
   get isNested(): boolean {
     return this.#session.runner.routines.isRunning;
   }

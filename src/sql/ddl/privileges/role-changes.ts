@@ -32,6 +32,8 @@ export interface RoleClient {
   readonly isNarrowed: boolean;
   /** Has proven its password in this session. */
   readonly hasPassword: boolean;
+  /** Has a token that the cluster has signed, such as that of a login. */
+  readonly hasSignedToken: boolean;
   /** The statement is part of a function, a procedure or a DO block. */
   readonly isNested: boolean;
   /** session-roles/owners-code */

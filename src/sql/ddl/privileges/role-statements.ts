@@ -157,6 +157,12 @@ function checkMayAlter({ roles, user }: DdlContext, role: SqlRole, options: Opti
       throw denied("must be superuser to alter replication roles or change replication attribute");
     if (options.has("bypassrls")) throw denied("must be superuser to change bypassrls attribute");
     if (!roles.canCreateRole && !isOwnPassword) throw denied("permission denied");
+    // user-api/current-password
+    if (!roles.canCreateRole && client.hasSignedToken && !client.managesUsers) {
+      throw new SqlError("42501", "permission denied to change a password in a session that has a token", {
+        hint: "Run `althing user password`, or connect with the current password over the PostgreSQL protocol.",
+      });
+    }
   }
   if (!isOwnPassword || user !== client.login || !client.hasPassword || client.isNested) roles.checkEditable(role);
 }
