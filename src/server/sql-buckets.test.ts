@@ -372,6 +372,27 @@ test.each(['id\tname\n1\t"Heroes" (live)\n2\tc\n', 'id;name\n1;"a\n2;c\n3;d\n'])
   },
 );
 
+test.each([
+  ["names.csv", 'id;"name, full"\n1;"Doe, J"\n', "id bigint, name, full text"],
+  ["cities.tsv", "1\tUlm, BW\n2\tBonn, NW\n", "column0 bigint, column1 text"],
+])("the commas in the values of %s are not its delimiter", async (name, text, columns) => {
+  await put(name, text);
+  expect(await columnsOf(`read_csv('s3://lake/${name}')`)).toBe(columns);
+});
+
+test("a Parquet float has the digits of a cast in another type", async () => {
+  await sql.query("copy (select 2::float8 ^ 60 d, 19.99::real f) to 's3://lake/floats.parquet'");
+  const from = "select * from read_parquet('s3://lake/floats.parquet', exact => true)";
+  expect(await rowsOf(`${from} t(d bigint, f numeric(10,2))`)).toEqual(["(1152921504606846976,19.99)"]);
+  expect(await rowsOf(`${from} t(f float8)`)).toEqual(["(19.989999771118164)"]);
+});
+
+test("exact => true applies to the precision of an interval", async () => {
+  await put("interval.csv", "i\n00:00:01.5\n");
+  const text = "select * from read_csv('s3://lake/interval.csv', exact => true) t(i interval(0))";
+  expect(await failure(text)).toMatchObject({ code: "22018" });
+});
+
 test("COPY FROM loads Parquet files of which only some have a column", async () => {
   await sql.query(`create table grown (id int, name text default 'x');
     copy (select 1 id) to 's3://lake/grown/1.parquet'; copy (select 2 id, 'y' as name) to 's3://lake/grown/2.parquet'`);

@@ -35,6 +35,8 @@ export const COLUMNS_MAX = 1_664;
 const HEADER_DETAIL = "The first row is a header, unless the option header is false.";
 const TYPE_HINT = "Correct the value, or give the columns and their types after the call, as in AS t(a text, b int).";
 
+export const isTsv = ({ path }: BucketFile): boolean => /\.tsv(\.\w+)?$/.test(path);
+
 /** `onRow` is also called for the rows that precede a malformed one in the same bytes. */
 export function csvPump(
   { environment }: FileContext,
@@ -83,7 +85,7 @@ export class CsvFiles {
 
   async *read(read: FileRead): AsyncGenerator<FileBatch, void, undefined> {
     const { file } = read;
-    const { delimiter = /\.tsv(\.\w+)?$/.test(file.path) ? "\t" : "," } = this.#options;
+    const { delimiter = isTsv(file) ? "\t" : "," } = this.#options;
     const pump = csvPump(this.#context, file, delimiter);
     let layout: Layout | undefined;
     const batchOf = (bytes: Uint8Array | undefined): FileBatch => {

@@ -36,7 +36,7 @@ export function isRounded(text: string): boolean {
 
 /** Whether a declared scale or precision, as in `numeric(10,2)` or `timestamp(0)`, drops digits of the text. */
 function isRoundedByTypmod(text: string, type: SqlType, typmod: number, environment: SqlEnvironment): boolean {
-  if (typmod < 0 || !/^(?:numeric|time)/.test(type.name)) return false;
+  if (typmod < 0 || !/^(?:numeric|time|interval)/.test(type.name)) return false;
   return type.compare(type.parse(text, typmod, environment), type.parse(text, -1, environment)) !== 0;
 }
 
@@ -50,8 +50,8 @@ export function checkExact(text: string, field: FileField, environment: SqlEnvir
     isRoundedByTypmod(text, type, typmod, environment);
   if (!isShortened) return;
   throw new SqlError("22018", `"${text.slice(0, 100)}" does not fit the type ${type.name} without loss`, {
-    detail: "Inferred types come from the start of the first file.",
-    hint: "Give the columns and their types after the call, as in AS t(a text, b timestamptz).",
+    detail: "Unless they are given, the types come from the start of the first file.",
+    hint: "Give a type that fits after the call, as in AS t(a text, b timestamptz), or pass exact => false.",
   });
 }
 

@@ -12,7 +12,7 @@ import { float8Type } from "../values/number-types.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { nameOfText } from "../values/text-types.ts";
-import { COLUMNS_MAX, type CsvOptions, type CsvRow, csvPump, headerNames } from "./csv-files.ts";
+import { COLUMNS_MAX, type CsvOptions, type CsvRow, csvPump, headerNames, isTsv } from "./csv-files.ts";
 import { isRounded } from "./exact-text.ts";
 import { FILENAME, pathValues, type ReadOptions } from "./file-rows.ts";
 import { linePump, withMembers } from "./json-lines.ts";
@@ -202,14 +202,15 @@ async function csvColumns(context: FileContext, file: BucketFile, options: CsvOp
   return { header, delimiter, columns, isHeaderOnly: header && types.length === 0 };
 }
 
-/** The one that gives the most columns, and the same number in each row. */
+/** The one that gives the most columns, and the same number in each row. Of two such, one that leaves no quotes. */
 async function delimiterOf(context: FileContext, file: BucketFile): Promise<string> {
   let best = { delimiter: ",", score: 0 };
   for (const delimiter of DELIMITERS) {
-    let [width, rows, regular, fitsQuotes] = [0, 0, 0, true];
+    let [width, rows, regular, fitsQuotes, leavesQuotes] = [0, 0, 0, true, false];
     const pump = csvPump(context, file, delimiter, (row) => {
       if (rows++ === 0) width = row.length;
       if (row.length === width) regular++;
+      leavesQuotes ||= row.some((text) => text?.includes('"'));
     });
     await sample(context, file, { pump, bytesMax: DIALECT_BYTES }, () => undefined).catch((error: unknown) => {
       if (!hasState(error, "22P04")) throw error;
@@ -217,7 +218,8 @@ async function delimiterOf(context: FileContext, file: BucketFile): Promise<stri
     });
     // A few malformed rows must be reported, and not turn the file into one column.
     if (width < 2 || 2 * regular <= rows) continue;
-    const score = width + (fitsQuotes ? COLUMNS_MAX * (regular === rows ? 2 : 1) : 0);
+    if (delimiter === "\t" && isTsv(file)) return delimiter;
+    const score = width + (leavesQuotes ? 0 : 0.5) + (fitsQuotes ? COLUMNS_MAX * (regular === rows ? 2 : 1) : 0);
     if (score > best.score) best = { delimiter, score };
   }
   return best.delimiter;

@@ -7,6 +7,7 @@ import { valueOfJson } from "../functions/json-records.ts";
 import { SqlError } from "../sql-error.ts";
 import { jsonType } from "../values/json-types.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
+import { float4Type } from "../values/number-types.ts";
 import { precisionAndScale } from "../values/numeric-text.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -34,6 +35,16 @@ const isTime = ({ type }: ColumnType): boolean => type === "time" || type === "t
 
 /** For any primitive. */
 const textOf = (value: unknown): string => (Object.is(value, -0) ? "-0" : String(value));
+
+/** The text that the type `to` parses. For floats, that of JavaScript has other digits than a cast gives. */
+function textFor(from: ColumnType, to: SqlType, outer: SqlEnvironment): (value: unknown) => string {
+  if (from.type !== "float" && from.type !== "double") return textOf;
+  const { name } = to.base ?? to;
+  if (/^int[248]$/.test(name)) return (value) => textOf(Number.isInteger(value) ? BigInt(value as number) : value);
+  if (from.type === "double" || name === "float8") return textOf;
+  const environment = { ...outer, settings: defaultValueSettings };
+  return (value) => float4Type.textOf(value as number, environment);
+}
 
 /** The SQL type of a column, as in a column definition. */
 export function sqlTypeText(type: ColumnType): string {
@@ -94,7 +105,8 @@ export function sqlConverter(
   if (isSame && from.type === "int64") return (value) => BigInt(value as number);
   if (isSame && ["boolean", "int32", "float", "double"].includes(from.type)) return (value) => value as SqlValue;
   if (hasTimes) return (value) => type.parse(withoutNanos(value as string), typmod, environment);
-  if (from.type !== "bytes") return (value) => type.parse(withoutNul(textOf(value)), typmod, environment);
+  const toText = textFor(from, type, environment);
+  if (from.type !== "bytes") return (value) => type.parse(withoutNul(toText(value)), typmod, environment);
   return (value) => {
     const bytes = value as Uint8Array;
     budget.created(bytes.length);
@@ -113,10 +125,11 @@ export function exactConverter(
   const { type, typmod } = field;
   const isSame = typeName(parquetColumn(type, typmod, environment).type) === typeName(from);
   if (isJsonType(type) || (isSame && !(holdsTimes(type) && (type.baseTypmod ?? typmod) >= 0))) return convert;
+  const toText = textFor(from, type, environment);
   return (value) => {
     const converted = convert(value);
     if (isNested(from)) checkExactJson(jsonOf(value, from, environment), converted, field, environment);
-    else if (from.type !== "bytes") checkExact(textOf(value), field, environment);
+    else if (from.type !== "bytes") checkExact(toText(value), field, environment);
     return converted;
   };
 }
