@@ -269,20 +269,20 @@ export function quantified(
   };
 }
 
-/** x IN (a, b, …): one array comparison if all items are constants or parameters, otherwise one comparison per item. */
 /** Whether it is the same for all rows of this query: it has only constants, outer references and such subqueries. */
 function isFixedIn(scope: NameScope, item: Expression): boolean {
-  const isOuter = (id: number, at = scope.parent): boolean =>
+  const isOuter = (id: number, at: NameScope | undefined): boolean =>
     at !== undefined && (at.owns(id) || isOuter(id, at.parent));
   return !some(
     item,
     (e) =>
       e.type === "row" ||
-      (e.type === "variable" && (scope.owns(e.variable.id) || !isOuter(e.variable.id))) ||
+      (e.type === "variable" && (scope.owns(e.variable.id) || !isOuter(e.variable.id, scope.parent))) ||
       (e.type === "subquery" && [...variablesIn(e)].some((id) => scope.owns(id))),
   );
 }
 
+/** x IN (a, b, …): one array comparison if all items are constants or parameters, otherwise one comparison per item. */
 function isIn(
   binding: Binding,
   scope: NameScope,
