@@ -86,6 +86,13 @@ test("barrier/final-ctes: no part of a statement sees a hidden row through its C
   ]);
 });
 
+test("barrier/final-ctes: a CTE uses an index although RETURNING reads another one", async () => {
+  const session = await setUpHidden("org = (select 1)");
+  const plan = await session.run(`explain with c as (select * from doc), one as (select 1)
+    update mine set n = c.org from c where c.id = 7 returning (table one)`);
+  expect(plan.join()).toContain("doc_pkey");
+});
+
 test.each([
   "org < 0 or exists (select from words w where w.id = doc.org)",
   "exists (select from words w where w.n = doc.org)",

@@ -219,8 +219,8 @@ export interface Cte {
   readonly isRecursive: boolean;
   /** The CTE is never inlined. Otherwise it is inlined if it has one reference. */
   readonly isMaterialized: boolean;
-  /** Its query is neither inlined nor pushed down any more (barrier/final-ctes). */
-  isFinal?: boolean;
+  /** The query before it lost its idle barriers. Once this is set, `query` is final (barrier/final-ctes). */
+  withBarriers?: QueryNode | undefined;
 }
 
 export type JoinKind = "inner" | "left" | "right" | "full" | "semi" | "anti";

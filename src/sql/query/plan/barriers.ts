@@ -10,7 +10,7 @@
  *     It leaves subqueries as they are. Otherwise `n IN (SELECT secret::int FROM doc WHERE …)` could become a join, and
  *     move its cast below the policy.
  * barrier/final-ctes. A CTE is rewritten in place, and several plans of one statement may read it, such as that of
- *     RETURNING. Once it has lost its idle barriers, it is materialized as it is.
+ *     RETURNING. Once it has lost its idle barriers, no predicate moves in it. A later plan inlines its earlier form.
  * barrier/no-sampled-values. The plan for a role does not depend on the sampled values of a table whose policies apply
  *     to it. Otherwise the choice between an index and a full scan would reveal which values are frequent.
  */
@@ -87,7 +87,7 @@ type Above = "nothing" | "leakproof" | "anything";
 export function withoutIdleBarriers(node: QueryNode, above: Above = "nothing"): QueryNode {
   if (node.type === "limit" && node.isBarrier === true && above !== "anything")
     return asGuards(withoutIdleBarriers(node.input, above));
-  if (node.type === "with") for (const cte of node.ctes) cte.isFinal = true; // barrier/final-ctes
+  if (node.type === "with") for (const cte of node.ctes) cte.withBarriers ??= cte.query; // barrier/final-ctes
   const below = passedOn(node, above);
   return mapInputs(mapExpressions(node, withFinalSubqueries), (input) => withoutIdleBarriers(input, below));
 }

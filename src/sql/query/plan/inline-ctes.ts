@@ -32,14 +32,14 @@ function inline(node: QueryNode, counts: ReadonlyMap<Cte, number>): QueryNode {
       variable,
       expression: variableOf(node.cte.variables[i] as (typeof node.variables)[number]), // one for each
     }));
-    return { type: "project", input: inline(node.cte.query, counts), outputs };
+    const query = node.cte.withBarriers ?? node.cte.query; // barrier/final-ctes
+    return { type: "project", input: inline(query, counts), outputs };
   }
   return mapExpressions(mapInputs(node, inside), (e) => mapSubqueries(e, inside));
 }
 
 function isInlined(cte: Cte, counts: ReadonlyMap<Cte, number>): boolean {
   if (cte.isMaterialized || cte.isRecursive || cte.query === undefined || (counts.get(cte) ?? 0) !== 1) return false;
-  if (cte.isFinal === true) return false; // barrier/final-ctes
   if (hasLocks(cte.query)) return false; // its rows are locked once, whatever is joined with them
   return !hasVolatile(cte.query) && !differsPerRun(cte.query);
 }

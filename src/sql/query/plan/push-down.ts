@@ -113,7 +113,8 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
       return filtered(over(conditions.filter((e) => !differsPerCall(e))), conditions.filter(differsPerCall));
     }
     case "with":
-      for (const cte of node.ctes) if (cte.query !== undefined && cte.isFinal !== true) cte.query = pushDown(cte.query);
+      for (const cte of node.ctes)
+        if (cte.query !== undefined && cte.withBarriers === undefined) cte.query = pushDown(cte.query);
       return { ...node, input: pushDown(node.input, conditions) };
     case "one-row":
     case "scan":
