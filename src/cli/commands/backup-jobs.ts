@@ -4,7 +4,9 @@ import { type Manifest, manifestSchema } from "../../backup/format/manifest.ts";
 import { type JobView, jobViewSchema, scheduleViewSchema } from "../../backup/jobs/job-views.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
+import { clock } from "../../client/clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
+import { withDeadline } from "../../ports/deadline.ts";
 import { apiClient } from "../api-client.ts";
 import { awaitJob, followJob, progressText } from "../backup/follow-job.ts";
 import { type TargetOptions, targetFrom, withCollection } from "../backup/target-options.ts";
@@ -87,7 +89,12 @@ export async function list(
   location: string | undefined,
   options: ClientOptions & TargetOptions,
 ): Promise<ExitName> {
-  if (location !== undefined) return await listTarget(context, location, options);
+  if (location !== undefined) {
+    const wait = { signal: context.signal, timeoutMs: options.timeout };
+    return await withDeadline(clock, "list the backups", wait, (signal = context.signal) =>
+      listTarget({ ...context, signal }, location, options),
+    );
+  }
   const { output } = context;
   const api = await apiClient(context, options, TIMEOUT_MS);
   const { jobs } = await api.get("backups/jobs", v.object({ jobs: v.array(jobViewSchema) }));
