@@ -293,7 +293,11 @@ function isIn(
 ): Expression {
   const name = isNegated ? "<>" : "=";
   // Such items get a common type, so `r IN (1 / 10.0, 2)` compares a real with reals, and not in double precision.
-  const { constants = [], rest = [] } = Object.groupBy(items, (e) => (isFixedIn(scope, e) ? "constants" : "rest"));
+  const isOther = ({ type }: Expression): boolean => type === "variable" || type === "subquery" || type === "row";
+  const others = new Set(items.filter((item) => some(item, isOther)));
+  const { constants = [], rest = [] } = Object.groupBy(items, (item) =>
+    others.has(item) && !isFixedIn(scope, item) ? "rest" : "constants",
+  );
   let converted: ReadonlyMap<Expression, Expression | undefined> | undefined;
   if (left.type !== "row" && constants.length > 1) {
     // without a common type, the individual comparisons report the error
@@ -304,9 +308,8 @@ function isIn(
     const array =
       type === undefined || type.element !== undefined ? undefined : binding.catalog.types.byOid(type.arrayOid);
     const args = type === undefined || array === undefined ? [] : constants.map((item) => coerce(binding, item, type));
-    const hasOthers = items.some((item) => some(item, (e) => ["variable", "subquery", "row"].includes(e.type)));
     // As in PostgreSQL, a volatile operand is evaluated once for all the constants.
-    if (hasOthers && !differsPerCall(left)) converted = new Map(constants.map((item, i) => [item, args[i]]));
+    if (others.size > 0 && !differsPerCall(left)) converted = new Map(constants.map((item, i) => [item, args[i]]));
     else if (array !== undefined && args.every((arg) => arg !== undefined)) {
       // as a constant, a list of thousands of items is a single node in every tree traversal
       const list: Expression = args.every((arg) => arg.type === "constant")
@@ -314,8 +317,8 @@ function isIn(
         : { type: "array", args, isNested: false, dataType: array, typmod: -1, location };
       const test = quantified(binding, name, left, list, isNegated, location);
       if (rest.length === 0) return test;
-      const others = isIn(binding, scope, left, rest, isNegated, location);
-      return junction(binding, isNegated ? "and" : "or", [test, others], location);
+      const restTest = isIn(binding, scope, left, rest, isNegated, location);
+      return junction(binding, isNegated ? "and" : "or", [test, restTest], location);
     }
   }
   // A whole row or a cast one has names. It is compared as a composite value, in which nulls are equal.

@@ -227,7 +227,8 @@ function pushIntoJoin(node: QueryNode & { readonly type: "join" }, conditions: C
     calls.every((e) => hasOnlyStableCalls(e) && readsAny(e, left) !== readsAny(e, right)) &&
     !differsPerRun(node) &&
     !readsCte(node);
-  const isFixed: Test = (e) => !movesCalls && isVolatile(e);
+  const fixed = new Set(movesCalls ? [] : calls);
+  const isFixed: Test = (e) => fixed.has(e);
 
   if (kind === "inner") {
     const all = [...joinConditions, ...conditions];
