@@ -20,7 +20,7 @@ import {
   variablesInAll,
 } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
-import { mapTree } from "../bound/query-node.ts";
+import { mapTree, visitExpressions } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { resolveUnknown } from "./coercion.ts";
 import { findOwnColumn } from "./names.ts";
@@ -108,6 +108,7 @@ function groupExpression(binding: Binding, scope: NameScope, node: Node, outputs
 /** Rejects a position or an alias that refers to an aggregate. */
 function rejectAggregates(binding: Binding, scope: NameScope, e: Expression): Expression {
   for (const child of childrenOf(e)) rejectAggregates(binding, scope, child);
+  if (e.type === "subquery") visitExpressions(e.query, (inner) => void rejectAggregates(binding, scope, inner));
   if (e.type !== "variable") return e;
   const isRead = ({ variable }: Pick<Computed, "variable">): boolean => variable.id === e.variable.id;
   if (scope.aggregates.some(isRead) || scope.groupings.some(isRead))
