@@ -269,7 +269,7 @@ export function quantified(
   };
 }
 
-/** Whether it is the same for all rows of this query: it has only constants, outer references and such subqueries. */
+/** Whether it reads no column of this query: it has only constants, outer references and uncorrelated subqueries. */
 function isFixedIn(scope: NameScope, item: Expression): boolean {
   const isOuter = (id: number, at: NameScope | undefined): boolean =>
     at !== undefined && (at.owns(id) || isOuter(id, at.parent));
@@ -292,7 +292,8 @@ function isIn(
   location: number | undefined,
 ): Expression {
   const name = isNegated ? "<>" : "=";
-  // Such items get a common type, so `r IN (1 / 10.0, 2)` compares a real with reals, and not in double precision.
+  // The items that read no column of this query get a common type. So `r IN (1 / 10.0, 2)` compares a real with reals,
+  // and not in double precision.
   const isOther = ({ type }: Expression): boolean => type === "variable" || type === "subquery" || type === "row";
   const others = new Set(items.filter((item) => some(item, isOther)));
   const { constants = [], rest = [] } = Object.groupBy(items, (item) =>
