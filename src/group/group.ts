@@ -150,7 +150,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     });
   }
 
-  /** Restores the checkpoint and the log, and joins the group. Fails with DATA_CORRUPT, DATA_NEWER, GROUP_DAMAGED. */
+  /** Restores the checkpoint and the log, and joins the group. Fails as `recoverGroup` does. */
   static async open<Result, Query, QueryResult>(
     ports: Ports,
     options: GroupOptions<Result, Query, QueryResult>,

@@ -5,7 +5,7 @@
  */
 import { assert } from "../base/assert.ts";
 import { EMPTY_BYTES } from "../base/bytes.ts";
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import { type LogIndex, logIndex, type Term, term } from "../base/ids.ts";
 import {
   type Configuration,
@@ -19,10 +19,10 @@ import type { Ports } from "../ports/ports.ts";
 import type { WalDamage } from "../storage/wal/write-ahead-log.ts";
 import type { GroupOptions, RecoveryOptions } from "./group-options.ts";
 import { lostEntriesRecord, lostEntriesUpTo } from "./lost-entries.ts";
-import { encodeBootstrapMeta, GroupReplica, type MetaHead } from "./replica.ts";
+import { encodeBootstrapMeta, GroupReplica, type MetaHead, startOfMeta } from "./replica.ts";
 import { CheckpointFile } from "./snapshots/checkpoint-file.ts";
 import { type CheckpointsStart, walTrimIndex } from "./snapshots/checkpoints.ts";
-import { removeUnfinished } from "./snapshots/snapshot-transfer.ts";
+import { reinstall, removeUnfinished } from "./snapshots/snapshot-transfer.ts";
 import type { DurableState } from "./state-machine.ts";
 
 export interface RecoveredGroup<Result, Query, QueryResult> extends CheckpointsStart {
@@ -34,17 +34,16 @@ export interface RecoveredGroup<Result, Query, QueryResult> extends CheckpointsS
   readonly configurations: readonly Configuration[];
 }
 
-/** Fails with DATA_CORRUPT, DATA_NEWER, GROUP_DAMAGED. */
+/** Fails with DATA_CORRUPT, DATA_NEWER, DISK_FULL, GROUP_DAMAGED. The machine must not be used after a failure. */
 export async function recoverGroup<Result, Query, QueryResult>(
   ports: Ports,
   options: GroupOptions<Result, Query, QueryResult>,
 ): Promise<RecoveredGroup<Result, Query, QueryResult>> {
   const { machine, group, records } = options;
-  await removeUnfinished(ports, options.directory);
   const file = machine.durable === undefined ? new CheckpointFile(ports, options.directory, machine) : undefined;
   const durable = machine.durable ?? file;
   assert(durable !== undefined, "a machine has a checkpoint of its own or a file");
-  const meta = (await durable.load()) ?? (await bootstrapWithState(options, durable));
+  const meta = (await loadOrReinstall(ports, options, durable)) ?? (await bootstrapWithState(options, durable));
 
   const replica = new GroupReplica(machine, { sessionsMax: options.sessionsMax });
   const bootstrap = options.inherits === true ? undefined : options.bootstrap;
@@ -73,6 +72,31 @@ export async function recoverGroup<Result, Query, QueryResult>(
   const isHarmless = options.damage.length > 0 && damagedUpTo === undefined;
   const cleanUpTo = isHarmless ? newestIndex(records, start.index) : undefined;
   return { replica, core, durable, file, head: { start, leaving }, configurations, cleanUpTo, recordedEnd };
+}
+
+/**
+ * Loads the last checkpoint, or repeats the installation that has deleted it (transfer/install-repeatable). Not if the
+ * log is empty: the snapshot would belong to an earlier member. If the disk is full, this removes the snapshot and
+ * fails, so that the next attempt opens the group without a state.
+ */
+async function loadOrReinstall<Result, Query, QueryResult>(
+  ports: Ports,
+  { machine, group, directory, records }: GroupOptions<Result, Query, QueryResult>,
+  durable: DurableState,
+): Promise<Uint8Array | undefined> {
+  let meta = await durable.load();
+  if (meta === undefined && durable.restoresInPlace === true && records.length > 0) {
+    meta = await reinstall(ports, directory, async (snapshot) => {
+      await machine.restore(snapshot.chunks());
+      await durable.checkpoint(snapshot.meta);
+      ports.observer.observe({ type: "snapshot-installed", group, index: startOfMeta(snapshot.meta).index });
+    }).catch(async (error: unknown) => {
+      if (hasCode(error, "DISK_FULL")) await removeUnfinished(ports, directory);
+      throw error;
+    });
+  }
+  await removeUnfinished(ports, directory);
+  return meta;
 }
 
 /**

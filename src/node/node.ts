@@ -372,7 +372,8 @@ async function openMeta(
     await discard(marked.damage, marked.wasAlone);
     await removeDamageMarker(ports.disk, META_DIRECTORY);
   }
-  for (let attempt = 1; ; attempt++) {
+  const retried = new Set<string>();
+  for (;;) {
     let engine: Engine | undefined;
     try {
       await ports.disk.makeDirectory(META_DIRECTORY);
@@ -386,8 +387,11 @@ async function openMeta(
       return { engine, store, group };
     } catch (error) {
       await engine?.close();
-      if (!hasCode(error, "DATA_CORRUPT") || attempt > 1) throw error;
-      await discard(error);
+      // DISK_FULL: an interrupted snapshot did not fit, and is removed now (transfer/install-repeatable).
+      const isRetriable = hasCode(error, "DATA_CORRUPT") || hasCode(error, "DISK_FULL");
+      if (!isRetriable || retried.has(error.code)) throw error;
+      retried.add(error.code);
+      if (error.code === "DATA_CORRUPT") await discard(error);
     }
   }
 }

@@ -257,6 +257,30 @@ export const groupMutants: readonly Mutant[] = [
     why: "a snapshot is installed before its last chunk has come",
   },
   {
+    name: "interrupted-installation-not-repeated",
+    engine: "unit",
+    invariant: "transfer/install-repeatable",
+    test: "test/sim/interrupted-snapshots.test.ts",
+    edits: [
+      { file: "src/coordination/store/store.ts", find: "restoresInPlace: true", replace: "restoresInPlace: false" },
+    ],
+    why: "a crash during an installation costs the node its state and its vote",
+  },
+  {
+    name: "incoming-snapshot-name-not-synced",
+    engine: "unit",
+    invariant: "transfer/install-repeatable",
+    test: "test/sim/interrupted-snapshots.test.ts",
+    edits: [
+      {
+        file: "src/group/snapshots/snapshot-transfer.ts",
+        find: "await disk.syncDirectory(this.#options.directory);",
+        replace: "",
+      },
+    ],
+    why: "a power failure during an installation loses both the old state and the snapshot",
+  },
+  {
     name: "overtaken-snapshot-installed",
     engine: "unit",
     invariant: "transfer/newer-from-leader",

@@ -5,8 +5,8 @@
  * A checkpoint writes only what changed since the last one, in one atomic batch: the new history records, the changed
  * leases and directory entries, and the small rows with the rest of the state. A snapshot is too large for one batch.
  * So its first batch deletes the old data and sets a marker, `INSTALLING_KEY`, which only the next checkpoint removes.
- * After a crash in between, `loadCheckpoint` finds the marker and starts with an empty store, and the replica gets the
- * state from the leader again.
+ * After a crash in between, `loadCheckpoint` finds the marker and starts with an empty store, and the group installs
+ * the snapshot again (transfer/install-repeatable).
  */
 import { BytesError, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";

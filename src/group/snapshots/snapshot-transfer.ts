@@ -19,6 +19,10 @@
  *     polled, and the sender waits and retains the log after the snapshot. Otherwise the next snapshot would be too
  *     late as well.
  * transfer/no-leftover-file. An unfinished transfer leaves no file behind, whichever side fails.
+ * transfer/install-repeatable. A machine may delete its last checkpoint to make room for the snapshot. So the file has
+ *     the layout of a checkpoint file, and is durable from before the installation until the next checkpoint is. After
+ *     a crash in between, the installation is repeated from it. Otherwise the replica would have lost its state and
+ *     could not vote, and crashes alone could leave a group without a quorum.
  *
  * Example: n1 is the leader, and its log begins after entry 500. n3 was down, and its log ends at entry 120.
  *   1. n1 offers snapshot 7, which ends at entry 800. n3 responds: "I have 0 bytes".
@@ -246,6 +250,46 @@ export async function removeUnfinished({ disk }: Pick<Ports, "disk">, directory:
   if ((await disk.list(directory)).includes(INCOMING)) await disk.remove(`${directory}/${INCOMING}`);
 }
 
+/**
+ * transfer/install-repeatable: calls `install` with the snapshot that an earlier process left in a group's directory,
+ * if there is one and it is complete and intact. Returns the snapshot's meta in that case.
+ */
+export async function reinstall(
+  { disk, kernels }: Pick<Ports, "disk" | "kernels">,
+  directory: string,
+  install: (snapshot: Omit<SnapshotInstall, "start">) => Promise<void>,
+): Promise<Uint8Array | undefined> {
+  const file = await disk.open(`${directory}/${INCOMING}`, { create: false });
+  if (file === undefined) return undefined;
+  try {
+    const meta = await verifiedMeta(new RecordReader(file, kernels));
+    if (meta === undefined) return undefined;
+    await install({ meta, chunks: () => chunksOf(new RecordReader(file, kernels)) });
+    return meta;
+  } finally {
+    await file.close();
+  }
+}
+
+/** transfer/verify-then-install: reads the whole file. Undefined: it is incomplete or unreadable. */
+async function verifiedMeta(reader: RecordReader): Promise<Uint8Array | undefined> {
+  try {
+    await reader.header();
+    const meta = await reader.next();
+    if (meta !== undefined) while ((await reader.next()) !== undefined);
+    return meta;
+  } catch (error) {
+    if (error instanceof AlthingError) return undefined;
+    throw error;
+  }
+}
+
+async function* chunksOf(reader: RecordReader): AsyncGenerator<Uint8Array> {
+  await reader.header();
+  await reader.next(); // the meta
+  yield* reader.chunks();
+}
+
 const INCOMING = "snapshot.in";
 
 interface Incoming {
@@ -396,6 +440,7 @@ export class SnapshotReceiver {
     this.#incoming = incoming; // from here on the file is removed, whatever happens
     await file.truncate(0);
     await writer.header();
+    await writer.record(offer.meta);
     this.#progress(incoming, "receiving");
   }
 
@@ -433,21 +478,18 @@ export class SnapshotReceiver {
       await this.#discard();
       return;
     }
+    const { disk, kernels } = this.#ports;
     await file.sync();
+    await disk.syncDirectory(this.#options.directory); // transfer/install-repeatable
     incoming.state = "installing";
     this.#progress(incoming, "receiving"); // transfer/wait-for-install
-    await this.#options.install({ start: offer.start, meta: offer.meta, chunks: () => this.#chunksOf(file) });
+    const chunks = (): AsyncIterable<Uint8Array> => chunksOf(new RecordReader(file, kernels));
+    await this.#options.install({ start: offer.start, meta: offer.meta, chunks });
     this.#progress(incoming, "done");
     await file.close();
-    await this.#ports.disk.remove(file.path);
+    await disk.remove(file.path);
     assert(this.#incoming === incoming, "one snapshot at a time");
     this.#incoming = undefined;
-  }
-
-  async *#chunksOf(file: DiskFile): AsyncGenerator<Uint8Array> {
-    const reader = new RecordReader(file, this.#ports.kernels);
-    await reader.header();
-    yield* reader.chunks();
   }
 
   #progress(incoming: Incoming, state: Progress["state"]): void {
