@@ -8,7 +8,8 @@ type Handle = Pick<GroupHandle<unknown, never, unknown>, "nodeId" | "members" | 
 type OwnClock = Pick<Clock, "wallMs" | "monotonicMs">;
 
 const CALL_MS = 500;
-const SKEW_MAX_MS = 5_000;
+/** Clocks agree if they differ by at most this much. */
+export const SKEW_MAX_MS = 5_000;
 
 /** The time of day is in this interval, if the clocks of a majority of the voters are right. */
 export interface TimeBounds {

@@ -7,7 +7,8 @@
  * - If a call begins after another one has ended, on any two nodes, it gets higher timestamps
  *   (oracle/leadership-proof).
  * - Some node has applied a bound that covers all handed out timestamps (oracle/own-reservation).
- * - If a clock jumps ahead, the timestamps follow in limited steps, however far it jumps (oracle/paced-clock).
+ * - If a clock jumps ahead, the timestamps follow in limited steps, however far it jumps (oracle/paced-clock),
+ *   unless a majority of the clocks happen to agree on that time (oracle/confirmed-clock).
  * - After the faults every node hands out timestamps again.
  *
  * Three variants go where these guarantees are hardest to keep. `severed`: one node after the other loses its
@@ -26,6 +27,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { defaultLimits } from "../../../src/config/limits.ts";
 import { type ConsensusEngine, type NodeConfig, nodeDefaults } from "../../../src/config/node-config.ts";
 import { PutRequest } from "../../../src/coordination/messages.ts";
+import { SKEW_MAX_MS } from "../../../src/coordination/timestamps/clock-quorum.ts";
 import {
   PACE_MS,
   RESERVED_MAX_US,
@@ -96,11 +98,13 @@ const SERVES_WITHIN_MS = 30_000;
 export function oracleScenario(
   seed: number,
   options: OracleOptions,
-): Scenario<OracleNode> & { readonly takings: readonly Taking[] } {
+): Scenario<OracleNode> & { readonly takings: readonly Taking[]; readonly offsetsMs: ReadonlyMap<number, number> } {
   const { nodes, durationMs, story } = options;
   const takers = story === "severed" || story === "pairs" ? TAKERS_WHEN_SEVERED : TAKERS;
   const lulls = story === "lulls" ? drawLulls(new Prng(seed), durationMs) : [];
   const takings: Taking[] = [];
+  /** How wrong the wall clock of each node is at the beginning of the run. */
+  const offsetsMs = new Map<number, number>();
   let step = 0;
   /** Makes one call on a node. */
   const take = async ({ node }: OracleNode, count: number): Promise<void> => {
@@ -110,6 +114,7 @@ export function oracleScenario(
   };
   return {
     takings,
+    offsetsMs,
     seed,
     nodes,
     durationMs,
@@ -120,7 +125,12 @@ export function oracleScenario(
     },
     host: nodeSimHost,
     kernels: { ...simKernels, crc32: (bytes, start) => crc32(bytes, start) },
-    factory: { start: (ports, number) => startNode(ports, configOf(number, options)) },
+    factory: {
+      start: (ports, number) => {
+        if (!offsetsMs.has(number)) offsetsMs.set(number, ports.clock.wallMs() - WALL_EPOCH_MS);
+        return startNode(ports, configOf(number, options));
+      },
+    },
     isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
     isRepaired: isIntact,
     currentVoters: (running) => currentVoters(running.map(({ node }) => node.group.status())),
@@ -211,21 +221,45 @@ export async function runOracle(
 
 async function runWith(seed: number, options: OracleOptions): Promise<OracleRun> {
   const scenario = oracleScenario(seed, options);
-  const { trace, virtualMs } = await runSimulation(scenario);
-  checkPace(scenario.takings, { virtualMs, leaders: trace.counts.get("role") ?? 0 });
+  const { trace, virtualMs, faults } = await runSimulation(scenario);
+  const agreedMs = highestAgreedOffsetMs(scenario.offsetsMs, faults);
+  checkPace(scenario.takings, { virtualMs, leaders: trace.counts.get("role") ?? 0, agreedMs });
+  if (options.story === "lulls") {
+    const damaged = trace.counts.get("log-damaged") ?? 0;
+    assert(damaged === 0, "transfer/install-repeatable: crashes alone damage no log", { damaged });
+  }
   return { takings: scenario.takings.length, counts: trace.counts };
+}
+
+/** How far ahead of the true time a majority of the clocks have ever been together. Their drift is negligible. */
+function highestAgreedOffsetMs(initial: ReadonlyMap<number, number>, faults: readonly Fault[]): number {
+  const offsets = new Map(initial);
+  const agreed = (): readonly number[] => {
+    const all = [...offsets.values()];
+    return all.filter((one) => all.filter((other) => Math.abs(other - one) <= SKEW_MAX_MS).length > all.length / 2);
+  };
+  let highest = Math.max(0, ...agreed());
+  for (const fault of faults.toSorted((a, b) => a.atMs - b.atMs)) {
+    if (fault.type !== "clock-jump") continue;
+    offsets.set(fault.node, (offsets.get(fault.node) ?? 0) + fault.byMs);
+    highest = Math.max(highest, ...agreed());
+  }
+  return highest;
 }
 
 /**
  * Each new leader advances the timestamps by one step immediately, and then by one step every `PACE_MS`.
  * Everything beyond that was requested.
  */
-function checkPace(takings: readonly Taking[], run: { readonly virtualMs: number; readonly leaders: number }): void {
+function checkPace(
+  takings: readonly Taking[],
+  run: { readonly virtualMs: number; readonly leaders: number; readonly agreedMs: number },
+): void {
   const steps = run.leaders + Math.ceil(run.virtualMs / PACE_MS);
   const asked = takings.reduce((sum, { first, last }) => sum + last - first + 1, 0);
   const firsts = takings.map(({ first }) => first);
-  // oracle/confirmed-clock: timestamps that began behind the true time may skip to it.
-  const way = Math.max(...firsts) - Math.max(Math.min(...firsts), WALL_EPOCH_MS * 1_000);
+  // oracle/confirmed-clock: timestamps that began behind the time of a majority may skip to it.
+  const way = Math.max(...firsts) - Math.max(Math.min(...firsts), (WALL_EPOCH_MS + run.agreedMs) * 1_000);
   const most = steps * RESERVED_MAX_US + 2 * asked + run.leaders * 2 * WINDOW_US;
   assert(way <= most, "after a clock jumps ahead, timestamps follow in limited steps", { way, most, steps });
 }
