@@ -193,6 +193,8 @@ export function job<R, K = string, V = number, S = unknown>(options: JobOptions<
     if (path !== undefined)
       throw invalid(`"${named}" in \`outputs\` has a path, but belongs in the directory of \`output\``);
   }
+  // The name would be lost wherever the files are copied into another object.
+  if (Object.hasOwn(sideFiles, "__proto__")) throw invalid('"__proto__" in `sideFiles` is not a valid name');
   checkKnownOptions("define the job: badRecords", badRecords, ["max"]);
   if (!(badRecords.max >= 0)) throw invalid("`badRecords.max` must be a number of at least 0");
   if (

@@ -70,6 +70,7 @@ test.each([
   [{ input: undefined }, "`input` must be a format"],
   [{ output: text }, "`output` must be a format"],
   [{ outputs: { errors: "errors" } }, "`output` must be a format"],
+  [{ sideFiles: { ["__proto__"]: "a.txt" } }, '"__proto__" in `sideFiles` is not a valid name'],
   [{ key: "string" }, "`key` must be a codec"],
   [{ value: json }, "`value` must be a codec"],
   [{ partition: "range", reduce: sum() }, "`partition` must be"],
