@@ -240,7 +240,9 @@ test.each([
   ["1.00000000000000001e5", false],
   ["9007199254740994", true],
   ["123456789012345680000", true],
-  ["0.00030000000000000004000", true],
+  ["0.00030000000000000003000", true],
+  ["0.00030000000000000004000", false],
+  ["99999999999999.99", false],
   ["1.2345678901234567e-123", true],
 ])("an inferred double precision column accepts %s: %s", async (text, isAccepted) => {
   await put("float/1.csv", "x\n0.5\n");

@@ -15,6 +15,9 @@ const isoDateAnd = (rest: string): RegExp =>
 
 const exactTexts: ReadonlyMap<string, RegExp> = new Map([
   ...["int2", "int4", "int8", "numeric", "float4", "float8"].map((name) => [name, NUMBER] as const),
+  ["bool", /^\s*(?:true|false|t|f)\s*$/i],
+  ["time", /^\s*\d\d?:[\d:.]+(?: ?[AP]M)?\s*$/i],
+  ["timetz", /^\s*\d\d?:/],
   ["date", isoDateAnd("")],
   ["timestamp", isoDateAnd("(?:[T ][\\d:.]+)?")],
   ["timestamptz", isoDateAnd("(?:[T ].{1,100})?")],
@@ -25,13 +28,27 @@ const WIDE_NUMBER = /^[^1-9e]*[1-9](?:\.?\d){16}[0.]*[1-9]/i;
 /** Longer ones are out of range, or nearly. */
 const LONG_INTEGER = /^\s*(-?\d{16,308})(?:\.0*)?\s*$/;
 
-/** Whether a `float8` loses digits. A fraction with at most 17 of them counts as the text of the nearest one. */
+/** Matches a number that may have more than the 15 digits that every normal `float8` keeps, or may be subnormal. */
+const DOUBTFUL_NUMBER = /[\d.]{16}|e-0*3\d\d/i;
+
+/** The significant digits of a number, without leading and trailing zeros. */
+const digitsOf = (text: string): string => /^[^1-9e]*([1-9](?:\d*[1-9])?)/i.exec(text.replace(".", ""))?.[1] ?? "";
+
+/**
+ * Whether a `float8` loses digits. 0.10000000000000001 loses none, because that is how the nearest one is printed with
+ * 17 digits. 99999999999999.99 does: the nearest one is printed as 99999999999999.98.
+ */
 export function isRounded(text: string): boolean {
+  if (!DOUBTFUL_NUMBER.test(text)) return false;
   if (WIDE_NUMBER.test(text)) return true;
   const integer = LONG_INTEGER.exec(text)?.[1];
-  if (integer === undefined) return false;
-  const float = Number(integer);
-  return BigInt(float) !== BigInt(integer) && String(float) !== integer;
+  const float = Number(text);
+  if (integer !== undefined) return BigInt(float) !== BigInt(integer) && String(float) !== integer;
+  const digits = digitsOf(text);
+  if (digits === "" || !Number.isFinite(float)) return false;
+  const printed = (count?: number): string => digitsOf(float.toPrecision(count));
+  // The last case is a tie, which C's printf may round down, and JavaScript never does.
+  return printed() !== digits && printed(digits.length) !== digits && printed(digits.length + 10) !== `${digits}5`;
 }
 
 /** Whether a declared scale or precision, as in `numeric(10,2)` or `timestamp(0)`, drops digits of the text. */

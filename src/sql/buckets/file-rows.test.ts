@@ -54,6 +54,11 @@ test.each([
   ["csv", "numeric", ["9007199254740993", "1", "1.5"]],
   ["json", "numeric", ["1.5", "9007199254740993"]],
   ["csv", "numeric", ["9007199254740993.0"]],
+  ["csv", "numeric", ["99999999999999.99", "1.5"]],
+  ["json", "numeric", ["9.007199254740993e15"]],
+  ["csv", "numeric", ["1.2345678e-320"]],
+  ["csv", "float8", ["0.10000000000000001", "4.9e-324", "1e23", "0.000000000000000000", "1.50000000000000000"]],
+  ["csv", "float8", ["8.0000152587890625", "10.000015258789062", "10.000015258789063"]], // a tie, rounded both ways
   ["csv", "numeric", ["1e400"]],
   ["json", "numeric", ["1e-400", "1.5"]],
   ["csv", "date", ["2024-02-29"]],
@@ -83,6 +88,36 @@ test.each([
   const columns = [...kinds, fc.oneof(...kinds)].map((kind) => fc.array(kind, { minLength: 1, maxLength: 3 }));
   const property = fc.asyncProperty(fc.oneof(...columns), async (texts) => void (await inferredType(format, texts)));
   await fc.assert(property, { numRuns: 2_000 });
+});
+
+test.each(["csv", "json"] as const)("an inferred float8 of %s keeps every digit of an amount", async (format) => {
+  const amounts = fc.stringMatching(/^-?[1-9]\d{11,14}\.\d[1-9]$/, { size: "max" });
+  const property = fc.asyncProperty(amounts, async (text) => {
+    if ((await inferredType(format, [text])) !== "float8") return;
+    expect([Number(text).toFixed(2), String(Number(text))].includes(text) || isTie(text)).toBe(true);
+  });
+  await fc.assert(property, { numRuns: 500 });
+});
+
+/** Whether the nearest float is exactly half a cent from the amount. */
+const isTie = (amount: string): boolean => Number(amount).toFixed(10) === `${amount}50000000`;
+
+test("inferColumns() chooses float8 for the usual texts of any float8", async () => {
+  const property = fc.asyncProperty(fc.double({ noNaN: true, noDefaultInfinity: true }), async (value) => {
+    expect(await inferredType("csv", [value.toExponential(), value.toExponential(16)])).toBe("float8");
+  });
+  await fc.assert(property, { numRuns: 500 });
+});
+
+test.each([
+  ["bool", ["T", "false"], ["N", "1", "on", "tr"]],
+  ["time", ["10:00", "10:00:00.5", "3:04 PM"], ["2026-01-01 10:00", "10:00+02", "now"]],
+  ["timetz", ["10:00+02", "10:00"], ["2026-01-01 10:00+02", "now"]],
+])("the option exact for %s accepts %j, and rejects %j", async (name, accepted, rejected) => {
+  const read = (text: string, isExact: boolean): Promise<unknown> =>
+    rowsOf(contextOf(utf8(`v\n${text}\n`)), { format: "csv", isExact }, typeNamed(name));
+  for (const text of accepted) expect(await read(text, true)).toEqual(await read(text, false));
+  for (const text of rejected) await expect(read(text, true)).rejects.toMatchObject({ code: "22018" });
 });
 
 test.each([
