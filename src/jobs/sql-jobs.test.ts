@@ -76,10 +76,10 @@ test("a job reads a query, and appends to a table or replaces its rows", { timeo
 });
 
 test("a load truncates the nanoseconds of Parquet's times, as read_parquet() does", { timeout: SLOW }, async () => {
-  await sql.query(`create domain moment as timestamp;
-    create table nanos (a timestamp, z timestamptz, t time, l timestamp[], d moment, s text)`);
+  await sql.query(`create domain moment as timestamp; create type stamped as (a timestamp, s text);
+    create table nanos (a timestamp, z timestamptz, t time, l timestamp[], d moment, s text, c stamped)`);
   const [t, a] = ["23:59:59.999999999", "1969-12-31T23:59:59.999999999"];
-  const output = await staged([{ a, z: `${a}Z`, t, l: [a], d: a, s: a }]);
+  const output = await staged([{ a, z: `${a}Z`, t, l: [a], d: a, s: a, c: { a, s: a } }]);
   await sinkOf("nanos", "append").deliver("nanos", output, undefined);
   const texts = "select a::text, (z at time zone 'UTC')::text, l[1]::text, d::text, t::text, s from nanos";
   expect(await select(texts)).toEqual([
@@ -87,6 +87,7 @@ test("a load truncates the nanoseconds of Parquet's times, as read_parquet() doe
     "23:59:59.999999",
     a,
   ]);
+  expect(await select("select (c).a::text, (c).s from nanos")).toEqual(["1969-12-31 23:59:59.999999", a]);
 });
 
 test("table-load/one-transaction a load whose connection breaks at any point has all rows once, or none", {

@@ -341,6 +341,16 @@ test("exact => true applies to the elements of JSON arrays", async () => {
   ]);
 });
 
+test("the times in a Parquet struct are truncated in a composite type, and its strings are not", async () => {
+  const [file, last] = [join(directory, "struct.parquet"), "1969-12-31 23:59:59.999999999"];
+  const struct = `{ t: '${last}'::timestamp_ns, s: '${last}' }`;
+  await duck.run(`copy (select ${struct} as v, [${struct}] as l) to '${file}'`);
+  await put("struct.parquet", await readFile(file));
+  await sql.query("create type stamped as (t timestamp, s text)");
+  const from = "read_parquet('s3://lake/struct.parquet') f(v stamped, l stamped[])";
+  expect(await rowsOf(`select (v).t::date, (v).s = '${last}', l[1] = v from ${from}`)).toEqual(["(1969-12-31,t,t)"]);
+});
+
 test.each([
   ["1.25::numeric(5,2)", "1.255::numeric(6,3)", "1.2::numeric(6,3)", "(1.20)"],
   ["date '2026-01-01'", "timestamp '2026-01-01 23:30'", "'2026-01-02'", "(2026-01-02)"],

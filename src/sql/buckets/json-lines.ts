@@ -1,7 +1,7 @@
 /** JSON lines as rows: each line is an object, whose members are converted as by `json_populate_record`. */
 import { LineReader } from "../../formats/text/line-reader.ts";
 import { LONG_WORK } from "../budget/budget.ts";
-import { valueOfJson } from "../functions/json-records.ts";
+import { type JsonFile, valueOfJson } from "../functions/json-records.ts";
 import { type JsonSlice, jsonSlices, kindOfJson } from "../functions/json-slices.ts";
 import { SqlError } from "../sql-error.ts";
 import { jsonType } from "../values/json-types.ts";
@@ -11,7 +11,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { checkExactJson } from "./exact-text.ts";
-import { holdsTimes, withoutNanos } from "./nanoseconds.ts";
+import { TRUNCATING } from "./nanoseconds.ts";
 import { type FileBatch, type FileField, located, malformed, RecordPump } from "./record-pump.ts";
 
 /** The default of DuckDB's `maximum_object_size`. */
@@ -65,8 +65,7 @@ export class JsonLines {
   /** Whether the name of a field may be the start of a longer one. A character has at most four bytes. */
   readonly #hasLongName: boolean;
   readonly #longKeys: Map<number, string>;
-  /** For each field, whether its times are truncated. */
-  readonly #isTruncated: readonly boolean[];
+  readonly #file: JsonFile;
   #isEnded = false;
 
   constructor(options: JsonLinesOptions) {
@@ -79,7 +78,7 @@ export class JsonLines {
       ...fields.map(({ name }, i) => [name.toLowerCase(), i] as const),
       ...fields.map(({ name }, i) => [name, i] as const),
     ]);
-    this.#isTruncated = fields.map(({ type }) => options.truncatesTimes === true && holdsTimes(type));
+    this.#file = options.truncatesTimes === true ? TRUNCATING : {};
     this.#hasLongName = fields.some(({ name }) => nameOfText(`${name}1234`) !== `${name}1234`);
   }
 
@@ -126,13 +125,7 @@ export class JsonLines {
       if (earlier !== key && earlier === field.name) continue;
       keys[at] = key;
       try {
-        row[at] = valueOfJson(
-          this.#isTruncated[at] === true ? withoutNanos(text) : text,
-          field,
-          environment,
-          null,
-          true,
-        );
+        row[at] = valueOfJson(text, field, environment, null, this.#file);
         if (isExact === true) checkExactJson(text, row[at], field, environment);
       } catch (error) {
         throw located(error, `${where}, column ${field.name}`);

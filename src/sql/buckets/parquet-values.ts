@@ -14,7 +14,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
 import { checkExact, checkExactJson } from "./exact-text.ts";
-import { holdsTimes, withoutNanos } from "./nanoseconds.ts";
+import { holdsTimes, TRUNCATING, withoutNanos } from "./nanoseconds.ts";
 import { type FieldComparison, type FileField, withoutNul } from "./record-pump.ts";
 
 const sqlNames = {
@@ -31,7 +31,12 @@ const isNested = ({ type }: ColumnType): boolean => type === "list" || type === 
 
 const isJsonType = (type: SqlType): boolean => /^jsonb?$/.test((type.base ?? type).name);
 
-const isTime = ({ type }: ColumnType): boolean => type === "time" || type === "timestamp";
+function hasTimes(column: ColumnType): boolean {
+  if (column.type === "list") return hasTimes(column.element);
+  if (column.type === "map") return hasTimes(column.value);
+  if (column.type === "struct") return column.fields.some(({ type }) => hasTimes(type));
+  return column.type === "time" || column.type === "timestamp";
+}
 
 /** For any primitive. */
 const textOf = (value: unknown): string => (Object.is(value, -0) ? "-0" : String(value));
@@ -90,12 +95,11 @@ export function sqlConverter(
       return new SqlArray(items, items.length === 0 ? [] : [items.length]);
     };
   }
-  const hasTimes = isTime(from.type === "list" ? from.element : from) && holdsTimes(type);
   if (isNested(from) || (isJson && from.type !== "json" && from.type !== "string")) {
+    const file = hasTimes(from) ? TRUNCATING : {};
     return (value) => {
-      const json = jsonOf(value, from, environment);
-      const text = hasTimes ? withoutNanos(json) : json;
-      const convert = (): SqlValue => valueOfJson(text, field, environment, null, true);
+      const text = jsonOf(value, from, environment);
+      const convert = (): SqlValue => valueOfJson(text, field, environment, null, file);
       const work = text.length * FORMAT_WORK;
       return work < LONG_WORK ? convert() : budget.watched(text.length, convert, work);
     };
@@ -104,7 +108,8 @@ export function sqlConverter(
   const isSame = type.schema === "pg_catalog" && type.name === sqlTypeText(from);
   if (isSame && from.type === "int64") return (value) => BigInt(value as number);
   if (isSame && ["boolean", "int32", "float", "double"].includes(from.type)) return (value) => value as SqlValue;
-  if (hasTimes) return (value) => type.parse(withoutNanos(value as string), typmod, environment);
+  if (hasTimes(from) && holdsTimes(type))
+    return (value) => type.parse(withoutNanos(value as string), typmod, environment);
   const toText = textFor(from, type, environment);
   if (from.type !== "bytes") return (value) => type.parse(withoutNul(toText(value)), typmod, environment);
   return (value) => {

@@ -5,7 +5,7 @@
  * A member sets the field of the same name. null becomes NULL for every type. An array fills an array, and an object a
  * composite value. Anything else is parsed from its text, like a literal.
  *
- * For files, `isFile` adds what `to_json` writes but PostgreSQL does not read: hstore, and arrays of array domains.
+ * For files, `file` adds what `to_json` writes but PostgreSQL does not read: hstore, and arrays of array domains.
  */
 
 import { SqlError } from "../sql-error.ts";
@@ -20,6 +20,12 @@ import { jsonSlices, kindOfJson, unquoteJson } from "./json-slices.ts";
 
 type Fields = readonly CompositeField[];
 
+/** Given if the JSON comes from a file. */
+export interface JsonFile {
+  /** Changes a text before the input function of a type parses it, at any depth. */
+  readonly inputText?: (text: string, type: SqlType) => string;
+}
+
 const textOf = (json: string | Jsonb): string => (typeof json === "string" ? json : jsonbText(json.root));
 
 /** Fields without a matching member take their values from `base`. */
@@ -28,7 +34,7 @@ export function recordOfJson(
   fields: Fields,
   environment: SqlEnvironment,
   base: SqlValue = null,
-  isFile = false,
+  file?: JsonFile,
 ): SqlRecord {
   const text = textOf(json);
   const kind = kindOfJson(text);
@@ -38,7 +44,7 @@ export function recordOfJson(
   const values = fields.map((field, i) => {
     const member = members.get(field.name);
     const before = base instanceof SqlRecord ? (base.fields[i] ?? null) : null;
-    return member === undefined ? before : valueOfJson(member, field, environment, before, isFile);
+    return member === undefined ? before : valueOfJson(member, field, environment, before, file);
   });
   const oids = fields.map(({ type }) => type.oid);
   const names = fields.map(({ name }) => name);
@@ -71,23 +77,24 @@ export function valueOfJson(
   field: CompositeField,
   environment: SqlEnvironment,
   base: SqlValue,
-  isFile: boolean,
+  file: JsonFile | undefined,
 ): SqlValue {
   const { type, typmod } = field;
   if (type.base !== undefined)
-    return valueOfJson(text, { ...field, type: type.base, typmod: type.baseTypmod ?? -1 }, environment, base, isFile);
+    return valueOfJson(text, { ...field, type: type.base, typmod: type.baseTypmod ?? -1 }, environment, base, file);
   const plain = unquoteJson(text);
   if (plain === null) return null;
   const kind = kindOfJson(text);
   if (kind !== "string") {
-    if (type.element !== undefined) return arrayOfJson(text, { ...field, type: type.element }, environment, isFile);
-    if (isComposite(type)) return recordOfJson(text, type.fields, environment, base, isFile);
+    if (type.element !== undefined) return arrayOfJson(text, { ...field, type: type.element }, environment, file);
+    if (isComposite(type)) return recordOfJson(text, type.fields, environment, base, file);
   }
-  if (isFile && kind === "object" && type.name === "hstore" && type.kind === "base")
+  if (file !== undefined && kind === "object" && type.name === "hstore" && type.kind === "base")
     return type.parse(hstoreText(text), -1, environment);
   const name = builtinNameOf(type);
   const isJson = name === "json" || name === "jsonb";
-  const value = type.parse(isJson ? text : plain, name === "interval" ? typmod : -1, environment);
+  const input = isJson ? text : (file?.inputText?.(plain, type) ?? plain);
+  const value = type.parse(input, name === "interval" ? typmod : -1, environment);
   return typmod < 0 ? value : type.coerce(value, typmod, false);
 }
 
@@ -98,8 +105,8 @@ function hstoreText(object: string): string {
 }
 
 /** The first element of each level determines whether there is another dimension. */
-function arrayOfJson(text: string, item: CompositeField, environment: SqlEnvironment, isFile: boolean): SqlArray {
-  const hasArrayItems = isFile && item.type.base?.element !== undefined;
+function arrayOfJson(text: string, item: CompositeField, environment: SqlEnvironment, file?: JsonFile): SqlArray {
+  const hasArrayItems = file !== undefined && item.type.base?.element !== undefined;
   const lengths: number[] = [];
   let level = [text];
   do {
@@ -115,7 +122,7 @@ function arrayOfJson(text: string, item: CompositeField, environment: SqlEnviron
     checkDimensions(lengths.push(length));
     level = lists.flat();
   } while (!hasArrayItems && kindOfJson(level[0] ?? "null") === "array");
-  const items = level.map((inner) => valueOfJson(inner, item, environment, null, isFile));
+  const items = level.map((inner) => valueOfJson(inner, item, environment, null, file));
   // JSON does not tell whether a further dimension belongs to the array or to its items.
   if (hasArrayItems && items.some((inner) => inner instanceof SqlArray && inner.lengths.length > 1))
     throw new SqlError("0A000", "an array of arrays with several dimensions cannot be read from JSON", {
