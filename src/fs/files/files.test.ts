@@ -128,6 +128,15 @@ describe("Files", () => {
     await expect(files.remove("notes/b", { recursive: true })).rejects.toMatchObject({ code: "REQUEST_INVALID" });
   });
 
+  it("renames onto an existing file only with replace, and never onto a folder with files", async () => {
+    for (const name of ["a/1", "b/1"]) await files.write(`notes/${name}`, name);
+    const failed = { code: "CHECK_FAILED" };
+    await expect(files.rename("notes/a/1", "notes/b/1")).rejects.toMatchObject(failed);
+    await expect(files.rename("notes/a/", "notes/b/", { replace: true })).rejects.toMatchObject(failed);
+    await files.rename("notes/a/1", "notes/b/1", { replace: true });
+    expect(await files.text("notes/b/1")).toBe("a/1");
+  });
+
   it("writes only if the conditions are true", async () => {
     const { etag } = await files.write("notes/a", "1", { createNew: true });
     await expect(files.write("notes/a", "2", { createNew: true })).rejects.toMatchObject({ code: "CHECK_FAILED" });

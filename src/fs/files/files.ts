@@ -354,8 +354,8 @@ export class Files {
   }
 
   /**
-   * Atomically renames a file, or a folder with its contents. Folder paths end in `/`. Fails with ALREADY_EXISTS if
-   * `to` exists, unless `replace` is set.
+   * Atomically renames a file, or a folder with its contents. Folder paths end in `/`. Fails with CHECK_FAILED if
+   * `to` exists. With `replace`, a file replaces another file; a folder never replaces a folder with files.
    */
   async rename(from: string, to: string, options: { readonly replace?: boolean } & WaitOptions = {}): Promise<void> {
     checkKnownOptions(`rename ${from}`, options, [...waitOptionNames, "replace"]);
