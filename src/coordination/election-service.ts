@@ -59,7 +59,10 @@ export class ElectionService {
     return { header, kv };
   }
 
-  /** Yields the current leader, each value that it publishes, and each later leader, until an abort or a timeout. */
+  /**
+   * Yields the current leader and each value that it publishes, until an abort or a timeout. When that leader's key is
+   * deleted, it continues with the current leader and its newest value, so it can skip values and whole terms.
+   */
   async *observe(request: LeaderRequest, options: CallOptions = {}): AsyncGenerator<LeaderResponse, void, undefined> {
     const controller = new AbortController();
     const { signal, timeoutMs } = options;
