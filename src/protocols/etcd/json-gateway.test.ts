@@ -135,3 +135,36 @@ test("large messages of a stream are converted in slices, in their order, and co
     server.close();
   }
 });
+
+test.each([
+  ["the JSON is nested deeper than 500", "[".repeat(501)],
+  ["the JSON has more than 10000 items", `[${"0,".repeat(10_001)}0]`],
+])("a stream serves the requests that share a chunk with a later one over a limit: %s", async (message, rejected) => {
+  const open = (call: StreamCall): StreamHandler => ({
+    message: () => void call.send(WatchResponse.encode({ created: true })),
+    drain: () => undefined,
+    halfClose: () => undefined,
+    cancel: () => undefined,
+  });
+  const route = { method: { type: "bidi", open }, request: WatchRequest, response: WatchResponse };
+  const gateway = new JsonGateway({
+    routes: new Map([["/watch", route as unknown as JsonGatewayRoute]]),
+    bodyBytesMax: 1_000,
+    budget: new ByteBudget(1_000),
+    unread: new ByteBudget(1_000_000),
+    observer: noopObserver,
+    lane: new BackgroundLane(new ManualClock()),
+  });
+  const server = createServer((request, response) => gateway.serve(request.url ?? "", request, response));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  try {
+    const { port } = server.address() as AddressInfo;
+    const response = await fetch(`http://127.0.0.1:${port}/v3/watch`, { method: "POST", body: `{}{}${rejected}{}` });
+    const lines = (await response.text()).trimEnd().split("\n");
+    const served = { result: { created: true } };
+    expect(lines.map((line) => JSON.parse(line) as unknown)).toMatchObject([served, served, { error: { message } }]);
+  } finally {
+    server.closeAllConnections();
+    server.close();
+  }
+});

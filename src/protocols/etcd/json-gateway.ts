@@ -373,11 +373,13 @@ class HttpStream implements StreamCall {
     this.#guard(() => {
       this.#handler = this.#open(this);
     });
-    this.#request.on("data", (chunk: Buffer) => this.#receive(() => this.#splitter.push(chunk)));
+    this.#request.on("data", (chunk: Buffer) => {
+      this.#receive((values) => this.#splitter.push(chunk, Number.POSITIVE_INFINITY, values));
+    });
     this.#request.on("end", () => {
-      this.#receive(() => {
+      this.#receive((values) => {
         const last = this.#splitter.finish();
-        return last === undefined ? [] : [last];
+        if (last !== undefined) values.push(last);
       });
       this.#requestEnded = true;
       this.#process();
@@ -521,13 +523,15 @@ class HttpStream implements StreamCall {
     if (!this.#paused) this.#request.resume();
   }
 
-  #receive(read: () => string[]): void {
+  #receive(read: (values: string[]) => void): void {
     if (this.#ended) return;
+    const values: string[] = [];
     try {
-      this.#waiting.push(...read());
+      read(values);
+      this.#waiting.push(...values);
     } catch (error) {
       if (!(error instanceof BytesError)) throw error;
-      this.#waiting.push(grpcStatus(MALFORMED_ON_STREAM, error.message)); // after the complete requests before it
+      this.#waiting.push(...values, grpcStatus(MALFORMED_ON_STREAM, error.message));
     }
     this.#process();
   }

@@ -70,10 +70,9 @@ export class JsonSplitter {
 
   /**
    * The values that end in `chunk`. It stops after `limit` of them, and must then not be used again. Throws
-   * `BytesError` if one is too large or nested too deeply.
+   * `BytesError` if one is too large or nested too deeply. A caller that needs the values before it passes `values`.
    */
-  push(chunk: Uint8Array, limit: number = Number.POSITIVE_INFINITY): string[] {
-    const values: string[] = [];
+  push(chunk: Uint8Array, limit: number = Number.POSITIVE_INFINITY, values: string[] = []): string[] {
     let start = 0;
     for (let at = 0; at < chunk.length; at++) {
       if (values.length >= limit) return values;
