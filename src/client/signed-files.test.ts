@@ -83,6 +83,7 @@ test("a policy also holds for calls about a whole folder or bucket", async () =>
     rule("Deny", "dan", "s3:*", "/docs/secret/*"),
     rule("Deny", "dan", "s3:DeleteBucket", ""),
     { ...rule("Deny", "dan", "s3:ListBucket", ""), Condition: { StringLike: { "s3:prefix": "docs/*" } } },
+    { ...rule("Deny", "fay", "s3:ListBucket", ""), Condition: { StringLike: { "s3:prefix": "docs/*" } } },
     rule("Allow", "eva", "s3:*", "/only/"),
     rule("Allow", "eva", "s3:*", "/eva/*"),
     { ...rule("Allow", "eva", "s3:ListBucket", ""), Condition: { StringLike: { "s3:prefix": ["eva/*", "only/*"] } } },
@@ -100,6 +101,10 @@ test("a policy also holds for calls about a whole folder or bucket", async () =>
     () => eva.rename("ruled/only/", "ruled/eva/only/"),
   ];
   for (const call of denied) await expect(call()).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+  const inDocs = [{ actions: ["list"], resource: { type: "bucket", name: "ruled", prefix: "docs/" } }] as const;
+  const fay = filesOf(await rig.addUser({ name: "fay", isAdmin: false, permissions: inDocs }));
+  await expect(firstIn(fay, "ruled/docs/")).rejects.toThrow("the bucket's policy denies it");
+  await expect(firstIn(fay, "ruled/notes/")).rejects.toThrow("fay lacks the permission list");
   await dan.rename("ruled/notes/", "ruled/eva/notes/");
   await eva.rename("ruled/eva/notes/", "ruled/eva/old/");
 });

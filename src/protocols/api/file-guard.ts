@@ -304,7 +304,7 @@ export async function fileDenial(
         onAdmitted?.({ name: bucket, id: found.id, checks });
       continue;
     }
-    const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: access.key }];
+    const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: listing?.prefix ?? access.key }];
     const cause = authorizer.allow(principal, ...missing) ? "the bucket's policy denies it" : missing;
     return () => authorizer.denial(principal, `${permission} ${path} (${action})`, cause);
   }
