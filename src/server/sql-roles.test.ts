@@ -132,6 +132,33 @@ describe("a role from CREATE ROLE", () => {
     expect([await logIn("robbed"), await logIn("robbed", "althing", "stolen")]).toEqual(["ok", "28P01"]);
   });
 
+  test.each([
+    ["single", "$", ["ALTER ROLE"]],
+    ["implicit", "$; select 1", ["ALTER ROLE", "SELECT 1"]],
+    ["explicit", "begin; $; commit", ["BEGIN", "ALTER ROLE", "COMMIT"]],
+  ])("session-roles/whole-commit: a change of the password in the console (%s)", async (name, script, tags) => {
+    await admin.query(`create table ${name} (id int)`);
+    await node.addUser(name, "admin");
+    const { json } = await node.post({ name: "", token: "" }, "login", { name, password: PASSWORD });
+    const login = { name, token: String(json["token"]) };
+    const text = `insert into ${name} values (1); ${script.replace("$", `alter role ${name} password 'new'`)}`;
+    const outcome = (await node.post(login, "console/sql", { text })).json;
+    expect.soft(outcome).toMatchObject({ failure: null, results: ["INSERT 0 1", ...tags].map((tag) => ({ tag })) });
+    expect([await logIn(name, "althing", "new"), await run(admin, `table ${name}`)]).toEqual(["ok", "1"]);
+    expect((await node.post(login, "console/sql", { text: "select 1" })).status).toBe(401);
+  });
+
+  test("session-roles/whole-commit: a session with the token of the old password ends after its commit", async () => {
+    await admin.query("create table rotations (id int)");
+    const account = await node.addUser("renewing", "admin");
+    const { json } = await node.post({ name: "", token: "" }, "login", { name: "renewing", password: PASSWORD });
+    const client = await node.connectSql({ ...account, token: String(json["token"]) });
+    const ended = once(client, "error");
+    await run(client, "insert into rotations values (1); alter role renewing password 'new'");
+    await ended;
+    await expect.poll(() => run(admin, "table rotations")).toBe("1");
+  });
+
   test("begins a session with the settings of its database and its own", async () => {
     await admin.query("alter database other set work_mem = '1MB'; alter database other set app.a = 'database'");
     await newRole("tuned");
@@ -437,9 +464,9 @@ test.each([
   expect(permissions.hasPassword).toBe(true);
   const states: string[] = [];
   onTestFinished(permissions.watch(({ sqlState }) => states.push(sqlState)));
-  await permissions.changeUsers([{ name, before: undefined, after: undefined }], async () => {
+  await permissions.deferRevocation([{ name, before: undefined, after: undefined }], async () => {
     await node.administer(`users/${name}/revoke`, revoked);
-    return false;
+    expect(states).toEqual([]);
   });
   expect(states).toEqual(["57P01"]);
 });

@@ -59,14 +59,22 @@ export class SessionPermissions implements SqlPermissions {
     return this.#principal.tokenKey !== undefined;
   }
 
+  async deferRevocation(changes: readonly RoleChange[], commit: () => Promise<void>): Promise<void> {
+    if (!changes.some(({ name }) => name === this.#principal.user)) return await commit();
+    this.#watching?.stop();
+    try {
+      await commit();
+    } finally {
+      this.#resumeWatch();
+    }
+  }
+
   async changeUsers(changes: readonly RoleChange[], apply: () => Promise<boolean>): Promise<boolean> {
     const own = this.hasPassword ? changes.find(({ name }) => name === this.#principal.user) : undefined;
-    if (own !== undefined) this.#watching?.stop();
     try {
       if (!(await apply())) return false;
     } finally {
       if (own !== undefined) this.#principal = this.#access.withPassword(this.#principal, own.after?.verifier);
-      if (own !== undefined) this.#resumeWatch();
     }
     for (const { name, before, after } of changes) {
       const action = before === undefined ? "user.create" : after === undefined ? "user.delete" : "user.alter";

@@ -72,6 +72,8 @@ export interface SqlPermissions {
   readonly hasPassword: boolean;
   /** Has a token that the cluster has signed, such as that of a login. */
   readonly hasSignedToken: boolean;
+  /** Calls `commit`. If it changes the session's own user, a revocation ends the session only afterwards. */
+  deferRevocation(changes: readonly RoleChange[], commit: () => Promise<void>): Promise<void>;
   /** Calls `apply`, and records the changes in the audit log. The session survives a change of its own password. */
   changeUsers(changes: readonly RoleChange[], apply: () => Promise<boolean>): Promise<boolean>;
   /** False if the client has a narrowed token that excludes the action. No GRANT overrides that. */

@@ -21,6 +21,8 @@
  *     the current user.
  * session-roles/removal-last. A transaction removes roles only after it has committed, so a failed commit never costs a
  *     user its permissions, keys or tokens.
+ * session-roles/whole-commit. A transaction that revokes the credential of its own session, for example by changing the
+ *     password of a login's token, commits before the session ends. Otherwise it would change the role and no rows.
  * session-roles/applied-everywhere. A commit that changes roles returns when every node that responds has applied them.
  */
 
@@ -338,6 +340,11 @@ export class SessionRoles implements RoleRules, RoleClient {
    */
   async commitWith({ changes }: RoleDraft, commit: () => MaybePromise<void>): Promise<void> {
     const all = [...changes.values()];
+    const work = (): Promise<void> => this.#commitWith(all, commit);
+    await (this.#session.permissions?.deferRevocation(all, work) ?? work()); // session-roles/whole-commit
+  }
+
+  async #commitWith(all: readonly RoleChange[], commit: () => MaybePromise<void>): Promise<void> {
     const early = all.filter(({ after }) => after !== undefined);
     const isCurrent = all.every(({ name, before }) => isSameRole(this.#store.role(name), before));
     if (!isCurrent || !(await this.#apply(early)))
