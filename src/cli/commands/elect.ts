@@ -1,4 +1,4 @@
-/** `althing kv elect`: campaigns for leadership and keeps it, or prints each new leader. */
+/** `althing kv elect`: campaigns for leadership and keeps it, or prints the leader when it changes. */
 import { utf8 } from "../../base/bytes.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";

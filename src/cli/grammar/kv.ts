@@ -76,7 +76,7 @@ export function defineKv(program: Command): void {
     .description("campaign for leadership and hold it until Ctrl-C, or observe the leader")
     .argument("<election>")
     .argument("[value]", "the value that the leader publishes, for example its address")
-    .option("--observe", "do not campaign; print each new leader")
+    .option("--observe", "do not campaign; print the leader when it changes")
     .option("--limit <count>", "with --observe: exit after this many leaders", integerIn(1))
     .option("--ttl <seconds>", "if this process dies, another candidate can lead after this time", integerIn(1), 10)
     .action(oneShot(async () => (await import("../commands/elect.ts")).elect));
