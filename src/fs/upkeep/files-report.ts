@@ -16,7 +16,7 @@ import type { FilesReport, NodeCopies, UpkeepNodes } from "./upkeep-nodes.ts";
 
 export interface FilesReporterOptions {
   readonly nodes: Pick<UpkeepNodes, "state">;
-  readonly placement: BlobPlacement & { readonly version: number };
+  readonly placement: BlobPlacement & { readonly version: number; mayHaveBlobs(node: NodeId): boolean };
   /** 0: there are no files with blobs. */
   readonly sessionCount: () => Promise<number>;
   /** The backups that hold the blobs. */
@@ -45,7 +45,7 @@ export class FilesReporter {
   /** blob-upkeep/safe-removal. Fails with MEMBERSHIP_REJECTED. */
   async checkRemovable(leaving: NodeId): Promise<void> {
     const { placement, sessionCount, holds, erasure } = this.#options;
-    if (placement.version === 0) return;
+    if (placement.version === 0 || !placement.mayHaveBlobs(leaving)) return;
     const rejection = (why: string): AlthingError =>
       new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${leaving}: ${why}`);
     const slotOwners = Array.from({ length: BLOB_SLOTS }, (_, slot) => placement.owners(slot));
@@ -74,7 +74,10 @@ export class FilesReporter {
         throw rejection(`node ${node} cannot repair parts of files that have no intact copy; ${next}`);
       }
       if (state.auditedVersion !== placement.version || state.missing + state.damaged > 0) {
-        throw rejection(`node ${node} is still getting copies of files that it has; try again in a few minutes`);
+        const next = "try again in a few minutes; `althing fs doctor` shows the progress";
+        throw rejection(
+          `node ${node} is still getting copies of files, and may need those of node ${leaving}; ${next}`,
+        );
       }
     }
     if (own?.state === undefined || owners.size < placement.copiesNeeded) return; // its copies cannot move

@@ -307,9 +307,11 @@ it("updates the metrics between audits", async () => {
 });
 
 describe("FilesReporter", () => {
+  const NEVER_STARTED = 9;
   const reporter = (copiesNeeded = 2): FilesReporter => {
     const placement = {
       version,
+      mayHaveBlobs: (node: NodeId) => node !== NEVER_STARTED,
       owners: () => owners.map(nodeId),
       substitutes: () => [],
       copiesNeeded,
@@ -346,6 +348,16 @@ describe("FilesReporter", () => {
     await untilAudited();
     expect(await rejection(1)).toBe("removable");
     expect(placesOf(blob(1))).toEqual(expect.arrayContaining([2, 3, 4]));
+  });
+
+  it("blob-upkeep/safe-removal: a member that cannot have blobs does not wait for the other nodes", async () => {
+    await put(1, blob(1));
+    name(blob(1));
+    for (const node of [4, NEVER_STARTED]) silent.add(node);
+    expect(await rejection(4)).toMatch(/node 1 is still getting copies/);
+    expect(await rejection(NEVER_STARTED)).toBe("removable");
+    silent.add(1);
+    expect(await rejection(NEVER_STARTED)).toBe("removable");
   });
 
   it("blob-upkeep/held-handover: the contents of a deleted file follow a drain while a backup holds them", async () => {

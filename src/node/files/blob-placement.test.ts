@@ -53,6 +53,16 @@ describe("SlotPlacement", () => {
     expect(placement.copiesNeeded).toBe(1);
   });
 
+  it("knows that an acceptor and a learner that has never started have no blobs", async () => {
+    const { members, placement } = await clusterOf(1, [
+      memberOf(2, { role: "learner" }),
+      memberOf(3, { incarnation: 0 }), // a restored node has blobs before it starts
+      memberOf(4, { incarnation: 0, role: "learner" }),
+      memberOf(5, { acceptor: true }),
+    ]);
+    expect(members.map(({ id }) => placement.mayHaveBlobs(id))).toEqual([true, true, true, false, false]);
+  });
+
   it("follows the slot table; a drained node gives its copies away, and can still be asked", async () => {
     const { directory, members, placement } = await clusterOf(4);
     const before = placement.version;

@@ -107,10 +107,16 @@ export class SlotPlacement implements ShardPlacement {
    */
   get copiesNeeded(): number {
     const nodes = this.#members()
-      .filter(({ acceptor, role, incarnation }) => acceptor !== true && (role === "voter" || incarnation !== 0))
+      .filter(storesBlobs)
       .filter(({ id }) => !nodeRecord(this.#directory, id).drained);
     const factor = storedSetting(this.#directory, "replication.factor");
     return Math.floor(Math.min(factor, Math.max(nodes.length, 1)) / 2) + 1;
+  }
+
+  /** False for an acceptor, and for a member that was added and has never started. Neither can be asked. */
+  mayHaveBlobs(node: NodeId): boolean {
+    const member = this.#members().find(({ id }) => id === node);
+    return member === undefined || storesBlobs(member);
   }
 
   /** All tables have `BLOB_SLOTS` slots today. With another number, adjacent slots share one. */
@@ -118,5 +124,8 @@ export class SlotPlacement implements ShardPlacement {
     return Math.floor((slot * table.slots) / BLOB_SLOTS);
   }
 }
+
+const storesBlobs = ({ acceptor, role, incarnation }: Member): boolean =>
+  acceptor !== true && (role === "voter" || incarnation !== 0);
 
 const toNodeId = (id: string): NodeId => nodeId(Number(id));
