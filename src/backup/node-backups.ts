@@ -17,7 +17,7 @@ import { BackupJobs } from "./jobs/backup-jobs.ts";
 import { ClusterTime } from "./jobs/cluster-time.ts";
 import { HistoryHolds } from "./jobs/history-holds.ts";
 import { BackupRows, type JobSecrets } from "./jobs/job-rows.ts";
-import { type JobKind, jobErrorOf } from "./jobs/job-run.ts";
+import { isTransient, type JobKind, jobErrorOf } from "./jobs/job-run.ts";
 import { JobRunner } from "./jobs/job-runner.ts";
 
 export interface NodeBackupsOptions {
@@ -104,7 +104,10 @@ export class NodeBackups {
     calls.handle(CallService.backups, (request) => this.#serve(request));
   }
 
-  /** Checks that a target is this cluster's, or initializes it unless `incremental`. Fails with REQUEST_INVALID. */
+  /**
+   * Checks that a target is this cluster's, or initializes it unless `incremental`. Fails with JOB_FAILED if the target
+   * is unreachable or full, and otherwise with REQUEST_INVALID.
+   */
   async prepareTarget(
     target: string,
     secrets: JobSecrets,
@@ -117,7 +120,8 @@ export class NodeBackups {
         throw cause;
       // With the target's own code, a client would take the error for one of the cluster, and try another node.
       const { message, next } = jobErrorOf(cause);
-      throw new AlthingError("REQUEST_INVALID", message, { cause, details: next === null ? {} : { next } });
+      const code = isTransient(cause) || hasCode(cause, "QUOTA_EXCEEDED") ? "JOB_FAILED" : "REQUEST_INVALID";
+      throw new AlthingError(code, message, { cause, details: next === null ? {} : { next } });
     }
   }
 

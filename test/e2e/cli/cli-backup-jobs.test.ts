@@ -95,6 +95,16 @@ test("verify names a damaged file, and unusable targets are rejected", async () 
   expect(await failure("backup", "create", "s3://absent/x")).toContain("NoSuchBucket");
 });
 
+test("an unreachable target is not a usage error, unlike one that rejects the request", async () => {
+  const args = ["backup", "schedule", "create", "lost", "s3://absent/x", "--cron", "@daily"];
+  expect((await althing(...args)).code).toBe(2);
+  const [port] = await freePorts(1);
+  const unreachable = { AWS_ENDPOINT_URL: `http://127.0.0.1:${port}`, ALTHING_ENDPOINTS: source.endpoints.join() };
+  const { code, stderr } = await runCli(args, { cwd: folder, env: { ...env, ...unreachable } });
+  expect(stderr).toContain("connection refused");
+  expect(code).toBe(1);
+});
+
 test("no response has the key (backup-routes/no-secrets)", async () => {
   const created = await json("backup", "schedule", "create", "daily", "daily", "--cron", "@daily", ...KEY);
   expect(created).toMatchObject({ name: "daily", isEncrypted: true });
