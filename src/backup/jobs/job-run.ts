@@ -6,6 +6,7 @@
  * backup-job/retry-limit. A job fails after `retryMs` of errors. The limit restarts at a checkpoint, and when the job
  *     comes further than all its attempts on this node. An attempt may need long to reach that point again, so its time
  *     up to its last progress report does not count. Delays always count, so a job that never comes further fails.
+ *     The limit is not stored, so it also restarts when a leader takes the job over.
  * backup-job/stops-cleanly. The decision to stop is stored before anything is removed, so a job never resumes on
  *     checkpoints whose files are gone.
  * backup-job/true-outcome. A job succeeds if it has published its work, even if a later step or attempt has failed. If
