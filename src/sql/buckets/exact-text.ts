@@ -10,17 +10,23 @@ import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import type { FileField } from "./record-pump.ts";
 
 const NUMBER = /^(?!\s*(?:\+|-?0\d))/;
+/** Not 10:30.5, which PostgreSQL reads as minutes and seconds. */
+const CLOCK = "(?!\\d+:\\d+\\.)[\\d:.]+";
+const MERIDIEM = "(?: ?[AP]M)?";
+/** Not GMT+2, which PostgreSQL reads as west of Greenwich, or an abbreviation: its IST is that of Israel. */
+const ZONE = "(?: ?(?:Z|UTC|GMT|[+-][\\d:]+|[a-z]+/[\\w/+-]+))?";
 const isoDateAnd = (rest: string): RegExp =>
   new RegExp(`^\\s*(?:-?infinity|\\d{4,7}-\\d\\d-\\d\\d${rest}(?: BC)?)\\s*$`, "i");
+const timeAnd = (rest: string): RegExp => new RegExp(`^\\s*(?=\\d\\d?:)${CLOCK}${MERIDIEM}${rest}\\s*$`, "i");
 
 const exactTexts: ReadonlyMap<string, RegExp> = new Map([
   ...["int2", "int4", "int8", "numeric", "float4", "float8"].map((name) => [name, NUMBER] as const),
   ["bool", /^\s*(?:true|false|t|f)\s*$/i],
-  ["time", /^\s*\d\d?:[\d:.]+(?: ?[AP]M)?\s*$/i],
-  ["timetz", /^\s*\d\d?:/],
+  ["time", timeAnd("")],
+  ["timetz", timeAnd(ZONE)],
   ["date", isoDateAnd("")],
-  ["timestamp", isoDateAnd("(?:[T ][\\d:.]+)?")],
-  ["timestamptz", isoDateAnd("(?:[T ].{1,100})?")],
+  ["timestamp", isoDateAnd(`(?:[T ]${CLOCK})?`)],
+  ["timestamptz", isoDateAnd(`(?:[T ]${CLOCK}${MERIDIEM})?${ZONE}`)],
 ]);
 
 /** Matches a number with more than 17 significant digits. No `float8` is printed with so many. */

@@ -109,10 +109,20 @@ test("inferColumns() chooses float8 for the usual texts of any float8", async ()
   await fc.assert(property, { numRuns: 500 });
 });
 
+const inZone = (zone: string): string => `2026-01-01 10:00${zone}`;
+
 test.each([
   ["bool", ["T", "false"], ["N", "1", "on", "tr"]],
   ["time", ["10:00", "10:00:00.5", "3:04 PM"], ["2026-01-01 10:00", "10:00+02", "now"]],
+  ["time", ["10:30:15.", "9:5"], ["10:30.5"]], // read as 00:10:30.5
   ["timetz", ["10:00+02", "10:00"], ["2026-01-01 10:00+02", "now"]],
+  ["timetz", ["10:00Z", "3:04 PM UTC"], ["10:00 GMT+2", "10:00 IST", "10:30.5+02"]],
+  ["timestamp", ["2026-01-01T103015.5", "2026-01-01 10:30:15.5"], ["2026-01-01 10:30.5"]],
+  [
+    "timestamptz",
+    ["Z", " UTC", " gmt", " -0500", "+00:17:30 BC", " PM +02", " Asia/Kolkata", " Etc/GMT+2"].map(inZone),
+    [" GMT+2", " UTC+05:30", " xyz+3", " IST", " CST", ".5Z"].map(inZone),
+  ],
 ])("the option exact for %s accepts %j, and rejects %j", async (name, accepted, rejected) => {
   const read = (text: string, isExact: boolean): Promise<unknown> =>
     rowsOf(contextOf(utf8(`v\n${text}\n`)), { format: "csv", isExact }, typeNamed(name));
