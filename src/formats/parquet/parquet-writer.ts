@@ -192,5 +192,7 @@ function scalar(type: ColumnType, value: unknown): unknown {
   if (type.type === "date") return parseDate(value);
   const nanos = type.type === "time" ? parseTime(value) : type.type === "timestamp" ? parseTimestamp(value) : undefined;
   if (nanos === INFINITE_NANOS || nanos === -INFINITE_NANOS) return nanos < 0 ? -TIMESTAMP_MAX : TIMESTAMP_MAX;
-  return nanos === undefined || BigInt(nanos) % 1_000n !== 0n ? undefined : int64Of(BigInt(nanos) / 1_000n);
+  if (nanos === undefined || BigInt(nanos) % 1_000n !== 0n) return undefined;
+  const micros = BigInt(nanos) / 1_000n;
+  return micros > -TIMESTAMP_MAX && micros < TIMESTAMP_MAX ? micros : undefined;
 }

@@ -36,6 +36,8 @@ test.each<readonly [ColumnType, unknown]>([
   [{ type: "decimal", precision: 3, scale: 1 }, 100],
   [{ type: "date" }, "2026-02-29"],
   [{ type: "timestamp", isUtc: false }, "2026-01-01T00:00:00.0000001"],
+  [{ type: "timestamp", isUtc: false }, "294247-01-10T04:00:54.775807"], // its microseconds stand for infinity
+  [{ type: "timestamp", isUtc: true }, "290309-12-21T19:59:05.224193Z BC"],
   [{ type: "struct", fields: [{ name: "a", type: string }] }, { b: "x" }],
 ])("the writer rejects a value that %j would change", (type, value) => {
   expect(() => fileOf([{ name: "ç", type }], [[value]])).toThrow(/^Cannot write .* to the column "ç" of type/);
