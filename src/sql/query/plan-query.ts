@@ -105,7 +105,7 @@ function rewrite(binding: Binding, node: QueryNode, planner: Planner): QueryNode
 }
 
 export function planNode(binding: Binding, node: QueryNode, columns: readonly Variable[]): Operator {
-  const planner = new Planner(binding.context);
+  const planner = new Planner(binding);
   const { operator } = planner.plan(rewrite(binding, node, planner), { needed: idsOf(columns), frame: undefined });
   return planner.ordered(operator, columns);
 }
@@ -115,7 +115,7 @@ export function expressionPlanner(
   binding: Binding,
   variables: readonly Variable[],
 ): { readonly layout: RowLayout; readonly prepare: (e: Expression) => Expression } {
-  const planner = new Planner(binding.context);
+  const planner = new Planner(binding);
   const prepare = (e: Expression): Expression => mapSubqueries(e, (query) => rewrite(binding, query, planner));
   return { layout: planner.layoutOf({ variables }, undefined), prepare };
 }

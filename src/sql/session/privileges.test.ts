@@ -105,6 +105,21 @@ test.each([
     expect(await session.run(`select count(*) from doc ${rest} and doc.id in (7, 8, 9)`), rest).toEqual(["0"]);
 });
 
+test.each([
+  "select id from parted order by id, secret::int",
+  "select id from doc where now() < '1900-01-01' or id in (7, 8) order by id, secret::int limit 1",
+])("barrier/leakproof-order: %s computes no sort key of a hidden row", async (sql) => {
+  const policy = (table: string): string => `exists (select from words w where w.n = ${table}.org)`;
+  const session = await setUpHidden(policy("doc"));
+  const created = await session.run(`reset role;
+    create table parted (id int primary key, org int, secret text) partition by range (id);
+    create table low partition of parted for values from (0) to (99); create table high partition of parted default;
+    insert into parted table doc; analyze; grant select on parted to clerk;
+    alter table parted enable row level security; create policy own on parted using (${policy("parted")})`);
+  expect(created.at(-1)).toBe("CREATE POLICY");
+  expect(await session.run(`set role clerk; ${sql}`)).toEqual(["SET", ""]);
+});
+
 test("the detail of a violation stays hidden whatever the key's value, and after the schema is renamed", async () => {
   const server = new MemoryServer();
   const [owner, clerk] = [await server.connect(), await server.connect()];

@@ -4,6 +4,9 @@
  *
  * barrier/leakproof-only. Only a condition that can neither fail nor have an effect moves below a barrier. So an
  *     index or a tablet evaluates no other condition of the user on a hidden row.
+ * barrier/leakproof-order. A required order reaches a scan before the subquery of its policy has run. So in a statement
+ *     with a barrier, a scan sorts, or merges partitions, only by leakproof keys. Otherwise `ORDER BY id, secret::int`
+ *     would cast hidden values.
  * barrier/guards-first. Without its barrier, a subquery of a policy is a step in the join order. It comes directly
  *     after its table. Otherwise a hidden row would look up rows of another table, whose filter reveals them.
  * barrier/final-subqueries. A lookup join pushes predicates down a second time, after idle barriers have been removed.

@@ -82,7 +82,7 @@ function planEither(
   [a, b]: readonly [Planned, Planned],
   required: RequiredProperties,
 ): Planned {
-  const maySort = isComputable(required.order, a.operator.variables);
+  const maySort = isComputable(planner, required.order, a.operator.variables);
   const isOrdered = maySort ? a.isOrdered || b.isOrdered : a.isOrdered && b.isOrdered;
   const inOrder = (one: Planned): Operator =>
     isOrdered && !one.isOrdered && required.order !== undefined

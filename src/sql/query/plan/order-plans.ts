@@ -14,6 +14,7 @@ import type { RowLayout } from "../run/row-layout.ts";
 import { type FirstGroupsSpec, firstGroups, limit } from "../run/row-operators.ts";
 import type { Runtime } from "../run/runtime.ts";
 import type { CompiledSortKey } from "../run/sort.ts";
+import { isLeakproof } from "./barriers.ts";
 import { rowGoalOf } from "./cardinality.ts";
 import { isKeyColumn } from "./estimate.ts";
 import { isOrderOf, type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
@@ -31,9 +32,15 @@ export const compileKeys = (keys: readonly SortKey[], layout: RowLayout): readon
   }));
 
 /** A required order may reference subqueries, and columns that only a projection above computes. */
-export function isComputable(order: readonly SortKey[] | undefined, variables: readonly Variable[]): boolean {
+export function isComputable(
+  planner: Planning,
+  order: readonly SortKey[] | undefined,
+  variables: readonly Variable[],
+): boolean {
   const ids = idsOf(variables);
-  return expressionsOf(order ?? []).every((e) => !isAsync(e) && [...variablesIn(e)].every((id) => ids.has(id)));
+  const keys = expressionsOf(order ?? []);
+  if (planner.hasBarrier && !keys.every(isLeakproof)) return false; // barrier/leakproof-order
+  return keys.every((e) => !isAsync(e) && [...variablesIn(e)].every((id) => ids.has(id)));
 }
 
 export function planSort(planner: Planning, node: Node<"sort">, required: RequiredProperties): Planned {

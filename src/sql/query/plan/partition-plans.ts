@@ -73,7 +73,7 @@ function planPartitions(
   const inputs = new Map(leaves.map((leaf, i) => [leaf, planner.ordered((plans[i] as Planned).operator, variables)]));
   const chosen = (runtime: Runtime): readonly Operator[] => choose(runtime).flatMap((leaf) => inputs.get(leaf) ?? []);
   const all = [...inputs.values()];
-  const mayMerge = all.length < 2 || isComputable(required.order, variables);
+  const mayMerge = all.length < 2 || isComputable(planner, required.order, variables);
   const isOrdered = above === undefined && mayMerge && plans.every((plan) => plan.isOrdered);
   const order = isOrdered && all.length > 1 ? required.order : undefined;
   const rows = all.reduce((sum, { info }) => sum + info.rows, 0);

@@ -16,6 +16,7 @@ import { leavesOf } from "../../catalog/partitions.ts";
 import type { Index, StoredExpression, Table, TableStatistics } from "../../catalog/relation.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
+import type { Binding } from "../bind/binding.ts";
 import { bindStored } from "../bind/stored-expressions.ts";
 import type { Cte, Expression, QueryNode, SetColumn, SortKey, Variable } from "../bound/bound-tree.ts";
 import {
@@ -54,6 +55,7 @@ import { type Planned, type Planning, type RequiredProperties, takesAllRows, wit
 import { planVirtualScan } from "./virtual-plans.ts";
 
 export class Planner implements Planning {
+  readonly #binding: Binding;
   readonly #context: PlanContext;
   readonly catalog: Catalog;
   readonly isAnalysis: boolean;
@@ -70,12 +72,19 @@ export class Planner implements Planning {
   /** The `#reopenTest` of each WITH clause that has been planned. */
   readonly #reopenTests: (() => boolean)[] = [];
 
-  constructor(context: PlanContext) {
+  constructor(binding: Binding) {
+    const { context } = binding;
+    this.#binding = binding;
     this.#context = context;
     this.catalog = context.catalog;
     this.isAnalysis = (context.onRelation ?? context.onColumn ?? context.onStar) !== undefined;
     this.types = context.catalog.types;
     this.environment = context.environment;
+  }
+
+  /** An expression may be bound after its planner was created. */
+  get hasBarrier(): boolean {
+    return this.#binding.hasBarrier;
   }
 
   readonly planInner = (node: QueryNode, frame: Frame): Operator =>

@@ -37,6 +37,8 @@ export interface Planning extends Tables {
   readonly catalog: Catalog;
   /** DDL only resolves the names of the query. A partitioned table may then differ from its partitions. */
   readonly isAnalysis: boolean;
+  /** A policy or a `security_barrier` view hides rows from the statement. */
+  readonly hasBarrier: boolean;
   readonly types: SqlTypes;
   readonly slots: Slots;
   readonly cardinality: Cardinality;
