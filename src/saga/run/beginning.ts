@@ -6,7 +6,9 @@
  *     different idempotency keys in the first and the second month.
  * saga-checkpoint/signals. Signals pending at a checkpoint are received after it. Received ones are not received again.
  *     While the checkpoint waits for steps that were not awaited, none is received: the next input is already fixed.
- *     A timer that would overtake such a signal never fires. Others do, because they may end the race of such a step.
+ *     A timer that would overtake such a signal does not fire.
+ * saga-checkpoint/races. The exception is a branch of `ctx.race` or `ctx.any` whose win would cancel such a step. It
+ *     receives its signals and its timers fire, because the step may never end otherwise.
  */
 import type { Entry, JsonValue } from "../entry.ts";
 

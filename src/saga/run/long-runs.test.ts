@@ -123,6 +123,94 @@ describe("ctx.checkpoint()", () => {
     expect(await rig.until(run.result())).toBe("restarted");
   });
 
+  describe("saga-checkpoint/races: while it waits for a race that was not awaited", () => {
+    type Context = SagaContext<boolean>;
+    const never = saga("never", (ctx) => ctx.signal("never"));
+    const child = (c: Context) => c.child("ship", never, undefined);
+    const stop = (c: Context) => c.signal("stop");
+    const timeout = (c: Context) => c.sleep(10_000);
+    const slow = saga("slow", (ctx, ms: number) => ctx.sleep(ms));
+    const slowChild = (c: Context) => c.child("pack", slow, 20_000);
+
+    const cases: readonly { what: string; begin: (ctx: Context) => unknown; next: string }[] = [
+      { what: "a signal ends it", begin: (ctx) => ctx.race({ child, stop }), next: "second" },
+      { what: "a signal ends ctx.any", begin: (ctx) => ctx.any({ child, stop, timeout }), next: "second" },
+      {
+        what: "a signal ends it from a nested race",
+        begin: (ctx) => ctx.race({ child, inner: (c) => c.race({ stop, timeout }) }),
+        next: "second",
+      },
+      {
+        what: "an earlier wait outside of it does not hold back its signal",
+        begin: (ctx) => [stop(ctx), ctx.race({ child, stop })],
+        next: "second",
+      },
+      {
+        what: "its timer fires although a signal is pending for a wait outside of it",
+        begin: (ctx) => [stop(ctx), ctx.race({ child, timeout })],
+        next: "first",
+      },
+      {
+        what: "its timer fires when its step begins later",
+        begin: (ctx) => {
+          const picked = ctx.child("pick", slow, 15_000);
+          return [stop(ctx), slowChild(ctx), ctx.race({ late: (c) => picked.then(() => child(c)), timeout })];
+        },
+        next: "first",
+      },
+      {
+        what: "it takes no signal if it has no step to cancel",
+        begin: (ctx) => [slowChild(ctx), ctx.race({ stop, timeout })],
+        next: "first",
+      },
+      {
+        what: "it takes no signal for a step in the same branch",
+        begin: (ctx) => ctx.race({ both: (c) => Promise.all([stop(c), slowChild(c)]) }),
+        next: "first",
+      },
+    ];
+    const orderOf = (begin: (ctx: Context) => unknown) =>
+      saga("order", async (ctx, isFirst: boolean) => {
+        if (!isFirst) return await ctx.signal("stop");
+        begin(ctx);
+        return await ctx.checkpoint(false);
+      });
+
+    describe.each(["stays in memory", "is evicted", "is taken over"])("and the run %s", (how) => {
+      it.each(cases)("$what", async ({ begin, next }) => {
+        const rig = new SagaRig();
+        const order = orderOf(begin);
+        const settings = { evictAfterMs: how === "is evicted" ? 100 : Number.POSITIVE_INFINITY };
+        const engine = await rig.engine([order, never, slow], settings);
+        const { id } = await rig.until(engine.start(order, true));
+        const run = (await rig.engine([])).run(id);
+        await rig.clock.advance(1_000);
+        if (how === "is taken over") await rig.until(engine.close());
+        await rig.until(run.signal("stop", "first"));
+        await rig.until(run.signal("stop", "second"));
+        if (how === "is taken over") await rig.engine([order, never, slow], settings);
+        expect(await rig.until(run.result())).toBe(next);
+      });
+    });
+
+    it("the signal is received once and the loser is compensated, wherever the process dies", async () => {
+      await crashEverywhere(async (run) => {
+        const undone = new Set<string>();
+        const compensate = () => void undone.add("hold");
+        const ship = (c: Context) => Promise.all([c.step("hold", () => 1, { compensate }), child(c)]);
+        const order = orderOf((ctx) => ctx.race({ ship, stop }));
+        const end = await run(order, true, {
+          interact: async (handle, wait) => {
+            await wait(60_000);
+            await handle.signal("stop", "first", { id: "1" });
+            await handle.signal("stop", "second", { id: "2" });
+          },
+        });
+        expect([end.output, ...undone]).toEqual(["second", "hold"]);
+      });
+    });
+  });
+
   it("deletes what came before from the journal, and another process continues", async () => {
     const rig = new SagaRig();
     const counter = saga("counter", async (ctx, count: number) => {

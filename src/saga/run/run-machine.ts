@@ -68,6 +68,8 @@ export class RunMachine {
   readonly #signals = new SignalQueue();
   /** Timers that expired while no process executed the run. They fire after the replay, the earliest one first. */
   readonly #overdue: RunOperation[] = [];
+  /** Timers that are due, and would overtake a signal while a checkpoint waits (saga-checkpoint/signals). */
+  readonly #postponed = new Set<RunOperation>();
   #cancelled: Failure | undefined;
   #ending: Ending | undefined;
   #isParked = false;
@@ -179,7 +181,8 @@ export class RunMachine {
       case "restart":
       case "failed":
         this.#ending = event;
-        if (event.type === "restart") this.#signals.close(); // saga-checkpoint/signals
+        // saga-checkpoint/signals, saga-checkpoint/races
+        if (event.type === "restart") this.#signals.close(({ path }) => this.#record.racesWithStep(path));
         return;
       case "stalled":
         return this.#stalled();
@@ -376,13 +379,26 @@ export class RunMachine {
       this.#enqueue(operation);
       return;
     }
-    const { call, dueMs = 0 } = operation;
-    if ((call?.type === "signal" && this.#signals.has(call.name)) || this.#signals.hasEarlier(dueMs)) {
-      if (!this.#signals.isClosed) this.#ledger.wait(operation, SIGNAL_PAUSE_MS); // saga-checkpoint/signals
+    if (this.#wouldOvertakeSignal(operation)) {
+      if (this.#signals.isClosed) this.#postponed.add(operation);
+      else this.#ledger.wait(operation, SIGNAL_PAUSE_MS);
       return;
     }
     this.#ledger.write({ type: "done", path });
     this.#ledger.settle(operation, { type: "done", data: undefined });
+  }
+
+  #wouldOvertakeSignal(timer: RunOperation): boolean {
+    return (timer.call?.type === "signal" && this.#signals.has(timer.call.name)) || this.#signals.hasEarlier(timer);
+  }
+
+  /** saga-checkpoint/races: the signal may have been received, or the timer's race may have begun a step. */
+  #resumePostponed(): void {
+    for (const timer of this.#postponed) {
+      if (timer.outcome === undefined && this.#wouldOvertakeSignal(timer)) continue;
+      this.#postponed.delete(timer);
+      if (timer.outcome === undefined) this.#ledger.wait(timer, SIGNAL_PAUSE_MS);
+    }
   }
 
   /** Ends all retry delays now. Sleeps and signals keep waiting. */
@@ -565,6 +581,7 @@ export class RunMachine {
     if (this.#isParked) return;
     if (reason !== undefined) this.#unwind(reason);
     this.#startReady();
+    if (this.#postponed.size > 0) this.#resumePostponed();
     // saga-signal/one-per-turn
     if (this.#uncalled.size === 0 && this.#signals.requestTick()) this.#ledger.emit({ type: "tick" });
     for (const choice of this.#choices) this.#unwindChoice(choice);

@@ -40,6 +40,9 @@ export interface RunOperation {
   skipped: boolean;
 }
 
+/** The last name in the path of a `ctx.race` or `ctx.any`. */
+const RACE = /^(?:race|any)(?:#\d+)?$/;
+
 export class RunRecord {
   readonly operations: Map<string, RunOperation> = new Map();
   /** Operations without an outcome, in start order. */
@@ -117,6 +120,20 @@ export class RunRecord {
   /** Like `isUndone`, but only because of the enclosing choice `outer` or a choice between it and `path`. */
   isUndoneWithin(path: string, outer: string): boolean {
     return this.#isLoser(path, (choice) => choice.length >= outer.length && this.#undoing.has(choice));
+  }
+
+  /** Whether `path` is in a branch of a race that would cancel an open step by winning. */
+  racesWithStep(path: string): boolean {
+    const names = path.split("/");
+    return names.slice(0, -2).some((name, at) => {
+      if (!RACE.test(name)) return false;
+      const race = `${names.slice(0, at + 1).join("/")}/`;
+      const branch = `${race}${names[at + 1]}/`;
+      for (const { type, path: other } of this.open)
+        if (type === "step" && other.startsWith(race) && !other.startsWith(branch) && !this.isClosed(other))
+          return true;
+      return false;
+    });
   }
 
   #isLoser(path: string, counts: (choice: string) => boolean): boolean {

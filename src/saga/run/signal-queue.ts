@@ -11,15 +11,19 @@
 import type { Message } from "./run-events.ts";
 import type { RunOperation } from "./run-record.ts";
 
+type Filter = (operation: RunOperation) => boolean;
+
+const everyOperation: Filter = () => true;
+
 export class SignalQueue {
   readonly #messages: Message[] = [];
   /** By signal name, in start order. Operations that have an outcome are removed when they reach the front. */
   readonly #listeners = new Map<string, RunOperation[]>();
   #hasRequestedTick = false;
-  #isClosed = false;
+  #mayReceive = everyOperation;
 
   get isClosed(): boolean {
-    return this.#isClosed;
+    return this.#mayReceive !== everyOperation;
   }
 
   /** A message can be delivered several times, until its entry is durable. */
@@ -31,9 +35,14 @@ export class SignalQueue {
     return this.#messages.some((message) => message.name === name);
   }
 
-  /** Whether an operation waits for a pending signal that was sent before this wall time. */
-  hasEarlier(wallMs: number): boolean {
-    return (this.#messages[this.#next()]?.sentMs ?? wallMs) < wallMs;
+  /**
+   * Whether an operation waits for a pending signal that was sent before `timer` was due. A timer that is exempt from
+   * `close` ignores the signals that are held back.
+   */
+  hasEarlier(timer: RunOperation): boolean {
+    const { dueMs = 0 } = timer;
+    const at = this.#next(this.#mayReceive(timer) ? this.#mayReceive : everyOperation);
+    return (this.#messages[at]?.sentMs ?? dueMs) < dueMs;
   }
 
   listen(operation: RunOperation, name: string): void {
@@ -42,9 +51,9 @@ export class SignalQueue {
     this.#listeners.set(name, listeners);
   }
 
-  /** No further signal is received. They remain for `takeAll`. */
-  close(): void {
-    this.#isClosed = true;
+  /** Only exempt operations receive further signals. The other signals remain for `takeAll`. */
+  close(isExempt: Filter): void {
+    this.#mayReceive = isExempt;
   }
 
   takeAll(): readonly Message[] {
@@ -53,22 +62,26 @@ export class SignalQueue {
 
   /** True once for each `take`, if a signal can be received. */
   requestTick(): boolean {
-    if (this.#hasRequestedTick || this.#isClosed) return false;
-    this.#hasRequestedTick = this.#next() >= 0;
+    if (this.#hasRequestedTick) return false;
+    this.#hasRequestedTick = this.#next(this.#mayReceive) >= 0;
     return this.#hasRequestedTick;
   }
 
   take(): readonly [RunOperation, Message] | undefined {
     this.#hasRequestedTick = false;
-    if (this.#isClosed) return undefined;
-    const at = this.#next();
+    const at = this.#next(this.#mayReceive);
     const [message] = at < 0 ? [] : this.#messages.splice(at, 1);
-    const operation = message && this.#listenersOf(message.name)[0];
+    const operation = message && this.#listenerOf(message.name, this.#mayReceive);
     return message && operation && [operation, message];
   }
 
-  #next(): number {
-    return this.#listeners.size === 0 ? -1 : this.#messages.findIndex(({ name }) => this.#listenersOf(name).length > 0);
+  #next(counts: Filter): number {
+    if (this.#listeners.size === 0) return -1;
+    return this.#messages.findIndex(({ name }) => this.#listenerOf(name, counts) !== undefined);
+  }
+
+  #listenerOf(name: string, counts: Filter): RunOperation | undefined {
+    return this.#listenersOf(name).find((operation) => operation.outcome === undefined && counts(operation));
   }
 
   #listenersOf(name: string): RunOperation[] {
