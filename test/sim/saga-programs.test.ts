@@ -36,3 +36,7 @@ it(
 it("a race inside of a loser waits for no compensation that the outer race makes", async () => {
   await runProgramSeed(3_426);
 });
+
+it("saga/reverse-order: the compensation of a run waits for one that a race or scope has begun", async () => {
+  await runProgramSeed(156);
+});

@@ -10,7 +10,8 @@
  * saga/durable-decision. Compensation starts when no attempt is running and the decision is durable. From then on no
  *     step starts.
  * saga/reverse-order. Compensations run sequentially, in reverse order of the steps' starts, for exactly those steps
- *     that may have started. Each is recorded before the next one starts.
+ *     that may have started. Each is recorded before the next one starts. Until the run is compensated, this holds for
+ *     each race and scope separately: its compensations do not wait for steps outside of it.
  * saga/pivot. After the pivot the run is not compensated, and steps are retried until they succeed, also in a failed
  *     `all` or `map`. Only a failed scope or a losing branch still cancels and compensates its own steps. While the
  *     pivot may be executing, a failure or cancellation waits for its outcome. A failure that every retry would meet

@@ -7,7 +7,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import type { SagaContext } from "../../../src/saga/context.ts";
 import type { Run } from "../../../src/saga/engine/run-handle.ts";
-import { decodeEntries } from "../../../src/saga/entry.ts";
+import { decodeEntries, type RecordedEntry } from "../../../src/saga/entry.ts";
 import { failureOfProgram, SagaAbort } from "../../../src/saga/failure.ts";
 import { type RunView, stepKey } from "../../../src/saga/journal.ts";
 import { hasEnded } from "../../../src/saga/journals/journal-rules.ts";
@@ -219,7 +219,8 @@ async function endOf({ rig }: SagaProcesses, run: Run): Promise<RunView> {
   }
 }
 
-async function checkRun({ rig, services }: SagaProcesses, tested: AnySaga, view: RunView): Promise<void> {
+async function checkRun(world: SagaProcesses, tested: AnySaga, view: RunView): Promise<void> {
+  const { rig, services } = world;
   const { id, status, data = "[]" } = view;
   const rows = (await rig.until(rig.openJournal().entries(id))).map(decodeEntries);
   const entries = rows.flat();
@@ -241,6 +242,7 @@ async function checkRun({ rig, services }: SagaProcesses, tested: AnySaga, view:
       undone,
     });
   }
+  checkUndoOrder(world, view, entries);
   for (let count = 1; count < rows.length; count++) {
     const exported = { ...view, run: id, entries: rows.slice(0, count).flat() };
     const { difference } = await replayRun([tested], exported, real);
@@ -248,5 +250,40 @@ async function checkRun({ rig, services }: SagaProcesses, tested: AnySaga, view:
       difference,
       exported,
     });
+  }
+}
+
+/**
+ * saga/reverse-order, as the services see it. When a compensation is called, those of all later steps have ended and
+ * are not called again. That applies to the whole run once it is compensated, and before that to the innermost race or
+ * scope that undoes the step.
+ */
+function checkUndoOrder({ rig, services }: SagaProcesses, view: RunView, entries: readonly RecordedEntry[]): void {
+  const offsetMs = rig.clock.wallMs() - rig.clock.monotonicMs();
+  const steps = entries
+    .filter((entry) => entry.type === "step")
+    .map(({ path }) => ({ path, undos: services.calls.filter(({ key }) => key === `${stepKey(view, path)}/undo`) }));
+  const choices = entries.filter((entry) => entry.type === "choice").filter(({ undoes }) => undoes);
+  const unwindingMs = entries.find(({ type }) => type === "unwinding")?.atMs ?? Number.POSITIVE_INFINITY;
+  const hasLost = (step: string, { path, branch }: (typeof choices)[number]): boolean =>
+    step.startsWith(`${path}/`) && !step.startsWith(`${path}/${branch}/`);
+  for (const [at, { path, undos }] of steps.entries()) {
+    for (const undo of undos) {
+      const wallMs = undo.atMs + offsetMs;
+      const lost = choices.filter((choice) => choice.atMs <= wallMs && hasLost(path, choice));
+      const [innermost] = unwindingMs < wallMs ? [] : lost.toSorted((a, b) => b.path.length - a.path.length);
+      demand(innermost !== undefined || unwindingMs <= wallMs, "saga/durable-decision: a compensation has a cause", {
+        path,
+        entries,
+      });
+      for (const [index, other] of steps.entries()) {
+        const last = other.undos.at(-1);
+        if (last === undefined || (innermost !== undefined && !hasLost(other.path, innermost))) continue;
+        const hasBegun = services.calls.indexOf(last) < services.calls.indexOf(undo);
+        const isOver = last.endMs !== undefined && last.endMs <= undo.atMs;
+        demand(hasBegun || index <= at, "saga/reverse-order: in reverse order of start", { undo, last, entries });
+        demand(!hasBegun || isOver, "saga/reverse-order: one at a time", { undo, last, entries });
+      }
+    }
   }
 }
