@@ -76,8 +76,8 @@ export async function recoverGroup<Result, Query, QueryResult>(
 
 /**
  * Loads the last checkpoint, or repeats the installation that has deleted it (transfer/install-repeatable). Not if the
- * log is empty: the snapshot would belong to an earlier member. If the disk is full, this removes the snapshot and
- * fails, so that the next attempt opens the group without a state.
+ * log is empty: the snapshot would belong to an earlier member. If the disk is full or the machine rejects the
+ * snapshot, this removes the snapshot and fails, so that the next attempt opens the group without a state.
  */
 async function loadOrReinstall<Result, Query, QueryResult>(
   ports: Ports,
@@ -91,7 +91,7 @@ async function loadOrReinstall<Result, Query, QueryResult>(
       await durable.checkpoint(snapshot.meta);
       ports.observer.observe({ type: "snapshot-installed", group, index: startOfMeta(snapshot.meta).index });
     }).catch(async (error: unknown) => {
-      if (hasCode(error, "DISK_FULL")) await removeUnfinished(ports, directory);
+      if (!hasCode(error, "DISK_FAILED")) await removeUnfinished(ports, directory);
       throw error;
     });
   }
