@@ -5,7 +5,7 @@ import { PutRequest } from "../../coordination/messages.ts";
 import { RecordReader, RecordWriter } from "../../group/snapshots/checkpoint-file.ts";
 import { type FakeDisk, fakePorts } from "../../sim/testing/fake-ports.ts";
 import { configOf } from "../../sim/testing/group-scenario.ts";
-import { copyOf, World } from "../testing/recovery-world.ts";
+import { copyOf, recovered, World } from "../testing/recovery-world.ts";
 
 const INCOMING = "meta/snapshot.in";
 const KEYS = 40;
@@ -42,6 +42,18 @@ async function interrupted(world: World): Promise<FakeDisk> {
   }
   return directory;
 }
+
+test("recover/snapshot-first: it is recovered only after a start has installed the snapshot", async () => {
+  const world = new World(1);
+  const directory = await interrupted(world);
+  const before = copyOf(directory);
+  await expect(recovered(directory)).rejects.toThrow("start the node once");
+  expect(directory.files).toEqual(before.files);
+  await world.stop(await world.start(config, directory));
+  const alone = await world.start(config, (await recovered(directory)).disk);
+  expect(alone.node.store.keyCount).toBe(KEYS);
+  await world.stop(alone);
+});
 
 test("transfer/install-repeatable: the node starts without a state if its store rejects the snapshot", async () => {
   const world = new World(1);

@@ -12,6 +12,8 @@
  *     from the one whose log ends later: a leader may have sent the node a newer state, or only a part of its log.
  *     The older state of a tablet is still read for keys that no other tablet has. They were split off since, and no
  *     leader has sent the node the new tablet. The same holds if the node has destroyed the newer state.
+ * recover/snapshot-first. A node that stopped while it installed a snapshot of the meta group has that state only in
+ *     the snapshot's file (transfer/install-repeatable). Installing it would modify the directory, so it is rejected.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type LogIndex, logIndex, META_GROUP, nodeId, term } from "../../base/ids.ts";
@@ -26,6 +28,7 @@ import { survivingRaftLog } from "../../consensus/raft/surviving-log.ts";
 import { Store } from "../../coordination/store/store.ts";
 import { findDamage } from "../../group/recovery.ts";
 import { GroupReplica } from "../../group/replica.ts";
+import { hasCompleteSnapshot } from "../../group/snapshots/snapshot-transfer.ts";
 import type { StateMachine } from "../../group/state-machine.ts";
 import { EVERY_KEY, intersectRanges, type KeyRange } from "../../keyspace/key-range.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
@@ -97,6 +100,7 @@ export async function openSurvivingNode(ports: Ports, engines: EngineOpener): Pr
     const mark = await readDamageMarker(ports.disk, name);
     if (mark !== undefined) throw mark.damage;
   }
+  await requireInstalled(ports);
   const sources: Source[] = [];
   for (const paths of await findStates(ports.disk))
     sources.push(await openSource(scope, { ports, engines, identity }, paths));
@@ -245,6 +249,14 @@ async function readGroup<Result, Query, Response>(
 
 /** Used if there is no checkpoint yet. The configuration is irrelevant, because no member is contacted. */
 const EMPTY_LOG: LogStart = { index: logIndex(0), term: term(0), chain: 0, configuration: EMPTY_CONFIGURATION };
+
+/** recover/snapshot-first */
+async function requireInstalled(ports: Ports): Promise<void> {
+  if (!(await hasCompleteSnapshot(ports, "meta"))) return;
+  const why = "the node stopped while it installed a snapshot; nothing was changed";
+  const next = "start the node once to complete that, or move meta/snapshot.in away to recover without its data";
+  throw new AlthingError("DATA_CORRUPT", `Cannot read the meta group: ${why}; ${next}`);
+}
 
 function requireData({ acceptor, programGroup }: Identity): void {
   const what =

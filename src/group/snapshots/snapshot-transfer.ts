@@ -271,6 +271,11 @@ export async function reinstall(
   }
 }
 
+/** True if `reinstall` would find a snapshot. Changes nothing. */
+export async function hasCompleteSnapshot(ports: Pick<Ports, "disk" | "kernels">, directory: string): Promise<boolean> {
+  return (await reinstall(ports, directory, async () => undefined)) !== undefined;
+}
+
 /** transfer/verify-then-install: reads the whole file. Undefined: it is incomplete or unreadable. */
 async function verifiedMeta(reader: RecordReader): Promise<Uint8Array | undefined> {
   try {
