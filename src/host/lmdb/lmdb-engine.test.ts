@@ -1,10 +1,11 @@
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { type FileHandle, open as openFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
 import fc from "fast-check";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { constantDelay } from "../../base/backoff.ts";
 import { compareBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Engine, EngineRange, EngineReader, EngineWrite } from "../../storage/engine/engine.ts";
@@ -43,6 +44,18 @@ function text(reader: EngineReader, range: Partial<EngineRange> = {}): string[] 
   const all = reader.range({ from: new Uint8Array(0), to: undefined, ...range });
   return [...all].map(([key, value]) => `${fromUtf8(key)}=${fromUtf8(value)}`);
 }
+
+test("open() syncs a new file, whose meta pages LMDB only writes", async () => {
+  await using handle = await openFile(join(root, "any"), "w");
+  const synced: number[] = [];
+  using _spy = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, "sync").mockImplementation(async function (
+    this: FileHandle,
+  ) {
+    synced.push((await this.stat()).ino);
+  });
+  await open("new");
+  expect(synced).toContain(statSync(join(root, "new", "data.mdb")).ino);
+});
 
 describe("LmdbEngine against a naive twin", () => {
   const alphabet = fc.uint8Array({ minLength: 1, maxLength: 3, max: 3 });

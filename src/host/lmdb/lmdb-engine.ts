@@ -14,7 +14,7 @@
  *     each write, and a client that reads slowly may keep snapshots open for long.
  */
 import { mkdirSync, statSync } from "node:fs";
-import { rename, rm } from "node:fs/promises";
+import { open, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -99,6 +99,12 @@ async function openStore(directory: string): Promise<LmdbStore> {
   }
 }
 
+/** LMDB does not sync the meta pages of a new file. If a power failure tore them, the file would count as corrupt. */
+async function syncFile(directory: string): Promise<void> {
+  await using file = await open(join(directory, "data.mdb"), "r+");
+  await file.sync();
+}
+
 type Delete = Extract<EngineWrite, { readonly type: "delete" }>;
 type Put = Extract<EngineWrite, { readonly type: "put" }>;
 
@@ -161,6 +167,7 @@ export class LmdbEngine implements Engine {
         const store = await openStore(directory);
         const writer = new LmdbWriter(directory);
         try {
+          await syncFile(directory);
           // LMDB syncs only the contents of its file, and the log is trimmed to its commits.
           for (const path of [directory, dirname(directory)]) await syncDirectory(path);
           const mode = verifyModeOf(store, directory, verifyBytesMax);
