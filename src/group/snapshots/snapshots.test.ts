@@ -111,6 +111,18 @@ describe("a transfer that fails", () => {
     expect(rig.observer.of("snapshot-sent")).toMatchObject([{ to: 2, ok: false }]);
   });
 
+  test("does not fail the node if the reader of the state is being closed", async () => {
+    const rig = await new Rig().open();
+    await rig.commit(command(1, 10));
+    const gate = new Deferred<void>();
+    rig.machine.chunkGate = gate.promise;
+    await (await offered(rig))(0, "receiving");
+    gate.reject(new AlthingError("CLOSED", "the node is being closed"));
+    await rig.clock.advance(10);
+    expect(rig.fatal).toEqual([]);
+    expect(rig.observer.of("snapshot-sent")).toMatchObject([{ to: 2, ok: false }]);
+  });
+
   test("is repeated later each time that the receiver gives up midway", async () => {
     const rig = await new Rig().open();
     await rig.commit(command(1, 10));

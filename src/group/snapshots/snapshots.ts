@@ -178,7 +178,9 @@ export class Snapshots<Result> {
     sending.ended = sender
       .run()
       .catch((error: unknown) => {
-        settings.fatal(error); // the host may contain it, and the node's other groups then need the slot
+        // CLOSED: the node is closing. The host may contain another error, and the node's other groups then need
+        // the slot.
+        if (!hasCode(error, "CLOSED")) settings.fatal(error);
         return false;
       })
       .then((ok) => this.#sent(peer, sending, ok))
