@@ -39,6 +39,7 @@ import { VersionFloor } from "./version/version-floor.ts";
 import { requireNotOutdated, Watermarks } from "./watermarks.ts";
 
 const FULL_RETRY_MS = 1_000;
+const EMPTY_LOG_POLL_MS = 10;
 const WAL_DIRECTORY = currentPaths.wal;
 const RETAINED =
   "the node rejoins, and retains its data until then; if most nodes report this, stop them and run `althing recover`";
@@ -355,8 +356,12 @@ export class NodeRuntime {
     this.#marking = this.#keepMarking().catch((error: unknown) => this.fail(error));
   }
 
-  /** Retries while the disk is full: nothing depends on the mark before the log is lost. */
+  /**
+   * Waits for a durable record: a snapshot can come first, and after a crash the empty log would count as lost. Retries
+   * while the disk is full: nothing depends on the mark before the log is lost.
+   */
   async #keepMarking(): Promise<void> {
+    while (!this.#closing && this.wal.watermark === 0) await sleep(this.ports.clock, EMPTY_LOG_POLL_MS);
     while (!this.#closing) {
       try {
         return await this.#identity.markJoined();

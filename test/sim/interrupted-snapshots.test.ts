@@ -4,12 +4,15 @@
  */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../src/base/bytes.ts";
+import { nodeId } from "../../src/base/ids.ts";
 import { type KvSimNode, kvRun } from "../../src/cli/simulation/kv-scenario.ts";
 import type { ConsensusEngine } from "../../src/config/node-config.ts";
 import { PutRequest } from "../../src/coordination/messages.ts";
 import type { Fault } from "../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
+import type { GroupNode } from "../../src/sim/testing/group-scenario.ts";
+import { runGroup } from "./lib/group-run.ts";
 
 const NODE = 3;
 const RETURNS_MS = 1_500;
@@ -63,4 +66,26 @@ describe.each(["raft", "paxos"] as const)("a node that is killed during a snapsh
     }
     expect(damaged).toBeGreaterThan(0);
   });
+});
+
+async function addFourth(client: SimClient<GroupNode>): Promise<void> {
+  await client.sleep(2_000);
+  const names = { name: "n4", address: "n4:1", clientUrls: [] };
+  const fourth = { id: nodeId(4), incarnation: 0, role: "learner", promote: true, ...names } as const;
+  await client.call(1, ({ group }) => group.changeMembers((members) => [...members, fourth]));
+}
+
+test("a new member that is killed after its first snapshot does not take its empty log for a lost one", async () => {
+  const settings = { limits: { logRetentionBytes: 256, dirtyBytesMax: 512 } };
+  const load = { clients: 1, pauseMs: 10, paddingBytes: 300, durationMs: 2_700, operator: addFourth };
+  for (let change = 30; change <= 42; change++) {
+    const point = { node: 4, write: change, when: "after", mode: "power" } as const;
+    const faults = [{ type: "kill-at-write", atMs: 1_900, ...point, downMs: 50 }] as const;
+    const run = await runGroup(4, { nodes: 4, founders: 3, consensus: "paxos", settings, faults, ...load });
+    expect({ change, killed: run.count("killed"), lost: run.count("log-lost") }).toEqual({
+      change,
+      killed: 1,
+      lost: 0,
+    });
+  }
 });
