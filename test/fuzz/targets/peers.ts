@@ -6,6 +6,7 @@
  * `../targets.ts`. The recorded frames depend on the real clock, so a seed does not fix the inputs of `peers`.
  */
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
+import { BytesError } from "../../../src/base/bytes.ts";
 import { AlthingError } from "../../../src/base/errors.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { defaultLimits, defaultTimings } from "../../../src/config/limits.ts";
@@ -112,6 +113,16 @@ function kindOfFrame(bytes: Uint8Array): string {
   return frame.type === "consensus" ? `consensus ${frame.frame[0]}` : frame.type;
 }
 
+/** A mutation may have changed the kind, on which `mayStop` depends. */
+function labelOfMember(bytes: Uint8Array): string {
+  try {
+    return `member: ${kindOfFrame(bytes)}`;
+  } catch (error) {
+    if (error instanceof BytesError) return "member: malformed";
+    throw error;
+  }
+}
+
 export const peers: Target = (probe) => fuzzedCluster(probe, 0.1);
 
 /** Only connections without a member's certificate, which must be harmless whichever frames were recorded. */
@@ -157,9 +168,9 @@ async function fuzzedCluster(probe: Probe, strangerShare: number): Promise<Episo
     await nextIteration();
     await nextIteration();
   };
-  const mutate = (random: Prng, frame: Uint8Array, label: string): Buffer => {
+  const mutate = (random: Prng, frame: Uint8Array, label: (bytes: Uint8Array) => string): Buffer => {
     const bytes = Buffer.concat([mutateBytes(random, frame.subarray(0, 300)), frame.subarray(300)]);
-    probe.sending(Buffer.concat([Buffer.from(`${label} `), bytes]));
+    probe.sending(Buffer.concat([Buffer.from(`${label(bytes)} `), bytes]));
     return bytes;
   };
   return {
@@ -168,7 +179,10 @@ async function fuzzedCluster(probe: Probe, strangerShare: number): Promise<Episo
       const [kind, frames] = random.pick(byKind);
       if (random.chance(strangerShare)) {
         const stranger = network.connect(address, random.pick([undefined, { ...identity, nodeId: 9 }]));
-        await send(stranger, mutate(random, random.pick(random.chance(0.7) ? handshake : frames), "stranger:"));
+        await send(
+          stranger,
+          mutate(random, random.pick(random.chance(0.7) ? handshake : frames), () => "stranger:"),
+        );
         stranger?.close();
         return { isAccepted: false, name: "without a certificate" };
       }
@@ -177,7 +191,7 @@ async function fuzzedCluster(probe: Probe, strangerShare: number): Promise<Episo
         for (const frame of handshake) await send(pipes.get(address), frame);
       }
       const pipe = pipes.get(address);
-      await send(pipe, mutate(random, random.pick(frames), `member: ${kind}`));
+      await send(pipe, mutate(random, random.pick(frames), labelOfMember));
       const isAccepted = pipe?.other?.isClosed === false;
       if (!isAccepted) pipe?.close();
       return { isAccepted, name: `${kind} ${isAccepted ? "taken" : "closed"}` };
