@@ -15,6 +15,7 @@ import { sumOf, testSeeds } from "./lib/seeds.ts";
 
 const ROUNDS = 12;
 const STATEMENTS_PER_ROUND = 12;
+const GUESSES_PER_ROUND = 3;
 const ERROR = /^[\dA-Z]{5} \D/;
 const VISIBLE_VALUE = /^(word )?(50|100|150)$/;
 
@@ -29,12 +30,13 @@ async function asOwner(session: TestSession, sql: string): Promise<void> {
 async function observe(session: TestSession, seed: number) {
   const random = new Prng(seed);
   const statements = new SpyingStatements(random);
+  const guesses = new SpyingStatements(new Prng(seed).fork());
   const outcomes = [];
   for (let round = 0; round < ROUNDS; round++) {
     const policies = randomPolicies(random);
     await asOwner(session, policies);
-    for (let i = 0; i < STATEMENTS_PER_ROUND; i++) {
-      const sql = statements.statement();
+    for (let i = 0; i < STATEMENTS_PER_ROUND + GUESSES_PER_ROUND; i++) {
+      const sql = i < STATEMENTS_PER_ROUND ? statements.statement() : guesses.guess();
       await session.run("BEGIN");
       const result = (await session.run(sql)).join();
       await session.run("ROLLBACK");
@@ -64,7 +66,7 @@ async function compare(seed: number): Promise<number> {
 
 testSeeds(
   "barrier/leakproof-only: a change of hidden rows changes no result, error or notice",
-  { usual: [2, 5], long: 300 }, // together they detect each of the five leaks that the planner has had
+  { usual: [2, 5], long: 300 }, // together they detect each of the seven leaks that the planner has had
   compare,
   (shares) => expect(sumOf(shares, (share) => share) / shares.length).toBeGreaterThan(0.7),
 );

@@ -120,6 +120,17 @@ test.each([
   expect(await session.run(`set role clerk; ${sql}`)).toEqual(["SET", ""]);
 });
 
+test("barrier/leakproof-only: a cast to a limited precision does not see a hidden row", async () => {
+  const session = await setUpHidden("org = (select 1)");
+  expect(await session.run("select count(*) from doc where org::numeric(3, 0) = 1")).toEqual(["0"]);
+});
+
+test("barrier/whole-inputs: hidden rows do not decide which rows of another table a join reads", async () => {
+  const session = await setUpHidden("exists (select from words w where w.n = doc.org)");
+  const sql = "select from words join doc on words.n = doc.org where word::int = 1 and doc.id = 7 and secret =";
+  expect(await session.run(`${sql} 'secret'`)).toEqual(await session.run(`${sql} 'other'`));
+});
+
 test("the detail of a violation stays hidden whatever the key's value, and after the schema is renamed", async () => {
   const server = new MemoryServer();
   const [owner, clerk] = [await server.connect(), await server.connect()];

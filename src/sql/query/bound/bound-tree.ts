@@ -274,6 +274,8 @@ export type QueryNode =
       /** The right side reads variables of the left one. */
       readonly isLateral: boolean;
       readonly isGuard?: boolean;
+      /** A guard above it has yet to remove rows of an input (barrier/whole-inputs). */
+      readonly hasHiddenRows?: boolean;
     }
   | {
       readonly type: "aggregate";

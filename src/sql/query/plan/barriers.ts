@@ -9,6 +9,8 @@
  *     would cast hidden values.
  * barrier/guards-first. Without its barrier, a subquery of a policy is a step in the join order. It comes directly
  *     after its table. Otherwise a hidden row would look up rows of another table, whose filter reveals them.
+ * barrier/whole-inputs. A join that precedes such a step reads its inputs to the end, and sends them no key filter.
+ *     Otherwise hidden rows would decide which rows of the other table reach its filter, whose error reveals that.
  * barrier/final-subqueries. A lookup join pushes predicates down a second time, after idle barriers have been removed.
  *     It leaves subqueries as they are. Otherwise `n IN (SELECT secret::int FROM doc WHERE …)` could become a join, and
  *     move its cast below the policy.
@@ -54,8 +56,9 @@ export function isLeakproof(e: Expression): boolean {
   }
 }
 
-/** `text` to `regclass` is implicit too, and fails with the value in its message. */
-const isWidening = ({ argument, dataType }: Expression & { readonly type: "cast" }): boolean =>
+/** `text` to `regclass` is implicit too, and fails with the value in its message. `k::numeric(2, 0)` overflows. */
+const isWidening = ({ argument, dataType, typmod }: Expression & { readonly type: "cast" }): boolean =>
+  typmod < 0 &&
   dataType.category === argument.dataType.category &&
   !dataType.name.startsWith("reg") &&
   dataType.name !== "oid" &&

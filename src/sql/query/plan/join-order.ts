@@ -196,6 +196,7 @@ class JoinSearch {
           condition: on,
           isLateral: false,
           isGuard,
+          hasHiddenRows,
         };
       }
       if (step.kind !== "inner" && condition !== undefined) tree = { type: "filter", input: tree, condition };

@@ -127,7 +127,8 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
   // collation/keys-are-bytewise: a side with one row per prefix counts as ordered, but compares with its collation.
   const canMerge =
     pairs.length > 0 && !pairs.some((it) => hasIcuOrder(it.left.dataType) || hasIcuOrder(it.right.dataType));
-  if (keepsOrder && canMerge && !prefersHash && isTable(node.left) && isTable(node.right)) {
+  const mayEndEarly = node.hasHiddenRows !== true; // barrier/whole-inputs
+  if (keepsOrder && canMerge && mayEndEarly && !prefersHash && isTable(node.left) && isTable(node.right)) {
     const order = orderOf(pairs, "left");
     const hasRequiredOrder = isOrderOf(order, required.order);
     const lefts = inOrder(planner, node.left, left.operator, { needed, frame: required.frame, order });
@@ -253,6 +254,8 @@ function joined(
   };
   if (method === "merge") return mergeJoin({ ...base, info }, keys);
   const isOrderNeeded = method === "ordered-hash";
+  // barrier/whole-inputs
+  if (node.hasHiddenRows === true) return hashJoin({ ...base, info }, { ...keys, isOrderNeeded, readsAllLeft: true });
   const mayStopEarly = rowGoal !== undefined && (order === undefined || isOrderNeeded);
   return typedHashJoin({
     join: { ...base, info },

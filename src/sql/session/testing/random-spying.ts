@@ -84,6 +84,15 @@ export class SpyingStatements {
     );
   }
 
+  /** Fails or succeeds depending on whether some row satisfies a comparison, without showing its value. */
+  guess(): string {
+    const from = `${this.#pick("doc", this.#table())} x`;
+    if (this.#random.chance(0.2)) return `SELECT count(*) FROM ${from} WHERE x.id < 100 AND x.k::numeric(2, 0) > 0`;
+    const guess = this.#pick("x.id = 9", "x.secret = '7'", "x.id = 7 AND x.k = 7", "x.k IN (7, 8)");
+    const on = this.#pick("w.n = x.org", "w.n = x.org", "w.n = x.k", "w.id = x.id");
+    return `SELECT count(*) FROM words w JOIN ${from} ON ${on} AND ${guess} AND w.word::int = 1`;
+  }
+
   #query(): string {
     const [rows, n] = this.#source("x");
     return this.#either(
