@@ -12,6 +12,7 @@ import type { Prng } from "../../../src/base/prng.ts";
 import { defaultLimits, defaultTimings } from "../../../src/config/limits.ts";
 import { nodeDefaults } from "../../../src/config/node-config.ts";
 import { decodePeerFrame, isConnectionFrame } from "../../../src/group/peers/frames.ts";
+import { decodeRemoved } from "../../../src/group/peers/removed-nodes.ts";
 import type { Connection, Network, NodeIdentity } from "../../../src/ports/network.ts";
 import type { SecuredNode } from "../../../src/server/testing/secured-node.ts";
 import { openNode } from "../lib/fuzzed-node.ts";
@@ -123,6 +124,16 @@ function labelOfMember(bytes: Uint8Array): string {
   }
 }
 
+/** A node believes a member's list of removed nodes (peers/removed-list-spreads). The cluster would lose its quorum. */
+function removesRunningNode(bytes: Uint8Array): boolean {
+  try {
+    return [...decodeRemoved(bytes).keys()].some((id) => id < FUZZED);
+  } catch (error) {
+    if (error instanceof BytesError) return false;
+    throw error;
+  }
+}
+
 export const peers: Target = (probe) => fuzzedCluster(probe, 0.1);
 
 /** Only connections without a member's certificate, which must be harmless whichever frames were recorded. */
@@ -191,7 +202,9 @@ async function fuzzedCluster(probe: Probe, strangerShare: number): Promise<Episo
         for (const frame of handshake) await send(pipes.get(address), frame);
       }
       const pipe = pipes.get(address);
-      await send(pipe, mutate(random, random.pick(frames), labelOfMember));
+      const bytes = mutate(random, random.pick(frames), labelOfMember);
+      if (removesRunningNode(bytes)) return { isAccepted: false, name: "a forged removal, not sent" };
+      await send(pipe, bytes);
       const isAccepted = pipe?.other?.isClosed === false;
       if (!isAccepted) pipe?.close();
       return { isAccepted, name: `${kind} ${isAccepted ? "taken" : "closed"}` };
