@@ -10,11 +10,13 @@ import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import type { FileField } from "./record-pump.ts";
 
 const NUMBER = /^(?!\s*(?:\+|-?0\d))/;
-/** Not 10:30.5, which PostgreSQL reads as minutes and seconds. */
-const CLOCK = "(?!\\d+:\\d+\\.)[\\d:.]+";
+/** Not 10:30.5, which PostgreSQL reads as minutes and seconds, or 1030.5, which it reads as 10:30:00.5. */
+const CLOCK = "(?!\\d+:\\d+\\.|\\d{4}\\.)[\\d:.]+";
 const MERIDIEM = "(?: ?[AP]M)?";
+/** Not Europe/Berlin+2: PostgreSQL reads an unknown name with a number as a POSIX zone, like GMT+2. */
+const ZONE_NAME = "Etc/GMT[+-]?\\d\\d?|[a-z]+/[a-z_/-]+";
 /** Not GMT+2, which PostgreSQL reads as west of Greenwich, or an abbreviation: its IST is that of Israel. */
-const ZONE = "(?: ?(?:Z|UTC|GMT|[+-][\\d:]+|[a-z]+/[\\w/+-]+))?";
+const ZONE = `(?: ?(?:Z|UTC|GMT|[+-][\\d:]+|${ZONE_NAME}))?`;
 const isoDateAnd = (rest: string): RegExp =>
   new RegExp(`^\\s*(?:-?infinity|\\d{4,7}-\\d\\d-\\d\\d${rest}(?: BC)?)\\s*$`, "i");
 const timeAnd = (rest: string): RegExp => new RegExp(`^\\s*(?=\\d\\d?:)${CLOCK}${MERIDIEM}${rest}\\s*$`, "i");

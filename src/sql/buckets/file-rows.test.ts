@@ -123,6 +123,12 @@ test.each([
     ["Z", " UTC", " gmt", " -0500", "+00:17:30 BC", " PM +02", " Asia/Kolkata", " Etc/GMT+2"].map(inZone),
     [" GMT+2", " UTC+05:30", " xyz+3", " IST", " CST", ".5Z"].map(inZone),
   ],
+  [
+    "timestamptz",
+    [" America/Port-au-Prince", " America/Argentina/Buenos_Aires", " Etc/GMT-14", " Etc/GMT0"].map(inZone),
+    [" Europe/Berlin+02", " Etc/UTC-2", " no/where3"].map(inZone), // POSIX zones, whose sign is inverted
+  ],
+  ["timestamp", ["2026-01-01T1030"], ["2026-01-01T1030.5"]], // 10:30:30 in ISO 8601, but read as 10:30:00.5
 ])("the option exact for %s accepts %j, and rejects %j", async (name, accepted, rejected) => {
   const read = (text: string, isExact: boolean): Promise<unknown> =>
     rowsOf(contextOf(utf8(`v\n${text}\n`)), { format: "csv", isExact }, typeNamed(name));
