@@ -1,5 +1,6 @@
 /** How `althing status` judges the responses. The calls themselves: `test/e2e/cli-*.test.ts`. */
 import { describe, expect, onTestFinished, test } from "vitest";
+import { diagnoseCluster } from "../../client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import { type Member, StatusResponse } from "../../coordination/messages.ts";
 import { setConnectionFlags } from "../invocation.ts";
@@ -173,6 +174,13 @@ describe("a node that is no member", () => {
         .map(({ problem }) => problem)
         .join(),
     ).not.toContain("voters");
+  });
+
+  test("the advice for a removed node does not repeat the endpoints, which may name that node", () => {
+    const commands = { local: (args: string) => args, remote: (args: string) => `${args} --endpoints node-3` };
+    const [advice] = diagnoseCluster([up(1n), up(2n), removed], commands);
+    expect(advice?.next).toContain("member add");
+    expect(advice?.next).not.toContain("node-3");
   });
 
   test("a node that does not know of its removal, or belongs to another cluster, is named by its address", () => {

@@ -12,7 +12,7 @@ import type { ReplicationReport } from "../../node/replication/replication-repor
 import { formatMemberId } from "../etcd/format-id.ts";
 import { isAboutTls } from "../socket-error.ts";
 import { isRemoved, type MemberReport } from "./member-report.ts";
-import { unreachableRemedy } from "./unreachable-remedy.ts";
+import { ADD, unreachableRemedy } from "./unreachable-remedy.ts";
 
 /** How many entries a healthy follower may lag behind during writes. */
 const LAG_MAX = 5_000;
@@ -125,7 +125,8 @@ export function diagnoseCluster(
     if (isRemoved(status)) {
       advice.push({
         problem: `${nameOf(member)} was removed from the cluster (at index ${status?.removedAsOf}) and still runs`,
-        next: `stop it and delete its data directory; ${command("member add NAME --peer HOST:PORT")} adds a new member`,
+        // Not `command`: its endpoints may name this node.
+        next: `stop it and delete its data directory; to replace it, send ${hint(ADD)} to a current member`,
       });
     } else if (isNonMember === true) {
       const address = member.clientUrls[0] ?? formatMemberId(member.id);
