@@ -42,6 +42,12 @@ describe("judge()", () => {
     expect(advice?.next).toMatch(/^it is running: check its certificate files/);
   });
 
+  test("a member that rejects the client's token is not to be started or removed", () => {
+    const unreachableReason = "Cannot authenticate: the token is not valid";
+    const [advice] = diagnose([up(1n), up(2n), { ...down(3n), unreachableReason }]);
+    expect(advice?.next).toMatch(/^it is running: use credentials/);
+  });
+
   test("a lost majority is the first problem", () => {
     const [first, ...each] = diagnose([up(1n, { leader: 0n }), down(2n), down(3n)]);
     expect(first?.problem).toBe("1 of 3 voters are reachable, 2 are required: writes are unavailable");

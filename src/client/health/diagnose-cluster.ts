@@ -18,6 +18,8 @@ import { ADD, unreachableRemedy } from "./unreachable-remedy.ts";
 const LAG_MAX = 5_000;
 
 const TLS_REMEDY = "it is running: check its certificate files and ca.crt, and those of this client";
+const CREDENTIALS_REMEDY =
+  "it is running: use credentials that every node accepts; an admin.token is valid on one node";
 
 const BOOTSTRAP_REMEDY =
   "for a new cluster, start every node of --initial-cluster, and check that they can reach each other's peer ports; if the cluster exists, restart the waiting node with --join";
@@ -45,6 +47,12 @@ function reachabilityOf(reports: readonly MemberReport[]) {
     reachable.find(({ status }) => status.leader !== 0n)?.status ?? reachable[0]?.status,
   );
   return { members, reachable, voters, shortfall };
+}
+
+/** For a member that has responded, but rejects this client. It must not be started or removed. */
+function rejectionRemedy(reason: string): string | undefined {
+  if (isAboutTls(reason)) return TLS_REMEDY;
+  return reason.startsWith("Cannot authenticate") ? CREDENTIALS_REMEDY : undefined;
 }
 
 /** Without a quorum no member can be added, drained or removed. */
@@ -95,7 +103,7 @@ export function diagnoseCluster(
     if (status === undefined) {
       const remedy = canRemove ? unreachableRemedy(member.id, replication, command) : "start it";
       const reason = unreachableReason ?? "";
-      advice.push({ problem: `${name} is unreachable: ${reason}`, next: isAboutTls(reason) ? TLS_REMEDY : remedy });
+      advice.push({ problem: `${name} is unreachable: ${reason}`, next: rejectionRemedy(reason) ?? remedy });
     }
     for (const [i, error] of (status?.errors ?? []).entries()) {
       const text = error.trim(); // etcd's alarm text ends in a space
