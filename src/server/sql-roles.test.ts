@@ -159,6 +159,20 @@ describe("a role from CREATE ROLE", () => {
     await expect.poll(() => run(admin, "table rotations")).toBe("1");
   });
 
+  test.each([
+    ["clinging", "in role pg_read_all_data", "revoke pg_read_all_data from clinging"],
+    ["deposed", "superuser", "alter role deposed nosuperuser"],
+  ])("roles/current-draft: %s cannot keep its privileges with an uncommitted change", async (name, options, revoke) => {
+    const [client, elsewhere] = [await newRole(name, options), await node.connectSql("root", "other")];
+    const read = "select count(*) from t";
+    expect(await run(client, `begin; savepoint a; alter role ${name} set app.a = 1; savepoint b; ${read}`)).toBe("2");
+    await elsewhere.query(revoke);
+    expect(await run(client, read)).toBe("40001");
+    expect(await run(client, `rollback to b; ${read}`)).toBe("40001");
+    expect(await run(client, `rollback to a; ${read}`)).toBe("42501");
+    await client.query("rollback");
+  });
+
   test("begins a session with the settings of its database and its own", async () => {
     await admin.query("alter database other set work_mem = '1MB'; alter database other set app.a = 'database'");
     await newRole("tuned");

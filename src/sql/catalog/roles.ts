@@ -7,12 +7,16 @@
  *
  * Without it: a role with CREATEROLE creates the role "boss", gives it a temporary SECURITY DEFINER function, and drops
  * it from another session. When an administrator gets that name, the function runs as that administrator.
+ *
+ * roles/current-draft. A draft contains whole roles, and hides what other clients change in them. So a transaction runs
+ *     no statement after such a change. Otherwise ALTER ROLE of its own role would let it keep revoked privileges.
  */
 
 import { BOOTSTRAP_ROLE, isPredefinedRole, predefinedOids } from "../../access/role-oids.ts";
 import {
   type DatabaseAction,
   defaultSqlAttributes,
+  isSameRole,
   type RoleChange,
   type SqlRole,
   type SqlRoles,
@@ -64,12 +68,17 @@ export interface RoleDraft {
   readonly changes: ReadonlyMap<string, RoleChange>;
 }
 
+export const concurrentRoleChange = (): SqlError =>
+  new SqlError("40001", "could not serialize access due to a concurrent change of a role");
+
 export class RoleCatalog implements SqlRoles {
   readonly version: number;
   readonly draft: RoleDraft | undefined;
   /** The name of a session that is a superuser regardless of the store: that of a guest, or of the node itself. */
   readonly implicitUser: string | undefined;
   readonly #stored: SqlRoles;
+  /** The version of the store with which the draft was last compared. */
+  #checkedVersion: number | undefined;
 
   constructor(stored: SqlRoles, draft: RoleDraft | undefined, implicitUser: string | undefined) {
     this.version = stored.version;
@@ -80,6 +89,14 @@ export class RoleCatalog implements SqlRoles {
 
   with(draft: RoleDraft): RoleCatalog {
     return new RoleCatalog(this.#stored, draft, this.implicitUser);
+  }
+
+  /** roles/current-draft. Fails with 40001, as the commit would. */
+  requireCurrentDraft(): void {
+    if (this.#checkedVersion === this.#stored.version) return;
+    for (const { name, before } of this.draft?.changes.values() ?? [])
+      if (!isSameRole(this.#stored.role(name), before)) throw concurrentRoleChange();
+    this.#checkedVersion = this.#stored.version;
   }
 
   /** Undefined also for the roles that exist without being users. */

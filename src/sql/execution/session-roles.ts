@@ -34,7 +34,13 @@ import type { Owned, Ownership } from "../catalog/acl.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { removeIfUnused } from "../catalog/role-locks.ts";
-import { plainRole, RoleCatalog, type RoleDraft, reachesBeyondDatabase } from "../catalog/roles.ts";
+import {
+  concurrentRoleChange,
+  plainRole,
+  RoleCatalog,
+  type RoleDraft,
+  reachesBeyondDatabase,
+} from "../catalog/roles.ts";
 import type { QueryPeers } from "../contract/activity.ts";
 import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
 import type { RoleClient } from "../ddl/privileges/role-changes.ts";
@@ -347,8 +353,7 @@ export class SessionRoles implements RoleRules, RoleClient {
   async #commitWith(all: readonly RoleChange[], commit: () => MaybePromise<void>): Promise<void> {
     const early = all.filter(({ after }) => after !== undefined);
     const isCurrent = all.every(({ name, before }) => isSameRole(this.#store.role(name), before));
-    if (!isCurrent || !(await this.#apply(early)))
-      throw new SqlError("40001", "could not serialize access due to a concurrent change of a role");
+    if (!isCurrent || !(await this.#apply(early))) throw concurrentRoleChange();
     try {
       await commit();
     } catch (error) {

@@ -43,6 +43,7 @@ const ACCESS_SHARE = 1;
 /** Fails with 42501. Writes and DDL also need `read`, because their conditions, errors and RETURNING reveal rows. */
 export function checkStatement({ permissions, roles, database }: Session, node: Node): void {
   if (roles.isRestricted) checkRestricted(node);
+  if (!("TransactionStmt" in node)) roles.catalog.requireCurrentDraft();
   if (permissions === undefined) return;
   if ("CreatedbStmt" in node) return roles.requireClass("ddl", node.CreatedbStmt.dbname ?? "");
   if ("DropdbStmt" in node) return roles.requireClass("ddl", node.DropdbStmt.dbname ?? "");
