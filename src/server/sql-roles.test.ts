@@ -4,8 +4,10 @@ import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { SessionPermissions } from "../protocols/pg/sql-permissions.ts";
 import { MemoryRoles } from "../sql/catalog/memory-roles.ts";
+import { plainRole } from "../sql/catalog/roles.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import { MemoryServer } from "../sql/session/testing/memory-server.ts";
+import { testEnvironment } from "../sql/values/testing/test-environment.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import { type Account, PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
 
@@ -518,4 +520,20 @@ test("session-roles/applied-everywhere: a commit waits until another node has ca
   });
   await (await memory.connect(server)).run("create role prompt");
   expect(lagging.role("prompt")).toBeDefined();
+});
+
+test.each([
+  ["alter role racing password 'new'", "racing", "ALTER ROLE"],
+  ["create role twin password 'new'", "twin", '42710 role "twin" already exists'],
+])("role-changes/no-lost-update: %s does not undo a change during its hashing", async (text, name, outcome) => {
+  const [roles, { kernels }] = [new MemoryRoles(), testEnvironment()];
+  const after = { ...plainRole(name), serial: 1, comment: "concurrent" };
+  const pbkdf2Sha256: typeof kernels.pbkdf2Sha256 = async (...args) => {
+    await roles.apply([{ name, before: roles.role(name), after }]);
+    return await kernels.pbkdf2Sha256(...args);
+  };
+  const session = await new MemoryServer([], { roles, kernels: { ...kernels, pbkdf2Sha256 } }).connect();
+  await session.run("create role racing createrole");
+  expect(await session.run(text)).toEqual([outcome]);
+  expect(roles.role(name)).toMatchObject({ serial: 1, comment: "concurrent", canCreateRole: false });
 });

@@ -6,16 +6,18 @@
  *     connect, and no other. A role that has more than its editor would give it can be changed only by a client with
  *     the permission `users`, and not from within a function, because another user may have written that function.
  * role-changes/guests-stay-guests. A guest changes only the roles that guests have created.
+ * role-changes/no-lost-update. A statement may wait between reading a role and storing it, as for the hash of a
+ *     password. If the role has changed since the attempt began, it fails with 40001, or it would undo a revocation.
  */
 import type { RoleSpec, VariableSetStmt } from "@pgsql/types";
 import { ANY } from "../../../access/principal.ts";
 import { isPredefinedRole } from "../../../access/role-oids.ts";
-import type { SqlRole } from "../../../access/sql-roles.ts";
+import { isSameRole, type SqlRole } from "../../../access/sql-roles.ts";
 import { isUserName } from "../../../access/user-rows.ts";
 import { type Ownership, PUBLIC } from "../../catalog/acl.ts";
 import type { Authority } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
-import type { RoleCatalog, RoleDraft } from "../../catalog/roles.ts";
+import { concurrentRoleChange, type RoleCatalog, type RoleDraft } from "../../catalog/roles.ts";
 import { SqlError } from "../../sql-error.ts";
 
 /** The client of a session, as far as it matters for changes of roles. `execution/session-roles.ts` implements it. */
@@ -60,6 +62,8 @@ export class RoleChanges {
   readonly settingOf: SettingOf;
   /** By name, as of the start of the statement. `catalog` also shows what other sessions have changed since. */
   readonly serials: ReadonlyMap<string, number>;
+  /** As of the start of the statement. */
+  readonly #initial: Map<string, SqlRole | undefined>;
   readonly #authority: Authority;
   readonly #newSerial: () => number;
   #catalog: RoleCatalog;
@@ -73,7 +77,9 @@ export class RoleChanges {
     this.#authority = authority;
     this.#newSerial = parts.newSerial;
     this.#catalog = authority.scope.roles;
-    this.serials = new Map(this.#catalog.list().map(({ name, serial }) => [name, serial]));
+    const all = this.#catalog.list();
+    this.serials = new Map(all.map(({ name, serial }) => [name, serial]));
+    this.#initial = new Map(all.map(({ name }) => [name, this.#catalog.stored(name)]));
   }
 
   /** With the changes so far. */
@@ -170,6 +176,7 @@ export class RoleChanges {
   put(role: SqlRole): void {
     this.client.requireTrustedCode("change roles");
     if (isPredefinedRole(role.name)) throw reservedRole(role.name, "Cannot alter reserved roles.");
+    this.#requireUnchanged(role.name);
     if (role.serial !== 0) return this.#change(role.name, role);
     if (!this.isUnrestricted) throw new SqlError("42501", "must be superuser to alter superusers");
     this.#change(role.name, { ...role, ...this.identityOfNew(role.name) });
@@ -177,7 +184,14 @@ export class RoleChanges {
 
   drop(name: string): void {
     this.client.requireTrustedCode("change roles");
+    this.#requireUnchanged(name);
     this.#change(name, undefined);
+  }
+
+  /** role-changes/no-lost-update. The commit checks the roles that are already in the draft. */
+  #requireUnchanged(name: string): void {
+    if (this.#catalog.draft?.changes.has(name) === true) return;
+    if (!isSameRole(this.#catalog.stored(name), this.#initial.get(name))) throw concurrentRoleChange();
   }
 
   /** Makes SQL privileges apply to a user of the cluster who has so far had only permissions (`usesPrivileges`). */
@@ -192,6 +206,7 @@ export class RoleChanges {
   #change(name: string, after: SqlRole | undefined): void {
     const changes = new Map(this.#catalog.draft?.changes);
     const before = changes.has(name) ? changes.get(name)?.before : this.#catalog.stored(name);
+    this.#initial.set(name, before); // for a role that leaves the draft
     if (before === undefined && after === undefined) changes.delete(name);
     else changes.set(name, { name, before, after });
     this.#catalog = this.#catalog.with({ id: ++lastDraft, changes });
