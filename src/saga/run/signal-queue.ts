@@ -77,7 +77,13 @@ export class SignalQueue {
 
   #next(counts: Filter): number {
     if (this.#listeners.size === 0) return -1;
-    return this.#messages.findIndex(({ name }) => this.#listenerOf(name, counts) !== undefined);
+    // Thousands of signals may be held back, so the listeners of each name are searched only once.
+    const searched = new Set<string>();
+    return this.#messages.findIndex(({ name }) => {
+      if (searched.has(name)) return false;
+      searched.add(name);
+      return this.#listenerOf(name, counts) !== undefined;
+    });
   }
 
   #listenerOf(name: string, counts: Filter): RunOperation | undefined {
