@@ -168,6 +168,21 @@ describe("ctx.checkpoint()", () => {
         begin: (ctx) => ctx.race({ both: (c) => Promise.all([stop(c), slowChild(c)]) }),
         next: "first",
       },
+      {
+        what: "a scope that is named like a race takes no signal",
+        begin: (ctx) => ctx.scope("race", (c) => Promise.all([slowChild(c), c.scope("wait", stop)])),
+        next: "first",
+      },
+      {
+        what: "a branch that is named like a race takes no signal",
+        begin: (ctx) => ctx.all({ any: (c) => Promise.all([slowChild(c), c.all({ stop })]) }),
+        next: "first",
+      },
+      {
+        what: "a signal ends it from a scope within ctx.all",
+        begin: (ctx) => ctx.race({ child, inner: (c) => c.all({ wait: (d) => d.scope("wait", stop) }) }),
+        next: "second",
+      },
     ];
     const orderOf = (begin: (ctx: Context) => unknown) =>
       saga("order", async (ctx, isFirst: boolean) => {

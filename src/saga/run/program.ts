@@ -59,7 +59,7 @@ import { httpStep } from "./http-step.ts";
 import { type JobSteps, jobFileOf } from "./job-step.ts";
 import type { Publication } from "./publisher.ts";
 import { retryOf } from "./retry-rule.ts";
-import type { Call, StepRole } from "./run-events.ts";
+import type { Call, RaceBranch, StepRole } from "./run-events.ts";
 import { clusterStep, poolStep, type StepTransaction, type TxHost } from "./tx-step.ts";
 
 /** The code that this process executes in the attempts of a step. */
@@ -144,6 +144,8 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   readonly #host: ProgramHost;
   /** "" for the whole run, else it ends in `/`. */
   readonly #prefix: string;
+  /** The branches of races that enclose this scope. */
+  readonly #within: readonly RaceBranch[];
   readonly #counts = new Map<string, number>();
   readonly #busy = new Set<string>();
   /** The path of the last operation, and the number of publications since then (saga-publish/once). */
@@ -152,9 +154,10 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   /** The result of the pivot. */
   readonly output: unknown;
 
-  constructor(host: ProgramHost, prefix = "", output?: unknown) {
+  constructor(host: ProgramHost, prefix = "", output?: unknown, within: readonly RaceBranch[] = []) {
     this.#host = host;
     this.#prefix = prefix;
+    this.#within = within;
     this.#lastPath = prefix;
     this.output = output;
   }
@@ -329,7 +332,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       checkKnownOptions(doing, options, ["timeoutMs", "question"]);
       const timeoutMs = timeoutOf(doing, options);
       const { question = "" } = options;
-      const decision = await this.#host.call(path, { type: "signal", name, timeoutMs, question });
+      const decision = await this.#host.call(path, { type: "signal", name, timeoutMs, question, within: this.#within });
       return { ...approvalOf(decodePayload(decision)), user: this.#host.senderOf(path) };
     });
   }
@@ -338,7 +341,8 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
     const sleep = async (): Promise<void> => {
       if (typeof ms !== "number" || Number.isNaN(ms)) throw invalid("sleep", "the time must be a number");
       // `due - now` is negative for a time that has passed, and a replay would compute the same.
-      await this.#host.call(this.#path("sleep"), { type: "sleep", forMs: Math.max(0, Math.min(ms, SLEEP_MS_MAX)) });
+      const forMs = Math.max(0, Math.min(ms, SLEEP_MS_MAX));
+      await this.#host.call(this.#path("sleep"), { type: "sleep", forMs, within: this.#within });
     };
     return this.#handled(sleep());
   }
@@ -350,7 +354,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       const doing = `wait for the signal ${name}`;
       checkKnownOptions(doing, options, ["timeoutMs"]);
       const timeoutMs = timeoutOf(doing, options);
-      return decodePayload<T>(await this.#host.call(path, { type: "signal", name, timeoutMs }));
+      return decodePayload<T>(await this.#host.call(path, { type: "signal", name, timeoutMs, within: this.#within }));
     });
   }
 
@@ -410,7 +414,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   async #any<B extends Branches<SagaContext<I>>>(branches: B): Promise<First<B>> {
     const path = this.#path("any");
     const failures: Ended[] = [];
-    const winner = await this.#first(path, branchesOf("any", branches), Number.POSITIVE_INFINITY, (ended) => {
+    const winner = await this.#first(path, branchesOf("any", branches), { isRace: true }, (ended) => {
       if (!ended.isOk) failures.push(ended);
       return ended.isOk || isBug(ended.error);
     });
@@ -423,7 +427,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
 
   async #race<B extends Branches<SagaContext<I>>>(branches: B): Promise<First<B>> {
     const path = this.#path("race");
-    const winner = await this.#first(path, branchesOf("race", branches), Number.POSITIVE_INFINITY, () => true);
+    const winner = await this.#first(path, branchesOf("race", branches), { isRace: true }, () => true);
     if (winner === undefined) throw invalid("race", "there are no branches");
     return await this.#won(path, winner);
   }
@@ -431,7 +435,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   scope<R>(name: string, work: (ctx: SagaContext<I>) => Promise<R>): Promise<R> {
     return this.#exclusive("begin a scope", name, async (path) => {
       try {
-        return await work(new BranchScope<I>(this.#host, `${path}/`));
+        return await work(new BranchScope<I>(this.#host, `${path}/`, undefined, this.#within));
       } catch (error) {
         if (isBug(error)) throw error; // an operator must intervene, and then the run resumes
         await this.#host.call(path, { type: "choice", branch: "", undoes: true });
@@ -503,7 +507,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   ): Promise<ReadonlyMap<string, unknown>> {
     const path = this.#path(name);
     const values = new Map<string, unknown>();
-    const failed = await this.#first(path, branches, concurrency, (ended) => {
+    const failed = await this.#first(path, branches, { concurrency }, (ended) => {
       if (ended.isOk) values.set(ended.branch, ended.value);
       return !ended.isOk;
     });
@@ -525,7 +529,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   #first(
     path: string,
     branches: readonly BranchWork[],
-    concurrency: number,
+    { concurrency = Number.POSITIVE_INFINITY, isRace = false },
     decides: (ended: Ended) => boolean,
   ): Promise<Ended | undefined> {
     const chosen = this.#host.chosen(path);
@@ -545,7 +549,8 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       };
       const start = ([name, work]: BranchWork): void => {
         open++;
-        void endOf(name, () => work(new BranchScope(this.#host, `${path}/${name}/`, this.output))).then(end);
+        const within = isRace ? [...this.#within, { race: path, branch: name }] : this.#within;
+        void endOf(name, () => work(new BranchScope(this.#host, `${path}/${name}/`, this.output, within))).then(end);
       };
       const begin = (): void => {
         while (open < concurrency && next < branches.length) start(branches[next++] ?? ["", () => Promise.resolve()]);

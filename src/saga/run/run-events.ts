@@ -32,6 +32,14 @@ export type StepRole = "plain" | "pivot" | "child" | "job" | "lock" | "atomic";
 
 export type RequestType = Extract<StepRole, "child" | "job" | "lock">;
 
+/** A branch of `ctx.race` or `ctx.any`. A path does not identify one, because a scope may have the same name. */
+export interface RaceBranch {
+  /** The path of the race. */
+  readonly race: string;
+  readonly branch: string;
+}
+
+/** `within`: the branches of races that enclose the call (saga-checkpoint/races). */
 export type Call =
   | {
       readonly type: "step";
@@ -41,12 +49,13 @@ export type Call =
       /** No retry can change its failure, so it can fail even after the pivot (saga/pivot). */
       readonly hasFinalFailures: boolean;
     }
-  | { readonly type: "sleep"; readonly forMs: number }
+  | { readonly type: "sleep"; readonly forMs: number; readonly within?: readonly RaceBranch[] }
   | {
       readonly type: "signal";
       readonly name: string;
       readonly timeoutMs: number | undefined;
       readonly question?: string | undefined;
+      readonly within?: readonly RaceBranch[];
     }
   | { readonly type: "value"; readonly data: JsonValue }
   | { readonly type: "choice"; readonly branch: string; readonly undoes: boolean };

@@ -183,7 +183,7 @@ export class RunMachine {
       case "failed":
         this.#ending = event;
         // saga-checkpoint/signals, saga-checkpoint/races
-        if (event.type === "restart") this.#signals.close(({ path }) => this.#record.racesWithStep(path));
+        if (event.type === "restart") this.#signals.close((operation) => this.#record.racesWithStep(operation));
         return;
       case "stalled":
         return this.#stalled();

@@ -40,9 +40,6 @@ export interface RunOperation {
   skipped: boolean;
 }
 
-/** The last name in the path of a `ctx.race` or `ctx.any`. */
-const RACE = /^(?:race|any)(?:#\d+)?$/;
-
 export class RunRecord {
   readonly operations: Map<string, RunOperation> = new Map();
   /** Operations without an outcome, in start order. */
@@ -53,6 +50,8 @@ export class RunRecord {
   readonly #chosen = new Map<string, string>();
   /** Choices whose other branches are compensated. */
   readonly #undoing = new Set<string>();
+  /** The results of `#stepsBelow` until the next entry. A waiting checkpoint needs them for every signal and timer. */
+  #stepCounts: Map<string, number> | undefined;
   readonly received: Set<string>;
   /** The authenticated sender of each received signal that has one, by path. */
   readonly senders: Map<string, string> = new Map();
@@ -65,6 +64,7 @@ export class RunRecord {
   }
 
   apply(entry: Entry): void {
+    this.#stepCounts = undefined;
     switch (entry.type) {
       case "step":
         this.#begin(entry.path, entry.type, entry);
@@ -122,18 +122,26 @@ export class RunRecord {
     return this.#isLoser(path, (choice) => choice.length >= outer.length && this.#undoing.has(choice));
   }
 
-  /** Whether `path` is in a branch of a race that would cancel an open step by winning. */
-  racesWithStep(path: string): boolean {
-    const names = path.split("/");
-    return names.slice(0, -2).some((name, at) => {
-      if (!RACE.test(name)) return false;
-      const race = `${names.slice(0, at + 1).join("/")}/`;
-      const branch = `${race}${names[at + 1]}/`;
-      for (const { type, path: other } of this.open)
-        if (type === "step" && other.startsWith(race) && !other.startsWith(branch) && !this.isClosed(other))
-          return true;
-      return false;
-    });
+  /** Whether a signal or timer is in a branch of a race that would cancel an open step by winning. */
+  racesWithStep({ call }: RunOperation): boolean {
+    if (call?.type !== "signal" && call?.type !== "sleep") return false;
+    const { within = [] } = call;
+    return within.some(({ race, branch }) => this.#stepsBelow(race) > this.#stepsBelow(`${race}/${branch}`));
+  }
+
+  /** The number of open steps below `path` that are not cancelled. */
+  #stepsBelow(path: string): number {
+    if (this.#stepCounts === undefined) {
+      this.#stepCounts = new Map();
+      for (const { type, path: step } of this.open) {
+        if (type !== "step" || this.isClosed(step)) continue;
+        for (let end = step.indexOf("/"); end >= 0; end = step.indexOf("/", end + 1)) {
+          const outer = step.slice(0, end);
+          this.#stepCounts.set(outer, (this.#stepCounts.get(outer) ?? 0) + 1);
+        }
+      }
+    }
+    return this.#stepCounts.get(path) ?? 0;
   }
 
   #isLoser(path: string, counts: (choice: string) => boolean): boolean {
