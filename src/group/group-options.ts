@@ -72,4 +72,6 @@ export function settingsOf({ records: _, damage: __, ...settings }: RecoveryOpti
 
 export interface GroupOptions<Result, Query, QueryResult> extends RecoveryOptions {
   readonly machine: StateMachine<Result, Query, QueryResult>;
+  /** The machine's `restore` deletes its last checkpoint before the next is written (transfer/install-repeatable). */
+  readonly restoresInPlace?: boolean | undefined;
 }

@@ -81,11 +81,11 @@ export async function recoverGroup<Result, Query, QueryResult>(
  */
 async function loadOrReinstall<Result, Query, QueryResult>(
   ports: Ports,
-  { machine, group, directory, records }: GroupOptions<Result, Query, QueryResult>,
+  { machine, group, directory, records, restoresInPlace }: GroupOptions<Result, Query, QueryResult>,
   durable: DurableState,
 ): Promise<Uint8Array | undefined> {
   let meta = await durable.load();
-  if (meta === undefined && durable.restoresInPlace === true && records.length > 0) {
+  if (meta === undefined && restoresInPlace === true && records.length > 0) {
     meta = await reinstall(ports, directory, async (snapshot) => {
       await machine.restore(snapshot.chunks());
       await durable.checkpoint(snapshot.meta);

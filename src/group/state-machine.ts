@@ -76,6 +76,4 @@ export interface DurableState {
   reusableBytes?(): number;
   /** How much the files grow if all data is deleted, before space is reclaimed. It is kept free. Default 0. */
   deletionBytes?(): number;
-  /** True if `restore` deletes the last checkpoint before the next one is written (transfer/install-repeatable). */
-  readonly restoresInPlace?: boolean;
 }

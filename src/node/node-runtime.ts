@@ -277,15 +277,17 @@ export class NodeRuntime {
       readonly core?: CoreFactory;
       /** learners/voter-limit. Default: no limit. */
       readonly votersMax?: number;
+      /** transfer/install-repeatable. If this fails with DISK_FULL, the caller retries with a new machine. */
+      readonly restoresInPlace?: boolean;
     },
   ): Promise<Group<Result, Query, QueryResult>> {
     assert(this.config.acceptor !== true, "an acceptor has no state machine", { group });
-    const { directory, machine, votersMax } = options;
+    const { directory, machine, votersMax, restoresInPlace } = options;
     const settings = this.#settings(group, directory, options.core ?? cores[this.config.consensus]);
     // A checkpoint is older than what the lost log had acknowledged, so the node gets the state from the other members.
     if (!this.#hasIntactLog) await this.ports.disk.remove(`${directory}/checkpoint`);
     const bootstrap = settings.bootstrap && withVoterLimit(settings.bootstrap, votersMax);
-    const opened = await Group.open(this.ports, { ...settings, machine, bootstrap, votersMax });
+    const opened = await Group.open(this.ports, { ...settings, machine, bootstrap, votersMax, restoresInPlace });
     this.#opened(group, opened);
     return opened;
   }

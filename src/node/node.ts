@@ -382,6 +382,7 @@ async function openMeta(
       const group = await runtime.openGroup(META_GROUP, {
         directory: META_DIRECTORY,
         machine: store,
+        restoresInPlace: true,
         votersMax: META_VOTERS_MAX,
       });
       return { engine, store, group };

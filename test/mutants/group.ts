@@ -261,9 +261,7 @@ export const groupMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "transfer/install-repeatable",
     test: "test/sim/interrupted-snapshots.test.ts",
-    edits: [
-      { file: "src/coordination/store/store.ts", find: "restoresInPlace: true", replace: "restoresInPlace: false" },
-    ],
+    edits: [{ file: "src/node/node.ts", find: "restoresInPlace: true", replace: "restoresInPlace: false" }],
     why: "a crash during an installation costs the node its state and its vote",
   },
   {

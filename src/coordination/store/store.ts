@@ -389,7 +389,6 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreQueryRe
     dirtyBytes: () => this.#data.dirtyBytes,
     reusableBytes: () => this.#engine.reusableBytes(),
     deletionBytes: () => DELETION_BYTES * (this.mvcc.recordCount + this.#data.history.dropCount),
-    restoresInPlace: true,
   };
 
   #stateLoaded(): void {
