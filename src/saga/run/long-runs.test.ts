@@ -216,7 +216,7 @@ describe("ctx.checkpoint()", () => {
         const order = orderOf((ctx) => ctx.race({ ship, stop }));
         const end = await run(order, true, {
           interact: async (handle, wait) => {
-            await wait(60_000);
+            await wait(1_000);
             await handle.signal("stop", "first", { id: "1" });
             await handle.signal("stop", "second", { id: "2" });
           },
