@@ -5,7 +5,7 @@ import { type WaitOptions } from "../ports/deadline.ts";
 import { openEngine } from "../saga.ts";
 import { mysqlBarrier, participant, pgBarrier } from "../saga-participant.ts";
 import { memoryDatabase, rehearse } from "../saga-testing.ts";
-import type { SagaContext } from "./context.ts";
+import type { Saga, SagaContext } from "./context.ts";
 import type { SagaEngine } from "./engine/saga-engine.ts";
 import { saga } from "./saga.ts";
 import { intercepted, journalKinds, SagaRig } from "./testing/saga-rig.ts";
@@ -16,6 +16,13 @@ const nothing = (): undefined => undefined;
 const pool = { connect: () => Promise.reject(new Error("it must not connect")) };
 const waits = saga("waits", (ctx) => ctx.signal("never"));
 const REASON = "there is no option größe";
+
+it.each(["another saga", "itself"])("a rehearsal fails if the run starts %s as a child", async (which) => {
+  const parent: Saga<unknown, unknown> = saga("parent", (ctx) =>
+    ctx.child("a", which === "itself" ? parent : waits, undefined),
+  );
+  await expect(rehearse(parent, undefined)).rejects.toThrow(/^Cannot rehearse parent: it starts the child/);
+});
 
 it.each<[string, (ctx: SagaContext) => Promise<unknown>, string?]>([
   ["step", (ctx) => ctx.step("a", nothing, unknown)],

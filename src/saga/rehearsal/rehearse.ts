@@ -207,6 +207,13 @@ class Harness<I, O> {
         worker.id = id;
         await this.#journal.join(id, served);
       },
+      // A worker creates only child runs. This one would never execute them, so their parents would wait forever.
+      create: async (header) => {
+        const why = `it starts the child ${header.saga}, and a rehearsal executes only one run`;
+        const message = `Cannot rehearse ${this.#saga.name}: ${why}; test it on an in-memory node`;
+        this.#failure = new AlthingError("REQUEST_INVALID", message);
+        return await this.#journal.create(header);
+      },
       write: async (id, changes) => {
         const engine = this.#engine;
         const rejected = await this.#journal.write(id, changes);

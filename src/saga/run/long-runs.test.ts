@@ -212,7 +212,8 @@ describe("ctx.checkpoint()", () => {
       await crashEverywhere(async (run) => {
         const undone = new Set<string>();
         const compensate = () => void undone.add("hold");
-        const ship = (c: Context) => Promise.all([c.step("hold", () => 1, { compensate }), child(c)]);
+        const failing = () => Promise.reject(new Error("not yet"));
+        const ship = (c: Context) => Promise.all([c.step("hold", () => 1, { compensate }), c.step("poll", failing)]);
         const order = orderOf((ctx) => ctx.race({ ship, stop }));
         const end = await run(order, true, {
           interact: async (handle, wait) => {
