@@ -91,6 +91,20 @@ export const filesMutants: readonly Mutant[] = [
     why: "a large upload to a cluster whose machines are busy takes minutes for each blob, and fails",
   },
   {
+    name: "slow-link-taken-for-a-long-one",
+    engine: "unit",
+    invariant: "send-window/probe-empty-link",
+    test: "src/group/peers/frame-multiplexer.test.ts",
+    edits: [
+      {
+        file: "src/group/peers/send-window.ts",
+        find: "this.#probedMs = nowMs;\n    return true;",
+        replace: "return false;",
+      },
+    ],
+    why: "the window grows on a slow link, and heartbeats wait behind it for hundreds of milliseconds",
+  },
+  {
     name: "first-damaged-copy-fails-the-read",
     engine: "unit",
     invariant: "hedge/early-failure",

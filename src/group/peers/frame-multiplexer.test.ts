@@ -84,6 +84,25 @@ describe("a large frame on its way", () => {
   });
 });
 
+test.each([30_000, 90_000])(
+  "send-window/probe-empty-link: unsplit frames of %i bytes do not enlarge the window of a slow link",
+  async (bytes) => {
+    const bytesPerMs = 250;
+    const rig = new Rig();
+    const initial = rig.sender.pieceBytes;
+    for (let round = 0; round < 4; round++) {
+      rig.sender.send(frame(bytes, 1), 4);
+      rig.sender.send(frame(bytes, 2), 4);
+      while (rig.to[0] !== undefined) {
+        await rig.clock.advance(rig.to[0].length / bytesPerMs);
+        rig.step();
+        expect(rig.sender.pieceBytes).toBeLessThanOrEqual(initial);
+      }
+    }
+    expect(rig.arrived).toHaveLength(8);
+  },
+);
+
 test("multiplexer/bounded-queue: send() rejects a frame when too much is waiting", () => {
   const rig = new Rig();
   const large = frame(60 * MB, 0);

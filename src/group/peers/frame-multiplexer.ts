@@ -86,6 +86,7 @@ export class FrameMultiplexer {
     }
     const isShort = frame.length <= Math.max(UNSPLIT_BYTES_MAX, this.#window.pieceBytes);
     if (this.#waiting.length === 0 && isShort && !this.#window.isFull) {
+      if (frame.length > SMALL_BYTES && this.#window.takeProbe(this.#clock.monotonicMs())) this.#mark();
       this.#write(frame);
       return true;
     }

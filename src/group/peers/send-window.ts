@@ -10,6 +10,8 @@
  * send-window/shrink-if-slow-link. The window shrinks only if that would help. A peer on a busy machine also responds
  *     late, but then returns all marks in a burst. On a slow link they arrive spaced out, as fast as the link carries
  *     the bytes between them.
+ * send-window/probe-empty-link. A mark precedes a large frame on an idle link. Otherwise the minimum round-trip time
+ *     would include the frame's transmission, and the window would grow on a slow link as it does on a long one.
  *
  * After some bytes the sender sends a mark, and the peer echoes it immediately. The link delivers in order, so
  * everything before the mark has arrived, and the round-trip time reveals the queueing delay.
@@ -66,6 +68,7 @@ export class SendWindow {
   readonly #returns: Return[] = [];
   #markedAt = 0;
   #markedMs = 0;
+  #probedMs = Number.NEGATIVE_INFINITY;
   /** Marks up to here were sent before the window last shrank. They say nothing about the new window. */
   #reducedAt = 0;
   #minRttMs = Number.POSITIVE_INFINITY;
@@ -102,6 +105,13 @@ export class SendWindow {
   /** True if a mark is due. `isWaiting`: more must be sent, or its arrival is awaited (send-window/never-stalls). */
   isMarkDue(isWaiting: boolean): boolean {
     return this.#sent - this.#markedAt >= this.#bytes / MARKS || (isWaiting && this.#marks.length === 0);
+  }
+
+  /** send-window/probe-empty-link: true if a mark must precede a large frame. At most once per `PAUSE_MS`. */
+  takeProbe(nowMs: number): boolean {
+    if (!this.isIdle || nowMs - this.#probedMs <= PAUSE_MS) return false;
+    this.#probedMs = nowMs;
+    return true;
   }
 
   /** Returns the position that the mark contains. */

@@ -127,7 +127,7 @@ export async function runLargeSnapshot(options: LargeSnapshotOptions): Promise<L
       Array.from({ length: largeGroups + 1 }, (_, i) => running.some(({ groups }) => groups[i]?.isReadyLeader)).every(
         (hasLeader) => hasLeader,
       ),
-    seed: 4,
+    seed: 1,
     host: nodeSimHost,
     kernels: { ...simKernels, crc32: (bytes: Uint8Array, start?: number): number => crc32(bytes, start) },
     faults: [{ type: "crash", atMs: AWAY_MS.from, node: 3, mode: "process", downMs: AWAY_MS.for }],
