@@ -16,6 +16,7 @@ import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
 import type { WalRecovery } from "../../src/storage/wal/write-ahead-log.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
+import { runWal } from "./lib/wal-scenario.ts";
 
 const GROUPS = [groupId(1), groupId(2), groupId(3)];
 
@@ -256,6 +257,11 @@ describe("the write-ahead log on the simulated disk", () => {
         ).toBeGreaterThan(5);
     },
   );
+
+  it("reports a record whose body and header are damaged one after the other", async () => {
+    const { oracles } = await runWal("rest", 1086);
+    expect(sumOf(oracles, ({ damaged }) => damaged)).toBeGreaterThan(1);
+  });
 
   it("detects a log that acknowledges before its data are durable", async () => {
     let failure = "";

@@ -7,6 +7,9 @@
  * wal-oracle/damage-reported. Any other missing record is reported as damage, and damage is reported only if something
  *     was damaged. One exception: the log cannot decide about its last records (wal/undecidable-tail). They were
  *     acknowledged, but were damaged before a watermark said that they were durable.
+ *
+ * A slot whose newest record has a damaged body returns no older record. If the header is damaged later too, the log no
+ * longer knows the slot. It may then return an older record again, together with a report of an unknown record.
  */
 import { assert } from "../../../src/base/assert.ts";
 import { type GroupId, groupId, logIndex, term } from "../../../src/base/ids.ts";
@@ -40,6 +43,8 @@ export class WalOracle {
    * The next watermark comes after a pause in the new life.
    */
   #undecided: readonly Appended[] = [];
+  /** The records of slots with a damaged body, by their `chain`. */
+  readonly #ofDamagedSlots = new Map<number, Appended>();
   #made = 0;
   recoveries = 0;
   torn = 0;
@@ -124,6 +129,9 @@ export class WalOracle {
           older,
         },
       );
+      for (const here of this.#appended)
+        if (here.group === record.group && isSlot(here.record.kind) && here.record.index === record.index)
+          this.#ofDamagedSlots.set(here.record.chain, here);
     }
     const present = this.#present(recovery);
     let end = this.#acknowledged;
@@ -161,10 +169,13 @@ export class WalOracle {
   #present(recovery: WalRecovery): ReadonlySet<number> {
     const positions = new Map(this.#appended.map(({ record }, at) => [record.chain, at]));
     const present = new Set<number>();
+    const hasUnknownDamage = recovery.damage.some(({ record }) => record === undefined);
     for (const [group, records] of recovery.groups) {
       const before = new Map<number, number>();
       for (const record of records) {
         const at = positions.get(record.chain);
+        const older = at === undefined && hasUnknownDamage ? this.#ofDamagedSlots.get(record.chain) : undefined;
+        if (older?.group === group && isSame(older.record, record)) continue;
         const original = at === undefined ? undefined : this.#appended[at];
         assert(
           at !== undefined && original !== undefined,
