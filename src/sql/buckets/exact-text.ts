@@ -14,7 +14,7 @@ const NUMBER = /^(?!\s*(?:\+|-?0\d))/;
 const CLOCK = "(?!\\d+:\\d+\\.|\\d{4}\\.)[\\d:.]+";
 const MERIDIEM = "(?: ?[AP]M)?";
 /** Not Europe/Berlin+2: PostgreSQL reads an unknown name with a number as a POSIX zone, like GMT+2. */
-const ZONE_NAME = "Etc/GMT[+-]?\\d\\d?|[a-z]+/[a-z_/-]+";
+const ZONE_NAME = "Etc/GMT(?:0|[+-](?:\\d|1[0-2])|-1[34])|[a-z]+/[a-z_/-]+";
 /** Not GMT+2, which PostgreSQL reads as west of Greenwich, or an abbreviation: its IST is that of Israel. */
 const ZONE = `(?: ?(?:Z|UTC|GMT|[+-][\\d:]+|${ZONE_NAME}))?`;
 const isoDateAnd = (rest: string): RegExp =>

@@ -126,7 +126,7 @@ test.each([
   [
     "timestamptz",
     [" America/Port-au-Prince", " America/Argentina/Buenos_Aires", " Etc/GMT-14", " Etc/GMT0"].map(inZone),
-    [" Europe/Berlin+02", " Etc/UTC-2", " no/where3"].map(inZone), // POSIX zones, whose sign is inverted
+    [" Europe/Berlin+02", " Etc/UTC-2", " no/where3", " Etc/GMT2", " Etc/GMT+13"].map(inZone), // POSIX zones
   ],
   ["timestamp", ["2026-01-01T1030"], ["2026-01-01T1030.5"]], // 10:30:30 in ISO 8601, but read as 10:30:00.5
 ])("the option exact for %s accepts %j, and rejects %j", async (name, accepted, rejected) => {
