@@ -1,5 +1,6 @@
 /** What a role cannot see. `privileges.slt` and `row-security.slt` in `test/sql/statements/` have the rest. */
 import { expect, test } from "vitest";
+import { MemoryDisk } from "../../host/memory-disk.ts";
 import { MemoryServer } from "./testing/memory-server.ts";
 
 /** The role may read `id` and `n`. The policy hides row 2. */
@@ -125,10 +126,50 @@ test("barrier/leakproof-only: a cast to a limited precision does not see a hidde
   expect(await session.run("select count(*) from doc where org::numeric(3, 0) = 1")).toEqual(["0"]);
 });
 
-test("barrier/whole-inputs: hidden rows do not decide which rows of another table a join reads", async () => {
+test("barrier/hidden-rows-probe: hidden rows do not decide which rows of another table a join reads", async () => {
   const session = await setUpHidden("exists (select from words w where w.n = doc.org)");
   const sql = "select from words join doc on words.n = doc.org where word::int = 1 and doc.id = 7 and secret =";
   expect(await session.run(`${sql} 'secret'`)).toEqual(await session.run(`${sql} 'other'`));
+});
+
+/**
+ * Runs a query whose condition admits the first `n` of 3,000 hidden rows, for increasing `n`. The role sees eight other
+ * rows. Returns the distinct results, with the order of their rows.
+ */
+async function resultsByHiddenRows(aclRows: number, policy: string, query: (condition: string) => string) {
+  const session = await new MemoryServer([], { disk: new MemoryDisk() }).connect();
+  const created = await session.run(`create table acl (id int primary key, org int); create index on acl (org);
+    insert into acl select i, 1 + i * 10 from generate_series(1, ${aclRows}) i;
+    create table doc (id int primary key, org int, no int, body text);
+    insert into doc select 9000 + i, 1 + i * 10, -i, '' from generate_series(1, 8) i;
+    insert into doc select i, 2 + i * 10, i, repeat('x', 100) from generate_series(1, 3000) i;
+    create table words (id int primary key, n int, word text);
+    insert into words select i, 1 + i * 10, case when i < 2900 then '1' else 'word' end from generate_series(1, 3000) i;
+    create role clerk; grant select on acl, doc, words to clerk; alter table doc enable row level security;
+    create policy own on doc using (${policy}); analyze; set role clerk; set work_mem = '64kB'`);
+  expect(created.at(-1)).toBe("SET");
+  const results = new Set<string>();
+  for (const n of [0, 1_000, 3_000]) results.add((await session.run(query(`doc.no <= ${n}`))).join());
+  for (const result of results) expect(result).toMatch(/^900|^22P02 /);
+  return [...results];
+}
+
+const inAcl = "exists (select from acl where acl.org = doc.org)";
+
+test.each([inAcl, `org < 0 or ${inAcl}`])(
+  "barrier/hidden-rows-probe: the rows that %s hides make no join spill",
+  async (policy) => {
+    const join = "select doc.id, doc.body from words join doc on doc.org = words.n where";
+    for (const rest of ["", "and word::int = 1 order by words.id limit 1"])
+      expect(await resultsByHiddenRows(4_000, policy, (it) => `${join} ${it} ${rest}`), rest).toHaveLength(1);
+  },
+);
+
+test("barrier/no-adaptive-joins: hidden rows do not change the order of visible ones", async () => {
+  // The repeated condition lowers the estimate, so that the policy's table is looked up.
+  const query = (it: string): string =>
+    `select id from doc where ${Array.from({ length: 8 }, (_, i) => `(${it} or no = ${-10 - i})`).join(" and ")}`;
+  expect(await resultsByHiddenRows(2_000, inAcl, query)).toHaveLength(1);
 });
 
 test("the detail of a violation stays hidden whatever the key's value, and after the schema is renamed", async () => {

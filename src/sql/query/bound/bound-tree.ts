@@ -274,7 +274,7 @@ export type QueryNode =
       /** The right side reads variables of the left one. */
       readonly isLateral: boolean;
       readonly isGuard?: boolean;
-      /** A guard above it has yet to remove rows of an input (barrier/whole-inputs). */
+      /** Of an inner join: a guard above it has yet to remove rows of the right input (barrier/hidden-rows-probe). */
       readonly hasHiddenRows?: boolean;
     }
   | {

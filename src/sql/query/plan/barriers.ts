@@ -9,8 +9,11 @@
  *     would cast hidden values.
  * barrier/guards-first. Without its barrier, a subquery of a policy is a step in the join order. It comes directly
  *     after its table. Otherwise a hidden row would look up rows of another table, whose filter reveals them.
- * barrier/whole-inputs. A join that precedes such a step reads its inputs to the end, and sends them no key filter.
- *     Otherwise hidden rows would decide which rows of the other table reach its filter, whose error reveals that.
+ * barrier/hidden-rows-probe. Until that step, the rows only probe hash tables. They build none, filter no other scan by
+ *     their keys, and end no merge join. Otherwise they would decide whether a join spills, which changes the order of
+ *     the result, and which rows of another table reach its filter, whose error reveals that.
+ * barrier/no-adaptive-joins. In a statement with a barrier, no join changes its algorithm at run time. It would do so
+ *     after an amount of work that includes hidden rows, and the order of the result would reveal when.
  * barrier/final-subqueries. A lookup join pushes predicates down a second time, after idle barriers have been removed.
  *     It leaves subqueries as they are. Otherwise `n IN (SELECT secret::int FROM doc WHERE …)` could become a join, and
  *     move its cast below the policy.

@@ -196,7 +196,7 @@ class JoinSearch {
           condition: on,
           isLateral: false,
           isGuard,
-          hasHiddenRows,
+          hasHiddenRows: hasHiddenRows && step.kind === "inner",
         };
       }
       if (step.kind !== "inner" && condition !== undefined) tree = { type: "filter", input: tree, condition };
@@ -285,7 +285,8 @@ class JoinSearch {
     const rows = Math.max(1, from.rows * estimate.factor);
     const order = [...from.order, number];
     if (next.step.kind === "filter") return { order, rows, cost: from.cost + from.rows * SUBQUERY_COST };
-    const isSwapped = next.step.kind === "inner" && from.rows < next.rows;
+    const hasHiddenRows = this.#dueGuard((i) => i === number || has(i)) !== undefined; // barrier/hidden-rows-probe
+    const isSwapped = next.step.kind === "inner" && (from.rows < next.rows || hasHiddenRows);
     const [build, probe] = isSwapped ? [from.rows, next.rows] : [next.rows, from.rows];
     const once =
       next.cost + (estimate.hasEquality ? hashJoinCost(build, probe, this.#isReliable) : build * probe * PAIR_COST);

@@ -110,7 +110,8 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
     const hashed = (lefts: Operator, rights: Operator): Operator =>
       joined(planner, node, lefts, rights, pairs, undefined, required, isOrdered ? "ordered-hash" : "hash");
     const lookupRequired = { needed, frame: required.frame, rowGoal: lookupGoal };
-    const fallback = pairs.length === conditions.length ? hashed : undefined;
+    // barrier/no-adaptive-joins
+    const fallback = pairs.length === conditions.length && !planner.hasBarrier ? hashed : undefined;
     const lookups = planLookupJoin(planner, node, left.operator, conditions, lookupRequired, fallback);
     if (lookups !== undefined) return { operator: lookups, isOrdered };
   }
@@ -127,8 +128,8 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
   // collation/keys-are-bytewise: a side with one row per prefix counts as ordered, but compares with its collation.
   const canMerge =
     pairs.length > 0 && !pairs.some((it) => hasIcuOrder(it.left.dataType) || hasIcuOrder(it.right.dataType));
-  const mayEndEarly = node.hasHiddenRows !== true; // barrier/whole-inputs
-  if (keepsOrder && canMerge && mayEndEarly && !prefersHash && isTable(node.left) && isTable(node.right)) {
+  const hasHiddenRows = node.hasHiddenRows === true; // barrier/hidden-rows-probe
+  if (keepsOrder && canMerge && !hasHiddenRows && !prefersHash && isTable(node.left) && isTable(node.right)) {
     const order = orderOf(pairs, "left");
     const hasRequiredOrder = isOrderOf(order, required.order);
     const lefts = inOrder(planner, node.left, left.operator, { needed, frame: required.frame, order });
@@ -145,11 +146,13 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
   }
   // The hash table is built on the right input, so that should be the smaller one.
   const isSmaller = pairs.length > 0 && !isOrdered && SWAP_RATIO * left.operator.info.rows < right.info.rows;
-  const mirrored = isSmaller && !hasVolatile(node.left) && !hasLocks(node.left) ? mirroredKinds[kind] : undefined;
+  const isMirrored = hasHiddenRows ? pairs.length > 0 : isSmaller && !hasVolatile(node.left) && !hasLocks(node.left);
+  const mirrored = isMirrored ? mirroredKinds[kind] : undefined;
   if (mirrored !== undefined) {
     const swapped = pairs.map((pair) => ({ ...pair, left: pair.right, right: pair.left }));
     const mirror = { ...node, kind: mirrored, left: node.right, right: node.left };
-    return { operator: joined(planner, mirror, right, left.operator, swapped, rest, required, "hash"), isOrdered };
+    const operator = joined(planner, mirror, right, left.operator, swapped, rest, required, "hash");
+    return { operator, isOrdered: false };
   }
   const method = isOrdered ? "ordered-hash" : "hash";
   return { operator: joined(planner, node, left.operator, right, pairs, rest, required, method), isOrdered };
@@ -254,8 +257,8 @@ function joined(
   };
   if (method === "merge") return mergeJoin({ ...base, info }, keys);
   const isOrderNeeded = method === "ordered-hash";
-  // barrier/whole-inputs
-  if (node.hasHiddenRows === true) return hashJoin({ ...base, info }, { ...keys, isOrderNeeded, readsAllLeft: true });
+  // barrier/hidden-rows-probe
+  if (node.hasHiddenRows === true) return hashJoin({ ...base, info }, { ...keys, isOrderNeeded });
   const mayStopEarly = rowGoal !== undefined && (order === undefined || isOrderNeeded);
   return typedHashJoin({
     join: { ...base, info },
@@ -264,7 +267,7 @@ function joined(
     condition: rest,
     needed,
     layoutOf: (variables) => all.over(positionsOf(variables)),
-    mayReadAhead: () => !mayStopEarly && hasNoEffects(node.left),
+    mayReadAhead: () => !mayStopEarly && node.isGuard !== true && hasNoEffects(node.left),
   });
 }
 

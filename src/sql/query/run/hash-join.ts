@@ -25,8 +25,6 @@ export interface HashKeys {
   readonly types: readonly SqlType[];
   /** The parent relies on the order of the left input. Never set for RIGHT and FULL joins. */
   readonly isOrderNeeded: boolean;
-  /** The left input is read even if the right one is empty. */
-  readonly readsAllLeft?: boolean;
 }
 
 type Source = AsyncIterable<Batch>;
@@ -171,7 +169,7 @@ class HashJoin {
   async *#probe(lefts: Source, rows: readonly SqlRow[], output: Output, runtime: Runtime): AsyncGenerator<Batch, void> {
     const { kind, condition } = this.#spec;
     const { table, next } = await this.#buildTable(rows, runtime);
-    if (table.size === 0 && (kind === "inner" || kind === "semi") && this.#keys.readsAllLeft !== true) return;
+    if (table.size === 0 && (kind === "inner" || kind === "semi")) return;
     const matched = this.#keepsRight ? new Uint8Array(rows.length) : undefined;
     for await (const batch of lefts) {
       const pause = output.pause(batch.length);
