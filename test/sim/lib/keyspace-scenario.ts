@@ -19,7 +19,7 @@ import { AlthingError } from "../../../src/base/errors.ts";
 import { type GroupId, nodeId } from "../../../src/base/ids.ts";
 import { defaultLimits } from "../../../src/config/limits.ts";
 import { type ConsensusEngine, type NodeConfig, nodeDefaults } from "../../../src/config/node-config.ts";
-import { incomingVoters } from "../../../src/consensus/contract/configuration.ts";
+import { type Configuration, incomingVoters } from "../../../src/consensus/contract/configuration.ts";
 import { isDataOnly } from "../../../src/consensus/contract/learners.ts";
 import type { Database } from "../../../src/database/database.ts";
 import { encodeKey } from "../../../src/database/database-key.ts";
@@ -198,6 +198,8 @@ export function keyspaceScenario(
   const busy = loads.length * clients;
   const todo = options.operations ?? operations;
   let left = busy; // load clients that have not ended
+  /** The keyspace of each node's latest process, also if that has ended. */
+  const latest = new Map<number, Keyspace>();
   const client = async (c: Client): Promise<void> => {
     if (c.number > busy) return await (typeof todo === "function" ? todo(c) : operate(c, todo, tally));
     const load = loads[c.number % loads.length];
@@ -226,12 +228,17 @@ export function keyspaceScenario(
     host: nodeSimHost,
     kernels: { ...simKernels, crc32: (bytes, start) => crc32(bytes, start) },
     factory: {
-      start: (ports, number) => startNode(ports, configOf(number, nodes, options), options, () => tally.readsNow++),
+      start: async (ports, number) => {
+        const started = await startNode(ports, configOf(number, nodes, options), options, () => tally.readsNow++);
+        latest.set(number, started.keyspace);
+        return started;
+      },
     },
     isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
     isRepaired: (number, { node, keyspace }) =>
       isIntact(number, node, node.group) &&
-      declaredHere(keyspace, number).every((r) => r && isIntact(number, node, r.group)),
+      declaredHere(keyspace, number).every((r) => r && isIntact(number, node, r.group)) &&
+      !isLeavingVoter(keyspace, number, [...latest.values()]),
     // Includes configurations that are not committed yet: a node that has one in its log already uses it, and of two
     // voters neither may be lost. Also includes declared ones, because Paxos does not tell which configuration is about
     // to be chosen.
@@ -582,6 +589,16 @@ function declaredHere(keyspace: Keyspace, number: number): readonly (TabletRepli
   return keyspace.descriptors
     .filter(({ replicas }) => replicas.includes(nodeId(number)))
     .map(({ tablet }) => here.get(tablet));
+}
+
+/** A tablet that is declared to move away from the node still needs its vote until the group has removed it. */
+function isLeavingVoter(keyspace: Keyspace, number: number, all: readonly Keyspace[]): boolean {
+  const votes = (configuration: Configuration): boolean =>
+    [...incomingVoters(configuration), ...configuration.outgoing].includes(nodeId(number));
+  const declared = new Set(declaredHere(keyspace, number).map((replica) => replica?.tablet));
+  return all
+    .flatMap(({ replicas }) => [...replicas])
+    .some(({ tablet, group }) => !declared.has(tablet) && votes(group.status().configuration));
 }
 
 /** True if a node whose disk was damaged or wiped has a complete copy of a group again. */
