@@ -21,6 +21,9 @@ export interface TimelineRow {
   readonly user?: string;
 }
 
+/** The name in the path of a row: `orders/2/manager#2` is the second wait for `manager`. */
+export const nameOfPath = (path: string): string => path.slice(path.lastIndexOf("/") + 1).replace(/#\d+$/, "");
+
 type Row = { -readonly [K in keyof TimelineRow]: TimelineRow[K] };
 
 export function timelineOf(entries: readonly RecordedEntry[]): readonly TimelineRow[] {

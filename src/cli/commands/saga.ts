@@ -5,7 +5,7 @@ import type { Run } from "../../saga/engine/run-handle.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { RunView } from "../../saga/journal.ts";
 import { encodePayload, plainPayload } from "../../saga/payload.ts";
-import type { TimelineRow } from "../../saga/timeline.ts";
+import { nameOfPath, type TimelineRow } from "../../saga/timeline.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { withSagas } from "../sagas/connection.ts";
@@ -67,7 +67,7 @@ const awaitedIfRunning = async (engine: SagaEngine, { id, status }: RunView): Pr
 /** The names of the signals and approvals that the run is waiting for. */
 async function awaitedBy(run: Run): Promise<readonly string[]> {
   const rows = await run.timeline();
-  return rows.filter(({ type, state }) => type === "signal" && state === "open").map(nameOfRow);
+  return rows.filter(({ type, state }) => type === "signal" && state === "open").map(({ path }) => nameOfPath(path));
 }
 
 const waitingFor = (names: readonly string[]): string => (names.length === 0 ? "" : `it waits for ${names.join(", ")}`);
@@ -176,9 +176,6 @@ export async function decide(
     context.output.note(`${id} has not requested ${name} yet${others}`);
   });
 }
-
-/** `orders/2/manager#2` waits for `manager`, the second time. */
-const nameOfRow = ({ path }: TimelineRow): string => path.slice(path.lastIndexOf("/") + 1).replace(/#\d+$/, "");
 
 export async function skip(
   context: CommandContext,

@@ -8,7 +8,7 @@ import type { Ports } from "../../ports/ports.ts";
 import type { Run } from "../../saga/engine/run-handle.ts";
 import { decodeEntries } from "../../saga/entry.ts";
 import type { RunView } from "../../saga/journal.ts";
-import { type TimelineRow, timelineOf } from "../../saga/timeline.ts";
+import { nameOfPath, type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import { fields, flag, integerText, none, parseRequest, type Schema, text } from "../api/fields.ts";
 import type { JobAccess } from "../api/job-access.ts";
 import type { ApiCall, ApiRoute } from "../api/route.ts";
@@ -129,7 +129,7 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
     change("skip", stepFields, (run, { path }) => run.skip(path)),
     change("decide", approvalFields, async (run, { path, ok }, runs) => {
       // The inbox is read first, because a signal moves from there to the entries.
-      const isPending = await runs.hasSignal(run.id, signalOf(path));
+      const isPending = await runs.hasSignal(run.id, nameOfPath(path));
       const obstacle =
         obstacleTo(path, (await runs.newestEntries(run.id)).entries, ports.clock.wallMs()) ??
         (isPending ? "it already has a decision, which a worker has yet to receive" : undefined);
@@ -137,7 +137,7 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
         throw new AlthingError("CONFLICT", `Cannot decide ${path} in the run ${run.id}: ${obstacle}; nothing was sent`);
       // With one id for each approval, only the first of two concurrent decisions is delivered.
       const id = hexOf(sha256(utf8(path)));
-      await run.signal(signalOf(path), { by: "the console", ok }, { id });
+      await run.signal(nameOfPath(path), { by: "the console", ok }, { id });
     }),
   ];
 }
@@ -145,7 +145,7 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
 /** A signal goes to the oldest wait for its name, or else to a future one. Undefined: that wait is `path`. */
 function obstacleTo(path: string, entries: readonly string[], nowMs: number): string | undefined {
   const waits = timelineOf(entries.flatMap(decodeEntries))
-    .filter((row) => row.type === "signal" && row.state === "open" && signalOf(row.path) === signalOf(path))
+    .filter((row) => row.type === "signal" && row.state === "open" && nameOfPath(row.path) === nameOfPath(path))
     .map(({ path: wait, untilMs = Infinity }) => ({ wait, isOverdue: untilMs <= nowMs }));
   const [oldest] = waits;
   if (oldest === undefined || !waits.some(({ wait, isOverdue }) => wait === path && !isOverdue))
@@ -155,9 +155,6 @@ function obstacleTo(path: string, entries: readonly string[], nowMs: number): st
     ? `${oldest.wait} has the same name and would receive the decision; retry when a worker has recorded its timeout`
     : `decide ${oldest.wait} first, which has the same name`;
 }
-
-/** Returns the signal name in a step path: `orders/2/manager#2` is the second wait for `manager`. */
-const signalOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1).replace(/#\d+$/, "");
 
 function jobOf({ header, state, summary }: JobView): JobRow {
   const { id, name, createdMs, stages } = header;

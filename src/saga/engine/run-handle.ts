@@ -11,6 +11,7 @@ import { cut, errorOf, type Failure, invalid, UsageError } from "../failure.ts";
 import type { InboxMessage, RunStore, RunView } from "../journal.ts";
 import { isSuspended, unknownRunError } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
+import { decisionIdOf } from "../run/approval.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { RunRecord } from "../run/run-record.ts";
 import { checkName } from "../saga.ts";
@@ -124,20 +125,31 @@ export class Run<O = unknown> {
     await this.#call(`send the signal ${name} to`, options, send, ["id"]);
   }
 
-  /** Approves the request of `ctx.approve(name)`. Fails like `signal`. */
+  /**
+   * Approves the oldest open request of `ctx.approve(name)`, or in advance the run's first one. Only the first decision
+   * for a request is delivered. Fails like `signal`, also with CONFLICT if the request is decided or has timed out.
+   */
   async approve(name: string, options: ApprovalDecision & WaitOptions = {}): Promise<void> {
     await this.#decide(name, true, options);
   }
 
-  /** Rejects the request of `ctx.approve(name)`. Fails like `signal`. */
+  /** Rejects a request of `ctx.approve(name)`. Selects it and fails like `approve`. */
   async reject(name: string, options: ApprovalDecision & WaitOptions = {}): Promise<void> {
     await this.#decide(name, false, options);
   }
 
   async #decide(name: string, ok: boolean, options: ApprovalDecision & WaitOptions): Promise<void> {
     const { signal, timeoutMs, ...decision } = options;
-    checkKnownOptions(`${ok ? "approve" : "reject"} ${name}`, options, ["by", "note", ...waitOptionNames]);
-    await this.signal(name, { ...decision, ok }, { signal, timeoutMs });
+    const verb = `${ok ? "approve" : "reject"} ${name}`;
+    checkKnownOptions(verb, options, ["by", "note", ...waitOptionNames]);
+    checkName("decide an approval", name);
+    await this.#call(`${verb} in`, { signal, timeoutMs }, async () => {
+      const entries = (await this.#access.journal.entries(this.id)).flatMap(decodeEntries);
+      const id = decisionIdOf(name, entries, this.#access.clock.wallMs());
+      if (id !== undefined) return await this.#send("signal", name, encodePayload({ ...decision, ok }), id);
+      const why = "no such request is open; it may have been decided or have timed out, and nothing was sent";
+      throw new AlthingError("CONFLICT", `Cannot ${verb} in the run ${this.id}: ${why}`, { details: { run: this.id } });
+    });
   }
 
   /**
