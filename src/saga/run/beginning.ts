@@ -9,6 +9,8 @@
  *     A timer that would overtake such a signal does not fire.
  * saga-checkpoint/races. The exception is a branch of `ctx.race` or `ctx.any` whose win would cancel such a step. It
  *     receives its signals and its timers fire, because the step may never end otherwise.
+ * saga-checkpoint/yields. After a checkpoint, the run continues in a later turn of the event loop. Otherwise a loop of
+ *     checkpoints without I/O would block the process, and fill its heap with unwritten entries.
  */
 import type { Entry, JsonValue } from "../entry.ts";
 

@@ -259,8 +259,8 @@ export class LiveRun implements ProgramHost {
     this.#host.append(this, { entries: [], received: [], status, written: () => this.#host.finished(this, status) });
   }
 
-  /** Calls the program. Its first operations are in the journal's buffer when this returns. */
-  begin(messages: readonly Message[] = []): void {
+  /** Calls the program in a microtask. `mustYield`: in a later turn of the event loop instead. */
+  begin(messages: readonly Message[] = [], mustYield = false): void {
     if (this.#isDropped) return;
     for (const message of messages) this.dispatch({ type: "message", message });
     const { saga, createdMs, startMs = createdMs } = this.#start;
@@ -275,7 +275,10 @@ export class LiveRun implements ProgramHost {
     }
     const { attempts } = this.#host.services;
     // The code that starts a run may itself be a step of another run, or of this one before its checkpoint.
-    void (attempts === undefined ? this.#program() : attempts.within("", () => this.#program()));
+    const call = (): void =>
+      void (attempts === undefined ? this.#program() : attempts.within("", () => this.#program()));
+    if (mustYield) this.#timer(0, call);
+    else call();
     this.#watchReplay();
   }
 
@@ -542,7 +545,7 @@ export class LiveRun implements ProgramHost {
     const entries = [this.#publisher.completed(checkpoint)];
     const next = new LiveRun(this.#host, { ...this.#start, entries, status: "running", attributes: this.attributes });
     this.#host.restarted(this, next);
-    next.begin(messages);
+    next.begin(messages, true); // saga-checkpoint/yields
     if (cancelled !== undefined) next.dispatch({ type: "cancel", failure: cancelled });
   }
 

@@ -317,6 +317,55 @@ describe("ctx.approve()", () => {
     const late = await rehearse(payout, 5);
     expect(late).toMatchObject({ status: "aborted", reason: "nobody has decided", durationMs: 2 * DAY_MS });
   });
+
+  const refunds = (hasCheckpoints: boolean) =>
+    saga("refunds", async (ctx, before: readonly boolean[]): Promise<readonly boolean[]> => {
+      const results = [...before];
+      while (results.length < 3) {
+        if (results.length > 0) await ctx.sleep(DAY_MS);
+        results.push((await ctx.approve("manager", { timeoutMs: DAY_MS })).ok);
+        if (hasCheckpoints) return await ctx.checkpoint(results);
+      }
+      return results;
+    });
+
+  it.each([false, true])("saga-approval/one-per-request, with checkpoints: %s", async (hasCheckpoints) => {
+    const outcomes: unknown[] = [];
+    const end = await rehearse(refunds(hasCheckpoints), [], {
+      interact: async (run, wait) => {
+        const approve = (): Promise<unknown> => run.approve("manager").catch((error: unknown) => error);
+        outcomes.push(...(await Promise.all([approve(), approve()])));
+        await wait(DAY_MS / 2);
+        outcomes.push(await approve()); // already decided
+        await wait(2 * DAY_MS);
+        outcomes.push(await approve()); // the second request has timed out
+        await wait(DAY_MS);
+        await run.reject("manager");
+      },
+    });
+    expect(end).toMatchObject({ output: [true, false, false], durationMs: 3.5 * DAY_MS });
+    expect(outcomes).toMatchObject([undefined, undefined, { code: "CONFLICT" }, { code: "CONFLICT" }]);
+  });
+});
+
+it.each<[string, (ctx: SagaContext<number>) => unknown]>([
+  ["nothing", () => undefined],
+  ["a value", (ctx) => ctx.now()],
+  ["a patch", (ctx) => ctx.patched("a")],
+  ["a sleep that is not awaited", (ctx) => void ctx.sleep(DAY_MS)],
+  ["a wait that is not awaited", (ctx) => void ctx.signal("a")],
+  ["an empty scope", (ctx) => ctx.scope("a", async () => undefined)],
+  ["a step", (ctx) => ctx.step("a", () => undefined, { compensate: () => undefined })],
+])("saga-checkpoint/yields: a timer fires during a loop of checkpoints with %s", async (_, body) => {
+  const rig = new SagaRig();
+  let hasFired = false;
+  const count = saga("count", async (ctx, i: number): Promise<number> => {
+    if (i === 0) rig.clock.timer(0, () => (hasFired = true));
+    await body(ctx);
+    return hasFired || i === 1_000 ? i : await ctx.checkpoint(i + 1);
+  });
+  const run = await rig.until((await rig.engine([count])).start(count, 0));
+  expect(await rig.until(run.result())).toBeLessThan(3);
 });
 
 describe("what a person can do to a run", () => {
