@@ -7,6 +7,7 @@ import { mysqlBarrier, participant, pgBarrier } from "../saga-participant.ts";
 import { memoryDatabase, rehearse } from "../saga-testing.ts";
 import type { Saga, SagaContext } from "./context.ts";
 import type { SagaEngine } from "./engine/saga-engine.ts";
+import { rehearse as rehearseWith } from "./rehearsal/rehearse.ts";
 import { saga } from "./saga.ts";
 import { intercepted, journalKinds, SagaRig } from "./testing/saga-rig.ts";
 
@@ -24,6 +25,23 @@ it.each(["another saga", "itself"])("a rehearsal fails if the run starts %s as a
   await expect(rehearse(parent, undefined)).rejects.toThrow(/^Cannot rehearse parent: it starts the child/);
 });
 
+it("a rehearsal fails if every attempt outlasts its real time", async () => {
+  const endless = saga("slow", (ctx) => ctx.step("a", () => new Promise<never>(nothing)));
+  let nowMs = 0;
+  const real = {
+    newDatabase: memoryDatabase,
+    tick: () => new Promise<void>((resolve) => setImmediate(resolve)),
+    afterMicrotasks: (callback: () => void) => void setImmediate(callback),
+    nowMs: () => (nowMs += 50),
+  };
+  await expect(rehearseWith(endless, undefined, {}, real)).rejects.toThrow("more than 100 ms of real time");
+});
+
+it("engine.start rejects the name of a saga", async () => {
+  const engine = await new SagaRig().engine([waits]);
+  await expect(engine.start("waits" as never, undefined)).rejects.toThrow("the result of saga()");
+});
+
 it.each<[string, (ctx: SagaContext) => Promise<unknown>, string?]>([
   ["step", (ctx) => ctx.step("a", nothing, unknown)],
   ["step: retry", (ctx) => ctx.step("a", nothing, { retry: unknown })],
@@ -36,6 +54,7 @@ it.each<[string, (ctx: SagaContext) => Promise<unknown>, string?]>([
   ["pivot", (ctx) => ctx.pivot("a", nothing, unknown)],
   ["pivot: compensate", (ctx) => ctx.pivot("a", nothing, { compensate: nothing } as never), "no option compensate"],
   ["lock", (ctx) => ctx.lock("a", unknown)],
+  ["lock: a long name", (ctx) => ctx.lock("a".repeat(124)), "at most 123 characters"],
   ["signal", (ctx) => ctx.signal("a", unknown)],
   ["approve", (ctx) => ctx.approve("a", unknown)],
   ["map", (ctx) => ctx.map([1], (c) => c.sleep(1), unknown)],

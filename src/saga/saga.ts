@@ -118,9 +118,14 @@ function listed<I>(doing: string, steps: readonly ListedStep<I>[]): SagaFunction
 }
 
 /** Validates a name. Paths such as `all/tax/rate#2` reserve `/` and `#`, and HTTP headers allow no line breaks. */
-export function checkName(doing: string, name: unknown, what = "a name"): asserts name is string {
+export function checkName(
+  doing: string,
+  name: unknown,
+  what = "a name",
+  max: number = NAME_MAX,
+): asserts name is string {
   if (typeof name !== "string" || name === "") throw invalid(doing, `${what} must be a string that is not empty`);
-  if (name.length > NAME_MAX) throw invalid(doing, `${what} has at most ${NAME_MAX} characters`);
+  if (name.length > max) throw invalid(doing, `${what} has at most ${max} characters`);
   if (/[/#]|\p{C}/u.test(name)) throw invalid(doing, `${what} must not contain /, # or control characters`);
 }
 

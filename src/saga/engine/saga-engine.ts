@@ -152,6 +152,8 @@ export class SagaEngine implements api.SagaEngine {
   async #startChecked<I, O>(saga: Saga<I, O>, input: I, options: StartRunOptions): Promise<Run<O>> {
     const { id = this.#newRunId(), tx } = options;
     checkName("start a run", id, "its id");
+    if (typeof (saga as Partial<AnySaga> | undefined)?.name !== "string")
+      throw invalid("start a run", "the first argument must be the result of saga(), not its name");
     return await this.#start(saga, input, {
       id,
       isNewId: options.id === undefined,

@@ -75,6 +75,8 @@ export interface RealTime {
 
 /** The real time that an attempt may take before virtual time advances without it. */
 const REAL_WORK_MS = 100;
+/** Attempts that always take longer would be retried, with their effects, for many minutes. */
+const OVERRUNS_MAX = 100;
 /** Idle event-loop iterations before time jumps. */
 const TICKS = 3;
 const JUMPS_MAX = 1_000_000;
@@ -147,7 +149,7 @@ class Harness<I, O> {
   async #untilEnd(run: Run<O>): Promise<RunView> {
     const endless = (why: string): AlthingError =>
       new AlthingError("TIMEOUT", `Cannot end the rehearsal of ${this.#saga.name}: ${why}`);
-    let stuckJumps = 0;
+    let [stuckJumps, overruns] = [0, 0];
     for (let jumps = 0; jumps < JUMPS_MAX && this.#clock.monotonicMs() < DURATION_MS_MAX; jumps++) {
       await this.#settle();
       if (this.#failure !== undefined) throw this.#failure;
@@ -155,6 +157,8 @@ class Harness<I, O> {
       if (hasEnded(view.status) || view.status === "parked") return view;
       stuckJumps = view.status === "stuck" ? stuckJumps + 1 : 0;
       if (stuckJumps > STUCK_JUMPS_MAX) throw endless(`the run stays stuck (${view.note ?? ""})`);
+      if (this.#attempts > 0 && ++overruns > OVERRUNS_MAX)
+        throw endless(`its attempts keep taking more than ${REAL_WORK_MS} ms of real time; use an in-memory node`);
       this.#clock.jump();
     }
     throw endless("nothing happens any more; does it wait for a signal that is never sent?");

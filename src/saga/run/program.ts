@@ -49,7 +49,7 @@ import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
 import { type JobStepResult, jobSettingNames } from "../job-settings.ts";
 import { decodePayload } from "../payload.ts";
-import { type AnySaga, checkName } from "../saga.ts";
+import { type AnySaga, checkName, NAME_MAX } from "../saga.ts";
 import { LOCK, patchPath } from "./announcement.ts";
 import { approvalOf } from "./approval.ts";
 import { ATOMIC_GRACE_MS, type AtomicHost, atomicStep } from "./atomic-step.ts";
@@ -300,7 +300,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   lock(name: string, options: LockOptions = {}): Promise<void> {
     const lock = async (): Promise<void> => {
       const doing = `lock ${name}`;
-      checkName(doing, name);
+      checkName(doing, name, "a name", NAME_MAX - LOCK.length);
       checkKnownOptions(doing, options, ["timeoutMs"]);
       const timeoutMs = timeoutOf(doing, options);
       const untilMs = timeoutMs === undefined ? undefined : this.now() + timeoutMs;
