@@ -63,6 +63,8 @@ export class SharedEngine implements EngineReader {
   readonly isSpaceLow: () => boolean;
   /** Returns true if the tablets will be rebuilt and the engine remains in use (shared-engine/damage-has-owners). */
   onTabletDamage: ((tablets: readonly GroupId[], error: AlthingError) => boolean) | undefined;
+  /** Called if a write fails with DISK_FAILED, before its callers get the error. The engine accepts no more writes. */
+  onDiskFailure: ((error: AlthingError) => void) | undefined;
   #isReporting = true;
   readonly #engine: Engine;
   /** Called once, for the first corruption (DATA_CORRUPT) that is not left to `onTabletDamage`. */
@@ -238,6 +240,7 @@ export class SharedEngine implements EngineReader {
         await this.#engine.write(writes);
         for (const { resolve } of batch) resolve();
       } catch (error) {
+        if (hasCode(error, "DISK_FAILED")) this.onDiskFailure?.(error);
         const reason = this.#failed(error);
         for (const { reject } of batch) reject(reason);
       }

@@ -1,12 +1,14 @@
 /**
  * The storage engine that all tablets of a node share. It is opened with the first tablet: a node that only serves etcd
  * clients has none.
- * Owns    opening the engine, and what happens when it is damaged.
+ * Owns    opening the engine, and what happens when it is damaged or its disk fails.
  * Leaves  its content to `keyspace/shared-engine.ts`.
  *
  * tablet-engine/damaged. As store-damage/never-read-again: an engine that was found damaged is never read again. Its
  *     tablets get their state from other nodes. If this node has the only replica of a tablet, the engine stays as it
  *     is, and the node reports it. Damage that concerns only some tablets does not count (replicas/damage-is-local).
+ * tablet-engine/failed-write-stops. A write that fails with DISK_FAILED stops the node, regardless of its caller.
+ *     Garbage collection and compaction only log their errors, and the next checkpoint may be far away.
  */
 import { type AlthingError, hasCode } from "../../base/errors.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
@@ -112,6 +114,7 @@ export class TabletEngine implements DamageSource {
         const shared = new SharedEngine(engine, (error) => this.#damaged(error), hasSpaceForDeleted, isSpaceLow);
         shared.segments.onWork = this.#options.onSegmentWork;
         shared.onTabletDamage = this.#options.onTabletDamage;
+        shared.onDiskFailure = fail; // tablet-engine/failed-write-stops
         this.#engine = engine;
         this.opened = shared;
         this.readers = engine.startReader && new ReaderPool(engine.startReader, engine.readersMax ?? 1, this.#ports);
