@@ -4,6 +4,8 @@
  *
  * catalog-lease/bounded-wait. DDL waits at most one lease duration for a node that does not react. If the oracle has
  *     not passed `until` by then, because its clock is behind its timestamps, DDL consumes the missing timestamps.
+ * catalog-lease/lost-gate. DDL that sees a lease granted or extended while it waits has lost the gate in a leader
+ *     change, and fails with 40001, as its commit would. Otherwise it would wait for as long as any node is busy.
  */
 import { assert } from "../../base/assert.ts";
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
@@ -12,6 +14,7 @@ import { ExpiryTracker, ignoreOperatingError, newSessionId } from "../../databas
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
+import { concurrentUpdate } from "../sql-error.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { outcomeError } from "../storage/storage-errors.ts";
 import { CatalogLease, RENEWALS_PER_LEASE } from "./catalog-lease.ts";
@@ -84,7 +87,10 @@ export class CatalogLeases implements LeaseRevoker {
     return lease?.version === version && lease.use() ? lease : undefined;
   }
 
-  /** catalog-lease/gate, catalog-lease/ends-first. Fails with 55P03 after `lock_timeout`, and if it is cancelled. */
+  /**
+   * catalog-lease/gate, catalog-lease/ends-first. Fails with 55P03 after `lock_timeout`, with 40001
+   * (catalog-lease/lost-gate), and if it is cancelled.
+   */
   async revoke(database: Oid, statement: SqlStatement): Promise<void> {
     const { clock } = this.#options;
     const leases = this.#of(database);
@@ -95,9 +101,13 @@ export class CatalogLeases implements LeaseRevoker {
     const own = leases.lease;
     void own?.release();
     let isAnnounced = false;
+    let first: ReadonlyMap<string, number> | undefined;
     for (let polls = 1; ; polls++) {
       const { leases: found, at } = await rows.list();
       if (found.length === 0) return;
+      first ??= new Map(found.map(({ id, until }) => [id, until]));
+      // catalog-lease/lost-gate
+      for (const { id, until } of found) if (first.get(id) !== until) throw concurrentUpdate();
       if (!isAnnounced && found.some(({ id }) => id !== own?.id))
         isAnnounced = (await rows.announce().then(() => true, ignoreSqlError)) === true;
       for (const lease of found) await this.#expireIfOverdue(database, lease, at).catch(ignoreSqlError);

@@ -195,6 +195,25 @@ describe("with a suspended node", () => {
   });
 
   test.each([
+    ["drop table u", /^DROP TABLE$/],
+    ["begin; drop table u", /^BEGIN,40001 /],
+    ["begin; lock table u", /^BEGIN,40001 /],
+  ])("catalog-lease/lost-gate: a busy node does not starve %s after a leader change", async (sql, expected) => {
+    const { memory, cluster, link, ddl, counts } = await setUp({ isSuspended: true });
+    const busy = await memory.connect(memory.newServer(3, { ...eagerLeases, catalogLeaseCounts: counts }));
+    let result = "still waiting";
+    void ddl.start(sql).then((results) => (result = results.join()));
+    await cluster.pass(200);
+    link.changeLeaders();
+    for (let ms = 0; ms < leaseMs; ms += 200) {
+      await busy.run("select n from tä where id = 1");
+      await cluster.pass(200);
+    }
+    expect(counts.acquired).toBeGreaterThan(1);
+    expect(result).toMatch(expected);
+  });
+
+  test.each([
     ["lock_timeout", "55P03"],
     ["statement_timeout", "57014"],
   ])("%s ends the wait", async (setting, state) => {
