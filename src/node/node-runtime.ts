@@ -35,6 +35,7 @@ import { type Identity, type Owner, openDataDirectory, renewIncarnation, StoredI
 import { GroupHost } from "./group-host.ts";
 import { FIRST_HOSTED_LOG, GroupRegistry } from "./group-registry.ts";
 import { currentPaths } from "./retained-state.ts";
+import { stopOnFailedSync } from "./stop-on-failed-sync.ts";
 import { VersionFloor } from "./version/version-floor.ts";
 import { requireNotOutdated, Watermarks } from "./watermarks.ts";
 
@@ -64,6 +65,8 @@ export interface NodeStores {
 
 export class NodeRuntime {
   readonly ports: Ports;
+  /** For background tasks that sync files and do not call `fail` themselves (node/failed-sync-stops). */
+  readonly taskPorts: Ports;
   readonly config: NodeConfig;
   readonly peers: Peers;
   readonly wal: Wal;
@@ -104,6 +107,7 @@ export class NodeRuntime {
     },
   ) {
     this.ports = ports;
+    this.taskPorts = { ...ports, disk: stopOnFailedSync(ports.disk, (error) => this.fail(error)) };
     this.config = config;
     this.#identity = parts.identity;
     this.#hasIntactLog = parts.hasIntactLog;

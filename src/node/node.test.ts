@@ -32,3 +32,18 @@ test("AlthingNode.unreadiness() gives the reasons; resources are reported until 
   await closed;
   expect(clock.timerCount).toBe(0);
 });
+
+test("node/failed-sync-stops: a failed sync of the audit log stops the node", async () => {
+  const [clock, disk, observer] = [new ManualClock(), new FakeDisk(), new FakeObserver()];
+  disk.spaceBytes = 1_000_000_000;
+  const ports = fakePorts({ clock, disk, observer });
+  const node = await AlthingNode.open(ports, memoryEngineOpener(ports), configOf(1, 1));
+  disk.failsAt = "audit";
+  node.audit.record({ category: "login", action: "peer.login", outcome: "failure", user: undefined, address: "a:1" });
+  await clock.advance(1_000);
+  expect(observer.of("node-failed")).toMatchObject([{ code: "DISK_FAILED", why: expect.stringContaining("audit") }]);
+
+  const closed = node.close();
+  await clock.advance(2_000);
+  await closed;
+});

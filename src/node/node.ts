@@ -158,7 +158,7 @@ export class AlthingNode {
     const ports = { ...hostPorts, tasks };
     await using scope = new Scope();
     const runtime = scope.own(await NodeRuntime.open(ports, config, "cluster-node", storesOf(ports, engines, config)));
-    const audit = scope.own(new NodeAudit(ports, config.limits));
+    const audit = scope.own(new NodeAudit(runtime.taskPorts, config.limits));
     runtime.peers.onDenied = (reason, address) => {
       const event = { category: "login", action: "peer.login", outcome: "failure", user: undefined } as const;
       audit.record({ ...event, address, details: { method: "certificate", reason } });
@@ -245,7 +245,7 @@ export class AlthingNode {
       const surveyor = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
       replication = surveyor;
       if (isReplacement(runtime.identity.incarnation))
-        scope.own(deleteRetainedState(ports, engines, () => hasAllLeaders(group, directory, surveyor)));
+        scope.own(deleteRetainedState(runtime.taskPorts, engines, () => hasAllLeaders(group, directory, surveyor)));
       readiness = scope.own(readinessOf(runtime, group, opened, files));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
     }

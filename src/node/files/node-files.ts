@@ -227,7 +227,7 @@ export class NodeFiles implements BlobExport {
     scope.own(upkeep);
     this.#upkeep = upkeep;
     local.onDiskChange = () => upkeep.noteDiskChange();
-    const cursor = new ScrubCursor(ports, "blob-scrub-cursor");
+    const cursor = new ScrubCursor(runtime.taskPorts, "blob-scrub-cursor");
     scope.own(scrubBlobs({ ports, store, bytesPerSecond: SCRUB_BYTES_PER_SECOND, cursor }));
     serveBlobs({ calls, local, nodes, fail: (error) => runtime.fail(error) });
   }

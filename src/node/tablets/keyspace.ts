@@ -278,7 +278,7 @@ export class Keyspace {
       }),
     );
     const holdsOnlyCopy = (): boolean => this.#holdsOnlyCopy();
-    scope.own(scrubSegments({ ports, engine, holdsOnlyCopy, intervalMs: 6 * historyMs }));
+    scope.own(scrubSegments({ ports: runtime.taskPorts, engine, holdsOnlyCopy, intervalMs: 6 * historyMs }));
     const scrubbing = { ports, calls, settings: options.settings };
     scope.own(new ReplicaChecker({ ...scrubbing, engine, replicas: this.#replicas }));
     this.scrub = scope.own(new TabletScrub({ ...scrubbing, directory, map, meta }));
