@@ -25,7 +25,7 @@ it.each(["another saga", "itself"])("a rehearsal fails if the run starts %s as a
   await expect(rehearse(parent, undefined)).rejects.toThrow(/^Cannot rehearse parent: it starts the child/);
 });
 
-it("a rehearsal fails if every attempt outlasts its real time", async () => {
+it("a rehearsal fails if every attempt outlasts its real time, but not if the run makes progress", async () => {
   const endless = saga("slow", (ctx) => ctx.step("a", () => new Promise<never>(nothing)));
   let nowMs = 0;
   const real = {
@@ -35,6 +35,15 @@ it("a rehearsal fails if every attempt outlasts its real time", async () => {
     nowMs: () => (nowMs += 50),
   };
   await expect(rehearseWith(endless, undefined, {}, real)).rejects.toThrow("more than 100 ms of real time");
+
+  const watching = saga("watching", async (ctx) => {
+    const { promise, resolve } = Promise.withResolvers<undefined>();
+    const watch = ctx.step("watch", () => promise, { timeoutMs: 3_600_000 });
+    for (let i = 0; i < 200; i++) await ctx.sleep(1_000);
+    resolve(undefined);
+    await watch;
+  });
+  expect(await rehearseWith(watching, undefined, {}, real)).toMatchObject({ status: "completed" });
 });
 
 it("engine.start rejects the name of a saga", async () => {

@@ -75,7 +75,7 @@ export interface RealTime {
 
 /** The real time that an attempt may take before virtual time advances without it. */
 const REAL_WORK_MS = 100;
-/** Attempts that always take longer would be retried, with their effects, for many minutes. */
+/** Jumps during attempts of a stuck run. Each takes `REAL_WORK_MS`, so `STUCK_JUMPS_MAX` would take minutes. */
 const OVERRUNS_MAX = 100;
 /** Idle event-loop iterations before time jumps. */
 const TICKS = 3;
@@ -157,7 +157,8 @@ class Harness<I, O> {
       if (hasEnded(view.status) || view.status === "parked") return view;
       stuckJumps = view.status === "stuck" ? stuckJumps + 1 : 0;
       if (stuckJumps > STUCK_JUMPS_MAX) throw endless(`the run stays stuck (${view.note ?? ""})`);
-      if (this.#attempts > 0 && ++overruns > OVERRUNS_MAX)
+      overruns = stuckJumps === 0 ? 0 : overruns + Math.sign(this.#attempts);
+      if (overruns > OVERRUNS_MAX)
         throw endless(`its attempts keep taking more than ${REAL_WORK_MS} ms of real time; use an in-memory node`);
       this.#clock.jump();
     }
