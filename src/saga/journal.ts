@@ -248,7 +248,8 @@ export interface Journal {
   startIn?(tx: DatabaseTransaction<unknown>, header: RunHeader, isNewId: boolean): Promise<RunHeader | undefined>;
   /**
    * Keeps a pending message with the same id. Fails with AlthingError NOT_FOUND, or CONFLICT if the run has ended,
-   * except for the retry of a cancellation, which may have ended it (saga-journal/cancel-unstarted).
+   * except for the retry of a cancellation, which may have ended it (saga-journal/cancel-unstarted). Also
+   * fails with CONFLICT if the message is a decision, and differs from the pending one (saga-approval/one-per-request).
    */
   send(run: string, message: InboxMessage): Promise<void>;
   /** New messages of a run that the worker owns. */

@@ -74,7 +74,7 @@ export class NodeJournal extends DatabaseJournal {
       await this.#call("send", { run, id, type, name, data, sentMs }, nothing, options);
     } catch (error) {
       if (!hasCode(error, "CONFLICT")) throw error;
-      throw new PermanentConflict(error.message, { details: { run } }); // the run has ended
+      throw new PermanentConflict(error.message, { details: { run } }); // the run has ended, or has a decision
     }
   }
 

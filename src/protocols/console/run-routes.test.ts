@@ -136,4 +136,13 @@ test("a decision applies only to the approval that the page showed", async () =>
   const client = new SagaEngine({ journal: new DatabaseJournal(cluster.db), ...ports }, { ...settings, sagas: [] });
   await cluster.until(client.run("s").reject("manager", { note: "x".repeat(200_000) }));
   await expect(decide("manager", true)).rejects.toThrow("already has a decision");
+
+  // The same in the other order
+  call.names = ["t"];
+  engine = await open();
+  await cluster.until(engine.start(pay, undefined, { id: "t" }));
+  await cluster.pass(1_000);
+  await cluster.until(engine.close());
+  await decide("manager", true);
+  await expect(cluster.until(client.run("t").approve("manager"))).rejects.toThrow("already has a decision");
 });

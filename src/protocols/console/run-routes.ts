@@ -1,13 +1,12 @@
 /** The console's routes for jobs and sagas, equivalent to `althing job` and `althing saga`. */
 import * as v from "valibot";
-import { hexOf, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { sha256 } from "../../base/sha256.ts";
 import { type JobSummary, type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Run } from "../../saga/engine/run-handle.ts";
-import { decodeEntries } from "../../saga/entry.ts";
+import { decodeEntries, type RecordedEntry } from "../../saga/entry.ts";
 import type { RunView } from "../../saga/journal.ts";
+import { decisionId, obstacleToDecision, requestsOf } from "../../saga/run/approval.ts";
 import { nameOfPath, type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import { fields, flag, integerText, none, parseRequest, type Schema, text } from "../api/fields.ts";
 import type { JobAccess } from "../api/job-access.ts";
@@ -129,31 +128,30 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
     change("skip", stepFields, (run, { path }) => run.skip(path)),
     change("decide", approvalFields, async (run, { path, ok }, runs) => {
       // The inbox is read first, because a signal moves from there to the entries.
-      const isPending = await runs.hasSignal(run.id, nameOfPath(path));
+      const name = nameOfPath(path);
+      const isPending = await runs.hasSignal(run.id, name);
+      const newest = await runs.newestEntries(run.id);
+      const entries = newest.entries.flatMap(decodeEntries);
       const obstacle =
-        obstacleTo(path, (await runs.newestEntries(run.id)).entries, ports.clock.wallMs()) ??
+        obstacleTo(path, entries, ports.clock.wallMs()) ??
         (isPending ? "it already has a decision, which a worker has yet to receive" : undefined);
       if (obstacle !== undefined)
         throw new AlthingError("CONFLICT", `Cannot decide ${path} in the run ${run.id}: ${obstacle}; nothing was sent`);
-      // With one id for each approval, only the first of two concurrent decisions is delivered.
-      const id = hexOf(sha256(utf8(path)));
-      await run.signal(nameOfPath(path), { by: "the console", ok }, { id });
+      // In a truncated history, a later request may look like the run's first one.
+      const id = decisionId(name, path, newest.isTruncated ? [] : entries);
+      await run.signal(name, { by: "the console", ok }, { id });
     }),
   ];
 }
 
 /** A signal goes to the oldest wait for its name, or else to a future one. Undefined: that wait is `path`. */
-function obstacleTo(path: string, entries: readonly string[], nowMs: number): string | undefined {
-  const waits = timelineOf(entries.flatMap(decodeEntries))
-    .filter((row) => row.type === "signal" && row.state === "open" && nameOfPath(row.path) === nameOfPath(path))
-    .map(({ path: wait, untilMs = Infinity }) => ({ wait, isOverdue: untilMs <= nowMs }));
-  const [oldest] = waits;
-  if (oldest === undefined || !waits.some(({ wait, isOverdue }) => wait === path && !isOverdue))
+function obstacleTo(path: string, entries: readonly RecordedEntry[], nowMs: number): string | undefined {
+  const name = nameOfPath(path);
+  const open = requestsOf(name, entries).filter(({ state }) => state === "open");
+  if (!open.some(({ path: wait, untilMs = Infinity }) => wait === path && untilMs > nowMs))
     return "the run no longer waits for it";
-  if (oldest.wait === path) return undefined;
-  return oldest.isOverdue
-    ? `${oldest.wait} has the same name and would receive the decision; retry when a worker has recorded its timeout`
-    : `decide ${oldest.wait} first, which has the same name`;
+  if (open[0]?.path === path) return undefined;
+  return obstacleToDecision(name, entries, nowMs) ?? `decide ${open[0]?.path} first, which has the same name`;
 }
 
 function jobOf({ header, state, summary }: JobView): JobRow {

@@ -9,9 +9,9 @@ import { decodeEntries, type JsonValue, type RecordedEntry } from "../entry.ts";
 import type { ErrorClass } from "../error-record.ts";
 import { cut, errorOf, type Failure, invalid, UsageError } from "../failure.ts";
 import type { InboxMessage, RunStore, RunView } from "../journal.ts";
-import { isSuspended, unknownRunError } from "../journals/journal-rules.ts";
+import { decidedError, isSuspended, unknownRunError } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
-import { decisionIdOf } from "../run/approval.ts";
+import { decisionId, obstacleToDecision, requestsOf } from "../run/approval.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { RunRecord } from "../run/run-record.ts";
 import { checkName } from "../saga.ts";
@@ -144,11 +144,26 @@ export class Run<O = unknown> {
     checkKnownOptions(verb, options, ["by", "note", ...waitOptionNames]);
     checkName("decide an approval", name);
     await this.#call(`${verb} in`, { signal, timeoutMs }, async () => {
-      const entries = (await this.#access.journal.entries(this.id)).flatMap(decodeEntries);
-      const id = decisionIdOf(name, entries, this.#access.clock.wallMs());
-      if (id !== undefined) return await this.#send("signal", name, encodePayload({ ...decision, ok }), id);
-      const why = "no such request is open; it may have been decided or have timed out, and nothing was sent";
-      throw new AlthingError("CONFLICT", `Cannot ${verb} in the run ${this.id}: ${why}`, { details: { run: this.id } });
+      const { journal, clock } = this.#access;
+      const read = async () => (await journal.entries(this.id)).flatMap(decodeEntries);
+      const details = { run: this.id };
+      // Without the permission `read`, a run has no entries, as if it had yet to make its first request.
+      if ((await journal.views([this.id], true))[0] === undefined) {
+        const why = "it does not exist, or the user lacks the permission read; nothing was sent";
+        throw new AlthingError("NOT_FOUND", `Cannot ${verb} in the run ${this.id}: ${why}`, { details });
+      }
+      const entries = await read();
+      const obstacle = obstacleToDecision(name, entries, clock.wallMs());
+      if (obstacle !== undefined) {
+        const message = `Cannot ${verb} in the run ${this.id}: ${obstacle}; nothing was sent`;
+        throw new AlthingError("CONFLICT", message, { details });
+      }
+      const id = decisionId(name, requestsOf(name, entries).find(({ state }) => state === "open")?.path, entries);
+      const data = encodePayload({ ...decision, ok });
+      await this.#send("signal", name, data, id);
+      // A worker may have moved another decision from the inbox to the entries in the meantime.
+      if ((await read()).some((entry) => entry.type === "done" && entry.message === id && entry.data !== data))
+        throw decidedError(this.id, name);
     });
   }
 

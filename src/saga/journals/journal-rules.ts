@@ -129,6 +129,12 @@ export const unknownRunError = (run: string): AlthingError =>
 export const runEndedError = (run: string, status: RunStatus): AlthingError =>
   new PermanentConflict(`Cannot change the run ${run}: it is ${status}`, { details: { run, status } });
 
+/** saga-approval/one-per-request */
+export const decidedError = (run: string, name: string): AlthingError =>
+  new PermanentConflict(`Cannot decide ${name} in the run ${run}: it already has a decision, which remains in effect`, {
+    details: { run },
+  });
+
 export const notParkedError = (run: string, status: RunStatus): AlthingError =>
   new AlthingError("CONFLICT", `Cannot resume the run ${run}: it is not parked or paused, but ${status}`, {
     details: { run, status },

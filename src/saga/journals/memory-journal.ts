@@ -18,6 +18,7 @@ import type {
   Served,
   Waiting,
 } from "../journal.ts";
+import { isDecision } from "../run/approval.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { type StoredUpdate, slotChanges, slotsOf, type UpdatesQuery } from "../updates.ts";
 import {
@@ -27,6 +28,7 @@ import {
   begun,
   CLAIMED_CHARS_MAX,
   checkResumable,
+  decidedError,
   endedError,
   hasEnded,
   isClaimable,
@@ -198,7 +200,10 @@ export class MemoryJournal implements Journal {
       if (message.type === "cancel" && found.inbox.has(message.id)) return;
       throw runEndedError(run, found.state.status);
     }
-    if (!found.inbox.has(message.id)) found.inbox.set(message.id, message);
+    const pending = found.inbox.get(message.id);
+    if (pending === undefined) found.inbox.set(message.id, message);
+    else if (isDecision(message.id) && (pending.sentMs !== message.sentMs || pending.data !== message.data))
+      throw decidedError(run, message.name);
     found.isSignaled = true;
     if (message.type === "cancel" && isUnstarted(found)) return await this.#endUnstarted(found, message);
     const { wakeMs } = found.state;

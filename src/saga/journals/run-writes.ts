@@ -12,10 +12,13 @@ import type { DatabaseTransaction } from "../../database/database-transaction.ts
 import { timerRow } from "../admission/due-list.ts";
 import { enter } from "../engine/queue-slots.ts";
 import type { Admission, InboxMessage, Resumption, RunHeader } from "../journal.ts";
+import { isDecision } from "../run/approval.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import {
   accessOf,
   getText,
+  isChunked,
+  isLong,
   key,
   lastOf,
   OUT_OF_LINE,
@@ -30,6 +33,7 @@ import {
   admittedState,
   awake,
   checkResumable,
+  decidedError,
   hasEnded,
   isSuspended,
   resumedState,
@@ -123,7 +127,10 @@ export async function sendIn(
     if (message.type === "cancel" && pending !== undefined) return;
     throw runEndedError(run, state.status);
   }
-  if (pending === undefined) putText(tx, at, JSON.stringify(stored));
+  const text = JSON.stringify(stored);
+  if (pending === undefined) putText(tx, at, text);
+  else if (isDecision(message.id) && !(isChunked(pending) ? isLong(text) : pending === text))
+    throw decidedError(run, message.name);
   tx.put(key("history", run, "signaled", 0), "");
   if (message.type === "cancel" && (await isUnstarted(tx, found))) return await endIn(tx, found, message.name, nowMs);
   if (state.wakeMs !== undefined) {

@@ -3,23 +3,40 @@ import { hexOf, utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
 import type { Approval } from "../context.ts";
 import type { RecordedEntry } from "../entry.ts";
-import { nameOfPath, timelineOf } from "../timeline.ts";
+import { nameOfPath, type TimelineRow, timelineOf } from "../timeline.ts";
+
+const DECISION = "decision:";
+
+/** Whether a signal's id is from `decisionId`. */
+export const isDecision = (id: string): boolean => id.startsWith(DECISION);
+
+/** The waits for a name since the last checkpoint, oldest first. */
+export function requestsOf(name: string, entries: readonly RecordedEntry[]): readonly TimelineRow[] {
+  const since = entries.slice(entries.findLastIndex(({ type }) => type === "checkpoint") + 1);
+  return timelineOf(since).filter(({ type, path }) => type === "signal" && nameOfPath(path) === name);
+}
 
 /**
- * saga-approval/one-per-request. The id of the signal that decides the oldest open request with this name. A repeated
- * decision has the same id, so it does not remain in the inbox for a later request. Undefined: it would only reach one.
+ * saga-approval/one-per-request. The id of the signal that decides the request `path`, or in advance the run's first
+ * one. A second decision has the same id, so it does not remain in the inbox for a later request.
  */
-export function decisionIdOf(name: string, entries: readonly RecordedEntry[], nowMs: number): string | undefined {
-  const at = entries.findLastIndex(({ type }) => type === "checkpoint");
-  const requests = timelineOf(entries.slice(at + 1)).filter(
-    ({ type, path }) => type === "signal" && nameOfPath(path) === name,
-  );
+export function decisionId(name: string, path: string | undefined, entries: readonly RecordedEntry[]): string {
   // The path of the run's first request is unknown until the run has made it.
-  const first = `#${name}`;
-  if (at < 0 && requests.length === 0) return hexOf(sha256(utf8(first)));
-  const open = requests.find(({ state }) => state === "open");
-  if (open === undefined || (open.untilMs ?? Infinity) <= nowMs) return undefined;
-  return hexOf(sha256(utf8(at < 0 && open === requests[0] ? first : open.path)));
+  const isFirst = !entries.some(({ type }) => type === "checkpoint") && path === requestsOf(name, entries)[0]?.path;
+  return DECISION + hexOf(sha256(utf8(isFirst || path === undefined ? `#${name}` : path)));
+}
+
+/** Why a decision must not be sent now, because it would reach another request than the oldest open one. */
+export function obstacleToDecision(name: string, entries: readonly RecordedEntry[], nowMs: number): string | undefined {
+  const requests = requestsOf(name, entries);
+  const open = requests.filter(({ state }) => state === "open");
+  const isInTime = ({ untilMs = Infinity }: TimelineRow): boolean => untilMs > nowMs;
+  if (requests.length === 0 && !entries.some(({ type }) => type === "checkpoint")) return undefined;
+  const [oldest] = open;
+  if (oldest === undefined || !open.some(isInTime))
+    return "no such request is open; it may have been decided or have timed out";
+  if (isInTime(oldest)) return undefined;
+  return `${oldest.path} has the same name and would receive the decision; retry when a worker has recorded its timeout`;
 }
 
 /** Undefined: no decision arrived in time. Also accepts `true`, which a user may pass to `althing saga signal`. */

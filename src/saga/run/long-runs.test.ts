@@ -5,7 +5,7 @@ import { crashEverywhere, rehearse } from "../../saga-testing.ts";
 import type { SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
-import { SagaRig, withoutInstance } from "../testing/saga-rig.ts";
+import { journalKinds, SagaRig, withoutInstance } from "../testing/saga-rig.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -344,7 +344,24 @@ describe("ctx.approve()", () => {
       },
     });
     expect(end).toMatchObject({ output: [true, false, false], durationMs: 3.5 * DAY_MS });
-    expect(outcomes).toMatchObject([undefined, undefined, { code: "CONFLICT" }, { code: "CONFLICT" }]);
+    expect(outcomes).toMatchObject([undefined, { code: "CONFLICT" }, { code: "CONFLICT" }, { code: "CONFLICT" }]);
+  });
+
+  const two = saga("two", async (ctx) => (await ctx.map([0, 1], (one) => one.approve("manager"))).map(({ ok }) => ok));
+
+  it.each(journalKinds)("a second decision fails while the first is in the inbox of the %s journal", async (kind) => {
+    const rig = new SagaRig(kind);
+    const worker = await rig.engine([two]);
+    const run = (await rig.engine([])).run((await rig.until(worker.start(two, undefined))).id);
+    await rig.clock.advance(1_000);
+    await rig.until(worker.close());
+    await rig.until(run.approve("manager"));
+    expect(await rig.failureOf(run.approve("manager"))).toMatchObject({ code: "CONFLICT" });
+    expect(await rig.failureOf(run.reject("manager"))).toMatchObject({ code: "CONFLICT" });
+    await rig.engine([two]);
+    await rig.clock.advance(60_000);
+    await rig.until(run.reject("manager"));
+    expect(await rig.until(run.result())).toEqual([true, false]);
   });
 });
 

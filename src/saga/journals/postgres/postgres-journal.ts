@@ -23,6 +23,7 @@ import type {
   Served,
   Waiting,
 } from "../../journal.ts";
+import { isDecision } from "../../run/approval.ts";
 import type { RunStatus } from "../../run/run-events.ts";
 import type { SharedRows } from "../../shared-rows.ts";
 import { parseStored } from "../../stored-data.ts";
@@ -41,6 +42,7 @@ import {
   CLAIMED_CHARS_MAX,
   checkResumable,
   corruptState,
+  decidedError,
   endedError,
   hasEnded,
   isServedList,
@@ -260,6 +262,7 @@ export class PostgresJournal implements Journal {
       if (isCancel && (await this.inbox("", run)).some((pending) => pending.id === id)) return;
       throw runEndedError(run, status);
     }
+    if (isDecision(id) && target["has_other"] === true) throw decidedError(run, message.name);
     if (isCancel && target["owner"] === "") await this.#endUnstarted(run, message);
     this.#notify(WORK);
   }

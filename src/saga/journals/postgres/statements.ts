@@ -274,8 +274,9 @@ export const send: SqlStatement = statement(
   insert into althing_saga.inbox (run, id, sent_ms, message, unseen_by)
   select id, $2, $3, $4, owner from target where status not in ('completed', 'aborted')
   on conflict (run, id) do update set unseen_by = excluded.unseen_by
+  returning sent_ms, message
 )
-select status, owner from target`,
+select status, owner, exists (select from added where sent_ms <> $3 or message <> $4) as has_other from target`,
 );
 
 /** `xmin` identifies the version of the row. Every claim changes it, and only an owner writes entries. */
