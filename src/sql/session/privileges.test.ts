@@ -165,6 +165,11 @@ test.each([inAcl, `org < 0 or ${inAcl}`])(
   },
 );
 
+test("barrier/hidden-rows-probe: the policy's own join does not spill, even if its barrier remains", async () => {
+  const query = (it: string): string => `select id, body from doc where ${it} and length(body) >= 0`;
+  expect(await resultsByHiddenRows(4_000, "exists (select from words where words.n = doc.org)", query)).toHaveLength(1);
+});
+
 test("barrier/no-adaptive-joins: hidden rows do not change the order of visible ones", async () => {
   // The repeated condition lowers the estimate, so that the policy's table is looked up.
   const query = (it: string): string =>

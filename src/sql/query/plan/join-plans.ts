@@ -267,7 +267,8 @@ function joined(
     condition: rest,
     needed,
     layoutOf: (variables) => all.over(positionsOf(variables)),
-    mayReadAhead: () => !mayStopEarly && node.isGuard !== true && hasNoEffects(node.left),
+    // barrier/hidden-rows-probe: reading ahead may build the hash table on the left input.
+    mayReadAhead: () => !mayStopEarly && !planner.hasBarrier && hasNoEffects(node.left),
   });
 }
 
