@@ -9,6 +9,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { hashBytes } from "../../base/hash-text.ts";
 import { treeBytes } from "../budget/session-memory.ts";
 import type { StatementFilter, StatementReport } from "../contract/activity.ts";
+import { hasState } from "../sql-error.ts";
 import { tryDeparse } from "../syntax/deparse.ts";
 import { tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -44,9 +45,16 @@ function normalize(text: string): Normalized {
   return { id: String(id), query: Array.from(query.slice(0, SHOWN_TEXT_MAX)).join("").toWellFormed() }; // a copy
 }
 
-/** The text of one statement of a script. A very large one is named only by its kind. */
-const ownText = (statement: ParsedStatement): string =>
-  (treeBytes(statement) <= TREE_BYTES_MAX ? tryDeparse(statement.node) : undefined) ?? `<${tagOf(statement.node)}>`;
+/** The text of one statement of a script. One that is too large or too deep to deparse is named only by its kind. */
+function ownText(statement: ParsedStatement): string {
+  const kind = `<${tagOf(statement.node)}>`;
+  try {
+    return (treeBytes(statement) <= TREE_BYTES_MAX ? tryDeparse(statement.node) : undefined) ?? kind;
+  } catch (error) {
+    if (hasState(error, "54001")) return kind;
+    throw error;
+  }
+}
 
 /** Most statements come from the statement cache, so their text is normalized once. */
 const normalizedStatements = new WeakMap<ParsedStatement, Normalized>();

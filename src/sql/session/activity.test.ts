@@ -1,7 +1,8 @@
 /** The activity views and signals, with sessions on two nodes. */
 import { describe, expect, it } from "vitest";
 import type { ActivityRequest } from "../contract/activity.ts";
-import { ENTRIES_MAX, StatementStatistics } from "../services/statement-statistics.ts";
+import { ENTRIES_MAX, normalizedOf, StatementStatistics } from "../services/statement-statistics.ts";
+import { loadParser, parseStatements } from "../syntax/parse-statement.ts";
 import type { LocalSqlServer } from "./sql-server.ts";
 import { MemoryServer, type TestSession } from "./testing/memory-server.ts";
 
@@ -123,6 +124,12 @@ describe("pg_stat_statements", () => {
     await ask("select pg_stat_statements_reset()");
     await a.run("select n from t where id = 1");
     expect(await ask(query)).toBe("select n from t where id = $1|1|1");
+  });
+
+  it("names a statement of a script by its kind if it cannot be deparsed", async () => {
+    await loadParser();
+    const statements = parseStatements("begin as of system time '-1s'; commit");
+    expect(statements.map((it) => normalizedOf(it, true).query)).toEqual(["<AsOfStmt>", "COMMIT"]);
   });
 
   it("evicts the least executed statements (statement-statistics/bounded)", () => {

@@ -28,6 +28,7 @@ export function textOfNode(node: Node): string {
 /** Returns undefined if the package cannot deparse the node correctly (deparse/round-trip). */
 export function tryDeparse(node: Node): string | undefined {
   const text = deparse(node);
+  if (text === undefined) return undefined;
   const isStatement = tagOf(node).endsWith("Stmt");
   try {
     const [first, ...more] = parseStatements(isStatement ? text : `SELECT (${text})`);
@@ -39,13 +40,13 @@ export function tryDeparse(node: Node): string | undefined {
   }
 }
 
-function deparse(node: Node): string {
+function deparse(node: Node): string | undefined {
   try {
     // The copy has the same shape
     return new FixedDeparser(withQuotes(node, "") as Node, { pretty: false }).deparseQuery();
   } catch (error) {
-    // The package replaces each error with a plain one that repeats its message.
-    if (!messageOf(error).endsWith("Maximum call stack size exceeded")) throw error;
+    // The package replaces each error with a plain one that repeats its message. Others are for nodes that it lacks.
+    if (!messageOf(error).endsWith("Maximum call stack size exceeded")) return undefined;
     throw new SqlError("54001", "stack depth limit exceeded", { cause: error });
   }
 }
