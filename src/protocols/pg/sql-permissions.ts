@@ -91,8 +91,13 @@ export class SessionPermissions implements SqlPermissions {
     if (this.allows(action, database)) return;
     const { user } = this.#principal;
     this.#access.denial(this.#principal, "run the statement", [action, { type: "database", name: database }]);
+    const message = `permission denied for database "${database}"`;
+    if (this.#principal.restrictions.length > 0 && !this.isWithinToken(action, database)) {
+      const detail = `The token of user "${user}" does not include the permission ${action}.`;
+      throw new SqlError("42501", message, { detail, hint: "Use a token that includes it: see althing token create." });
+    }
     const grant = `althing user grant ${shellWord(user)} ${action} ${shellWord(`database:${database}`)}`;
-    throw new SqlError("42501", `permission denied for database "${database}"`, {
+    throw new SqlError("42501", message, {
       detail: `User "${user}" does not have the permission ${action}.`,
       // The client has chosen the name, and in a permission * means every database.
       hint: database === "*" ? undefined : `An administrator can run: ${grant}`,
