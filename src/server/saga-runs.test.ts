@@ -131,6 +131,14 @@ test("run-routes/checked-while-waiting: only a reader of the saga sees a run, an
   expect((await response.text()).replaceAll(":\n\n", "")).toMatch(/^event: failure\ndata: .*NOT_FOUND.*\n\n$/);
 }, 120_000);
 
+test("a decision fails without the permission read, because it could not identify its request", async () => {
+  await unpaid("undecided");
+  const { token } = await node.addUser("approver", "signal saga:order");
+  await using other = await connect(node.endpoint, { token });
+  await using approver = await openEngine(other, { sagas: [] });
+  await expect(approver.run("undecided").approve("paid")).rejects.toThrow("lacks the permission read");
+});
+
 test("listings filter over HTTP and in the CLI, and a client without access to rows reads the stream", async () => {
   for (const id of ["list-1", "list-2", "list-3"]) await unpaid(id);
   await node.post(anna, "saga-runs/list-2/cancel", { reason: "by mistake" });
