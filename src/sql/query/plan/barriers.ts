@@ -94,8 +94,10 @@ type Above = "nothing" | "leakproof" | "anything";
 
 /** Removes the barriers that hold back no condition, so that their tables can be joined through indexes. */
 export function withoutIdleBarriers(node: QueryNode, above: Above = "nothing"): QueryNode {
-  if (node.type === "limit" && node.isBarrier === true && above !== "anything")
-    return asGuards(withoutIdleBarriers(node.input, above));
+  if (node.type === "limit" && node.isBarrier === true) {
+    if (above !== "anything") return asGuards(withoutIdleBarriers(node.input, above));
+    return { ...node, input: asGuards(withoutIdleBarriers(node.input)) }; // barrier/hidden-rows-probe
+  }
   if (node.type === "with") for (const cte of node.ctes) cte.withBarriers ??= cte.query; // barrier/final-ctes
   const below = passedOn(node, above);
   return mapInputs(mapExpressions(node, withFinalSubqueries), (input) => withoutIdleBarriers(input, below));

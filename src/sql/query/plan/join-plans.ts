@@ -268,7 +268,7 @@ function joined(
     needed,
     layoutOf: (variables) => all.over(positionsOf(variables)),
     // barrier/hidden-rows-probe: reading ahead may build the hash table on the left input.
-    mayReadAhead: () => !mayStopEarly && !planner.hasBarrier && hasNoEffects(node.left),
+    mayReadAhead: () => !mayStopEarly && node.isGuard !== true && hasNoEffects(node.left),
   });
 }
 
