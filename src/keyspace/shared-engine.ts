@@ -240,7 +240,8 @@ export class SharedEngine implements EngineReader {
         await this.#engine.write(writes);
         for (const { resolve } of batch) resolve();
       } catch (error) {
-        if (hasCode(error, "DISK_FAILED")) this.onDiskFailure?.(error);
+        // After corruption, the engine rejects writes with DISK_FAILED, but the disk is not the cause.
+        if (hasCode(error, "DISK_FAILED") && this.#damage === undefined) this.onDiskFailure?.(error);
         const reason = this.#failed(error);
         for (const { reject } of batch) reject(reason);
       }
