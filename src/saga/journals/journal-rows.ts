@@ -76,7 +76,7 @@ export const entryParts = (homes: readonly number[]): readonly string[] => ["his
 /** The number of the first entry in a row of entries. */
 export const numberOf = (at: Key): number => Number(nameOf(at));
 
-export const isLong = (text: string | undefined): text is string => text !== undefined && text.length > CHUNK_CHARS;
+const isLong = (text: string | undefined): text is string => text !== undefined && text.length > CHUNK_CHARS;
 
 export function putText(tx: RowWriter, at: Parts, text: string): void {
   if (!isLong(text)) {

@@ -17,8 +17,6 @@ import type { SharedRows } from "../shared-rows.ts";
 import {
   accessOf,
   getText,
-  isChunked,
-  isLong,
   key,
   lastOf,
   OUT_OF_LINE,
@@ -129,8 +127,7 @@ export async function sendIn(
   }
   const text = JSON.stringify(stored);
   if (pending === undefined) putText(tx, at, text);
-  else if (isDecision(message.id) && !(isChunked(pending) ? isLong(text) : pending === text))
-    throw decidedError(run, message.name);
+  else if (isDecision(message.id) && (await getText(tx, at)) !== text) throw decidedError(run, message.name);
   tx.put(key("history", run, "signaled", 0), "");
   if (message.type === "cancel" && (await isUnstarted(tx, found))) return await endIn(tx, found, message.name, nowMs);
   if (state.wakeMs !== undefined) {

@@ -5,7 +5,8 @@ import type { Approval } from "../context.ts";
 import type { RecordedEntry } from "../entry.ts";
 import { nameOfPath, type TimelineRow, timelineOf } from "../timeline.ts";
 
-const DECISION = "decision:";
+/** The ids of other signals are the application's choice, so this must not be a likely one. */
+const DECISION = "althing-decision:";
 
 /** Whether a signal's id is from `decisionId`. */
 export const isDecision = (id: string): boolean => id.startsWith(DECISION);

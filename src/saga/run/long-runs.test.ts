@@ -355,9 +355,11 @@ describe("ctx.approve()", () => {
     const run = (await rig.engine([])).run((await rig.until(worker.start(two, undefined))).id);
     await rig.clock.advance(1_000);
     await rig.until(worker.close());
-    await rig.until(run.approve("manager"));
+    const note = "x".repeat(400_000); // stored in chunks
+    await rig.until(run.approve("manager", { note }));
+    for (let i = 0; i < 2; i++) await rig.until(run.signal("other", 1, { id: "decision:1" }));
     expect(await rig.failureOf(run.approve("manager"))).toMatchObject({ code: "CONFLICT" });
-    expect(await rig.failureOf(run.reject("manager"))).toMatchObject({ code: "CONFLICT" });
+    expect(await rig.failureOf(run.reject("manager", { note }))).toMatchObject({ code: "CONFLICT" });
     await rig.engine([two]);
     await rig.clock.advance(60_000);
     await rig.until(run.reject("manager"));
