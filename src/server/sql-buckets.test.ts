@@ -91,6 +91,8 @@ test("COPY writes and reads each format without loss, and DuckDB reads the same 
   await sql.query(
     "copy (select 1 as id) to 's3://lake/😀.out' (format json); copy copied from 's3://lake/😀.out' (FORMAT  JSON)",
   );
+  const repeated = sql.query("copy (select 1 as id, 2 as id) to 's3://lake/😀.out' (format json)");
+  await expect(repeated).rejects.toMatchObject({ code: "42701" });
   expect(String(await get("😀.out"))).toBe('{"id":1}\n');
 });
 

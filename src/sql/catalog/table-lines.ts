@@ -11,6 +11,7 @@ import type { Row } from "../../txn/transaction-service.ts";
 import { Budget, LONG_WORK } from "../budget/budget.ts";
 import { toJsonText } from "../functions/to-json.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { SqlError } from "../sql-error.ts";
 import { RowLoader } from "../storage/large-values.ts";
 import { storageOfKey, tableRange } from "../storage/row-keys.ts";
 import type { StoredValues } from "../storage/statement-reads.ts";
@@ -131,6 +132,13 @@ function newFormatter(
     return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`; // a json value keeps its original line breaks
   };
   return (stored) => andThen(loader.values(stored, source), format);
+}
+
+/** Fails with 42701. A reader of JSON keeps only one of two members with the same name. */
+export function checkMemberNames(names: readonly string[]): void {
+  const repeated = names.find((name, i) => names.indexOf(name) < i);
+  if (repeated !== undefined)
+    throw new SqlError("42701", `the query has two columns named "${repeated}"`, { hint: "Rename one with AS." });
 }
 
 /** Formats rows as `TableLines.lineOf` does. With `isExact` false, all numbers are JSON numbers. */

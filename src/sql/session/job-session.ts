@@ -13,7 +13,7 @@ import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
-import { jsonLineOf } from "../catalog/table-lines.ts";
+import { checkMemberNames, jsonLineOf } from "../catalog/table-lines.ts";
 import type { JobSession, LoadTarget, Receipt } from "../contract/job-session.ts";
 import type { CopyInResult } from "../contract/sql-session.ts";
 import { copiedColumns } from "../dml/table-loader.ts";
@@ -155,9 +155,8 @@ export class LocalJobSession implements JobSession {
     const context = this.#session.runner.setup.context(block, block.past.catalog, []);
     const select = as(node, "SelectStmt") as SelectStmt; // `#enter` has checked it
     const parts = planParts(select, text, { ...context, hasParameters: false });
-    const repeated = parts.names.find((name, i) => parts.names.indexOf(name) !== i);
-    if (repeated === undefined) return parts;
-    throw new SqlError("42701", `the query has two columns named "${repeated}"`, { hint: "Rename one with AS." });
+    checkMemberNames(parts.names);
+    return parts;
   }
 
   async #open(

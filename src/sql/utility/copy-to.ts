@@ -4,7 +4,7 @@ import { type FileContext } from "../buckets/sql-buckets.ts";
 import { LONG_WORK } from "../budget/budget.ts";
 import { checkRowLength } from "../budget/size-limits.ts";
 import { PIECE_LENGTH } from "../budget/steps.ts";
-import { jsonLineOf } from "../catalog/table-lines.ts";
+import { checkMemberNames, jsonLineOf } from "../catalog/table-lines.ts";
 import type { CopyOutResult, LongLine } from "../contract/sql-session.ts";
 import { copiedColumns } from "../dml/table-loader.ts";
 import type { SessionContext } from "../execution/session-context.ts";
@@ -97,6 +97,7 @@ function linesOf(
 ): () => Promise<readonly (string | LongLine)[] | undefined> {
   const names = columns.map(({ name }) => name);
   checkForced(format, names);
+  if (format.records === "json") checkMemberNames(names);
   const jsonLine = format.records === "json" ? jsonLineOf(columns, session.environment, false) : undefined;
   /** Rows of a batch that did not fit into one step. */
   let rest: readonly SqlRow[] | undefined;
