@@ -91,7 +91,7 @@ export const fileAudience = (path: string): string => `file ${path}`;
 const rejections = {
   "unknown-token": [
     "the token was not issued by this cluster, or its key was rotated",
-    "check the token and the endpoint",
+    "check the token and the endpoint; a node's admin.token is valid only on that node",
   ],
   "revoked-token": ["the token has expired or was revoked", "log in again, or use another token"],
   "other-instance": [
