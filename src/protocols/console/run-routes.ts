@@ -4,9 +4,9 @@ import { AlthingError } from "../../base/errors.ts";
 import { type JobSummary, type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Run } from "../../saga/engine/run-handle.ts";
-import { decodeEntries, type RecordedEntry } from "../../saga/entry.ts";
+import { decodeEntries } from "../../saga/entry.ts";
 import type { RunView } from "../../saga/journal.ts";
-import { decisionId, obstacleToDecision, requestsOf } from "../../saga/run/approval.ts";
+import { decisionConflict, decisionId, type Requests, requestsOf } from "../../saga/run/approval.ts";
 import { nameOfPath, type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import { fields, flag, integerText, none, parseRequest, type Schema, text } from "../api/fields.ts";
 import type { JobAccess } from "../api/job-access.ts";
@@ -127,31 +127,30 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
     change("compensate", runFields, (run) => run.cancel("cancelled from the console")),
     change("skip", stepFields, (run, { path }) => run.skip(path)),
     change("decide", approvalFields, async (run, { path, ok }, runs) => {
-      // The inbox is read first, because a signal moves from there to the entries.
       const name = nameOfPath(path);
+      // The inbox is read first, because a signal moves from there to the entries.
       const isPending = await runs.hasSignal(run.id, name);
       const newest = await runs.newestEntries(run.id);
-      const entries = newest.entries.flatMap(decodeEntries);
+      const requests = requestsOf(name, newest.entries.flatMap(decodeEntries));
       const obstacle =
-        obstacleTo(path, entries, ports.clock.wallMs()) ??
+        obstacleTo(path, requests, ports.clock.wallMs()) ??
         (isPending ? "it already has a decision, which a worker has yet to receive" : undefined);
       if (obstacle !== undefined)
         throw new AlthingError("CONFLICT", `Cannot decide ${path} in the run ${run.id}: ${obstacle}; nothing was sent`);
       // In a truncated history, a later request may look like the run's first one.
-      const id = decisionId(name, path, newest.isTruncated ? [] : entries);
+      const id = decisionId({ ...requests, isFirst: requests.isFirst && !newest.isTruncated });
       await run.signal(name, { by: "the console", ok }, { id });
     }),
   ];
 }
 
 /** A signal goes to the oldest wait for its name, or else to a future one. Undefined: that wait is `path`. */
-function obstacleTo(path: string, entries: readonly RecordedEntry[], nowMs: number): string | undefined {
-  const name = nameOfPath(path);
-  const open = requestsOf(name, entries).filter(({ state }) => state === "open");
+function obstacleTo(path: string, requests: Requests, nowMs: number): string | undefined {
+  const { open } = requests;
   if (!open.some(({ path: wait, untilMs = Infinity }) => wait === path && untilMs > nowMs))
     return "the run no longer waits for it";
   if (open[0]?.path === path) return undefined;
-  return obstacleToDecision(name, entries, nowMs) ?? `decide ${open[0]?.path} first, which has the same name`;
+  return decisionConflict(requests, nowMs) ?? `decide ${open[0]?.path} first, which has the same name`;
 }
 
 function jobOf({ header, state, summary }: JobView): JobRow {

@@ -11,7 +11,7 @@ import { cut, errorOf, type Failure, invalid, UsageError } from "../failure.ts";
 import type { InboxMessage, RunStore, RunView } from "../journal.ts";
 import { decidedError, isSuspended, unknownRunError } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
-import { decisionId, obstacleToDecision, requestsOf } from "../run/approval.ts";
+import { decisionConflict, decisionId, requestsOf } from "../run/approval.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { RunRecord } from "../run/run-record.ts";
 import { checkName } from "../saga.ts";
@@ -133,7 +133,7 @@ export class Run<O = unknown> {
     await this.#decide(name, true, options);
   }
 
-  /** Rejects a request of `ctx.approve(name)`. Selects it and fails like `approve`. */
+  /** Rejects a request of `ctx.approve(name)`. Otherwise the same as `approve`. */
   async reject(name: string, options: ApprovalDecision & WaitOptions = {}): Promise<void> {
     await this.#decide(name, false, options);
   }
@@ -147,18 +147,19 @@ export class Run<O = unknown> {
       const { journal, clock } = this.#access;
       const read = async () => (await journal.entries(this.id)).flatMap(decodeEntries);
       const details = { run: this.id };
+      const entries = await read();
       // Without the permission `read`, a run has no entries, as if it had yet to make its first request.
-      if ((await journal.views([this.id], true))[0] === undefined) {
+      if (entries.length === 0 && (await journal.views([this.id], true))[0] === undefined) {
         const why = "it does not exist, or the user lacks the permission read; nothing was sent";
         throw new AlthingError("NOT_FOUND", `Cannot ${verb} in the run ${this.id}: ${why}`, { details });
       }
-      const entries = await read();
-      const obstacle = obstacleToDecision(name, entries, clock.wallMs());
-      if (obstacle !== undefined) {
-        const message = `Cannot ${verb} in the run ${this.id}: ${obstacle}; nothing was sent`;
+      const requests = requestsOf(name, entries);
+      const conflict = decisionConflict(requests, clock.wallMs());
+      if (conflict !== undefined) {
+        const message = `Cannot ${verb} in the run ${this.id}: ${conflict}; nothing was sent`;
         throw new AlthingError("CONFLICT", message, { details });
       }
-      const id = decisionId(name, requestsOf(name, entries).find(({ state }) => state === "open")?.path, entries);
+      const id = decisionId(requests);
       const data = encodePayload({ ...decision, ok });
       await this.#send("signal", name, data, id);
       // A worker may have moved another decision from the inbox to the entries in the meantime.
