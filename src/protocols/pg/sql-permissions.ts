@@ -92,7 +92,7 @@ export class SessionPermissions implements SqlPermissions {
     const { user } = this.#principal;
     this.#access.denial(this.#principal, "run the statement", [action, { type: "database", name: database }]);
     const message = `permission denied for database "${database}"`;
-    if (this.#principal.restrictions.length > 0 && !this.isWithinToken(action, database)) {
+    if (!this.isWithinToken(action, database)) {
       const detail = `The token of user "${user}" does not include the permission ${action}.`;
       throw new SqlError("42501", message, { detail, hint: "Use a token that includes it: see althing token create." });
     }
