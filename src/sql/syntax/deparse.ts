@@ -45,7 +45,7 @@ function deparse(node: Node): string | undefined {
     // The copy has the same shape
     return new FixedDeparser(withQuotes(node, "") as Node, { pretty: false }).deparseQuery();
   } catch (error) {
-    // The package replaces each error with a plain one that repeats its message. Others are for nodes that it lacks.
+    // The package replaces each error with a plain one that repeats its message. It also throws for unknown nodes.
     if (!messageOf(error).endsWith("Maximum call stack size exceeded")) return undefined;
     throw new SqlError("54001", "stack depth limit exceeded", { cause: error });
   }

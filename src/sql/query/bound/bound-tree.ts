@@ -263,7 +263,7 @@ export type QueryNode =
   | { readonly type: "project"; readonly input: QueryNode; readonly outputs: readonly Computed[] }
   /** Each input row yields as many rows as its longest set. Rows keep the input's variables. */
   | { readonly type: "project-set"; readonly input: QueryNode; readonly sets: readonly SetFunction[] }
-  /** `isGuard`, also of a semi or anti join: it hides rows for a barrier (barrier/guards-first). */
+  /** `isGuard`, also of a semi or anti join: it applies a security condition (barrier/guards-first). */
   | { readonly type: "filter"; readonly input: QueryNode; readonly condition: Expression; readonly isGuard?: boolean }
   | {
       readonly type: "join";
