@@ -245,7 +245,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       pendingBytes: this.#proposer.pendingBytes,
       diskFull: this.#checkpoints.space.isFull,
       damaged: status.damaged || wal.isDamaged,
-      rejections: peers.rejections,
+      rejections: [...peers.rejections, ...this.#members.bootstrapWaits()],
       missing: this.#majority.missing,
       ...(removedAsOf === undefined ? {} : { removedAsOf }),
     };

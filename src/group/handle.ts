@@ -154,7 +154,7 @@ export interface GroupStatus extends CoreStatus {
   readonly diskFull: boolean;
   /** True while acknowledged entries are missing here, or while damaged records are still on the disk. */
   readonly damaged: boolean;
-  /** Current reasons for handshake failures with other nodes, such as a different cluster or consensus engine. */
+  /** Current reasons why handshakes fail, such as a different consensus engine, or why a new cluster waits. */
   readonly rejections: readonly PeerRejection[];
   /** The unreachable voters, if there is no quorum without them. Otherwise empty. */
   readonly missing: readonly NodeId[];

@@ -70,6 +70,11 @@ describe.each(cores)("$name, at random", ({ factory, adapter }) => {
     );
   }
 
+  test.each([400029, 400687])("members/none-blank: voters without entries elect no second leader, seed %i", (seed) => {
+    for (const nodes of [3, 5])
+      fuzz({ factory, adapter, seed, nodes, steps: STEPS, storm: seed % 2 === 0, wipes: true });
+  });
+
   test("a seed gives the same run twice", () => {
     const run = (): readonly string[] => {
       const lines: string[] = [];

@@ -83,7 +83,7 @@ export class FuzzDirectories {
     const core = cluster.core(id);
     const isReadyLeader = core.role === "leader" && core.startAt(machine.applied)?.term === core.term;
     if (!isReadyLeader) return false;
-    const { configuration, configurationIndex: index, commit } = core.status();
+    const { configuration, configurationIndex: index, commit, peers } = core.status();
     return reconcileMembers(
       {
         nodeId: id,
@@ -92,6 +92,7 @@ export class FuzzDirectories {
         configuration: () => ({ configuration, index, committed: index <= commit }),
         incarnationOf: (peer) =>
           this.#isConnected(id, peer) ? incarnation(cluster.machine(peer).incarnation) : undefined,
+        hasEntries: (peer) => peers.some((status) => status.peer === peer && status.match > 0),
         change: (members) => cluster.change(id, members),
       },
       this.#foreignNodesOf(id, configuration),

@@ -421,8 +421,8 @@ export const groupMutants: readonly Mutant[] = [
       },
       {
         file: "src/group/members/membership.ts", // else they are bound a moment later
-        find: "if (knownVoters.length < majority(voters.length)) return false;",
-        replace: "if (knownVoters.length <= voters.length) return false;",
+        find: "if (originals.length < majority(voters.length)) return false;",
+        replace: "if (originals.length <= voters.length) return false;",
       },
     ],
     why: "a member acknowledges, is wiped, and counts as if it were the same",

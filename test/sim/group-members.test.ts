@@ -213,6 +213,25 @@ describe.each(consensusEngines)("%s", (consensus) => {
     expect(Math.max(...gaps)).toBeLessThan(ELECTION_MS / 2);
   });
 
+  test("members/none-blank: a new cluster acknowledges nothing until all members have reported an entry", async () => {
+    const reasons = new Set<string>();
+    const cuts = [1, 2].flatMap((node) => [[node, 3] as const, [3, node] as const]);
+    const run = await onEngine(1, {
+      durationMs: 9_000,
+      faults: [{ type: "partition", atMs: 0, shape: "isolate", cuts, forMs: 6_000, breaks: true }],
+      timeoutMs: 1_000,
+      operator: async (c) => {
+        await c.sleep(4_000);
+        for (const node of [1, 2]) {
+          const call = await c.call(node, ({ group }) => Promise.resolve(group.status().rejections));
+          if (call.type === "response") for (const { why } of call.value) reasons.add(why);
+        }
+      },
+    });
+    expect(run.acknowledgedBetween(0, 6_000)).toBe(0);
+    expect([...reasons]).toEqual([expect.stringContaining("received data, and node 3 is unreachable")]);
+  });
+
   describe("a disk that was wiped", () => {
     test.each([14, 15])("returns as a learner, catches up, and votes again, seed %i", async (seed) => {
       const nodes = seed % 2 === 0 ? 3 : 5;

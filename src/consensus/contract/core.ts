@@ -148,6 +148,7 @@ export interface Effects {
 
 export interface PeerStatus {
   readonly peer: NodeId;
+  /** The end of the peer's durable copy of the leader's log; 0 until the peer has reported an entry to this leader. */
   readonly match: LogIndex;
   readonly state: "probe" | "replicate" | "snapshot";
   /** When this peer last responded to the current leader, from its bound data directory; -Infinity: never. */

@@ -141,7 +141,7 @@ export class Leadership {
   status(needsSnapshot: (id: NodeId) => boolean): readonly PeerStatus[] {
     return [...this.peers].map(([peer, p]) => ({
       peer,
-      match: p.chosen,
+      match: p.hasEntries ? p.chosen : logIndex(0),
       state: needsSnapshot(peer) ? "snapshot" : "replicate",
       lastContactMs: p.respondedMs,
     }));
@@ -277,6 +277,7 @@ export class Leadership {
   /** The replica's disk holds all chosen slots up to here. */
   #holds(peer: Peer, chosen: LogIndex): void {
     this.#recordContact(peer);
+    if (chosen > 0) peer.hasEntries = true;
     if (chosen > peer.chosen) peer.chosen = chosen;
   }
 
@@ -471,6 +472,7 @@ export class Leadership {
       const next = logIndex(replica.log.chosen + 1);
       const peer = new Peer(replica.options, { bit, directory, next, chosen: known?.chosen ?? chosen, nowMs });
       if (known !== undefined) peer.lastContactMs = known.lastContactMs;
+      peer.hasEntries = known?.hasEntries === true;
       if (known?.directory === directory) peer.respondedMs = known.respondedMs;
       this.peers.set(id, peer);
     }

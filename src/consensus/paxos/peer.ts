@@ -33,6 +33,8 @@ export class Peer {
   readonly directory: number;
   /** The replica reports that its disk holds the chosen slots up to here. */
   chosen: LogIndex;
+  /** False until the replica has reported a chosen slot. Until then `chosen` may be only the leader's assumption. */
+  hasEntries = false;
   /** `recoverableChosen` of this data directory, as reported to the current leader (paxos/acceptor-trim). */
   recoverable: LogIndex = logIndex(0);
   /** Acceptors: the log start that was last sent. */

@@ -6,10 +6,16 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type Incarnation, META_GROUP, type NodeId } from "../../base/ids.ts";
-import { type Configuration, EMPTY_CONFIGURATION, type Member } from "../../consensus/contract/configuration.ts";
+import {
+  type Configuration,
+  EMPTY_CONFIGURATION,
+  incomingVoters,
+  type Member,
+} from "../../consensus/contract/configuration.ts";
 import type { CoreDriver } from "../driver.ts";
 import type { CallOptions } from "../handle.ts";
 import { ignoreOperatingError } from "../ignore-operating-error.ts";
+import type { PeerRejection } from "../peers/hello.ts";
 import type { PeerAddress } from "../peers/peer-address.ts";
 import type { MetaHead } from "../replica.ts";
 import { type ForeignNode, isUnbound, reconcileMembers } from "./membership.ts";
@@ -47,6 +53,17 @@ export class MemberTracker {
   /** members/bind-before-commands: there are members, but none is bound to a data directory yet. */
   get isUnbound(): boolean {
     return isUnbound(this.#followed);
+  }
+
+  /** On the leader of a new cluster: the unreachable voters that it waits for (members/none-blank). */
+  bootstrapWaits(): readonly PeerRejection[] {
+    if (!this.isUnbound || !this.#port.isReadyLeader()) return [];
+    const { nodeId, peers } = this.#driver.settings;
+    const missing = incomingVoters(this.#followed).filter((id) => id !== nodeId && !peers.isConnected(id));
+    return missing.map((id) => ({
+      code: "bootstrap-pending",
+      why: `a new cluster accepts writes when all its initial members have received data, and node ${id} is unreachable`,
+    }));
   }
 
   get list(): readonly Member[] {
@@ -123,6 +140,7 @@ export class MemberTracker {
           return { configuration, index: configurationIndex, committed: configurationIndex <= commit };
         },
         incarnationOf: (id) => settings.peers.incarnationOf(id),
+        hasEntries: (id) => core.status().peers.some(({ peer, match }) => peer === id && match > 0),
         change: (members) => {
           const outcome = this.#driver.step({ type: "change", members });
           assert(outcome !== undefined, "a change has an outcome");

@@ -28,6 +28,7 @@ class Rig implements MembershipPort {
   outgoing: readonly NodeId[] = [];
   members: readonly Member[];
   readonly actual: Readonly<Record<number, number>>;
+  blank: readonly number[] = [];
   proposed: readonly Member[] | undefined;
   readonly foreignNodes = new Map<NodeId, ForeignNode>();
 
@@ -44,6 +45,10 @@ class Rig implements MembershipPort {
   incarnationOf(id: NodeId): Incarnation | undefined {
     const actual = this.actual[id];
     return actual === undefined ? undefined : incarnation(actual);
+  }
+
+  hasEntries(id: NodeId): boolean {
+    return !this.blank.includes(id);
   }
 
   change(members: readonly Member[]): ReturnType<MembershipPort["change"]> {
@@ -69,28 +74,28 @@ describe("reconcileMembers()", () => {
     expect(new Rig(bootstrapMembers, { 2: 200, 3: 300 }).round()).toBe("1:100 2:200 3:300");
   });
 
-  test("makes a bootstrap member that it has not met a learner, so that no voter is unbound (members/bind-before-commands)", () => {
-    const rig = new Rig(bootstrapMembers, { 2: 200 });
-    expect(rig.round()).toBe("1:100 2:200 (3:0)");
-    rig.members = rig.proposed ?? [];
+  test("waits until every bootstrap voter has an entry (members/none-blank)", () => {
+    const rig = new Rig(bootstrapMembers, { 2: 200, 3: 300 });
+    rig.blank = [3];
     expect(rig.round()).toBe("");
-    const later = new Rig(rig.members, { 2: 200, 3: 300 });
-    expect(later.round()).toBe("1:100 2:200 (3:300)");
-    expect(later.proposed?.[2]?.promote).toBe(true);
+    rig.blank = [];
+    expect(rig.round()).toBe("1:100 2:200 3:300");
   });
 
-  test("waits until it has met a majority of the bootstrap members", () => {
+  test("waits until it has met every bootstrap voter, so that none stays unbound (members/bind-before-commands)", () => {
     expect(new Rig(bootstrapMembers, {}).round()).toBe("");
+    expect(new Rig(bootstrapMembers, { 2: 200 }).round()).toBe("");
     expect(new Rig([...bootstrapMembers, member(4, 0), member(5, 0)], { 2: 200 }).round()).toBe("");
     expect(new Rig([member(1, 0)], {}).round()).toBe("1:100");
   });
 
   test("a member whose directory replaced a lost one begins as a learner (members/return-as-learner)", () => {
     const rig = new Rig(bootstrapMembers, { 2: 200, 3: 301 });
+    rig.blank = [3];
     expect(rig.round()).toBe("1:100 2:200 (3:301)");
     expect(rig.proposed?.[2]?.promote).toBe(true);
     // The leader alone is no majority of the bootstrap members
-    expect(new Rig(bootstrapMembers, { 2: 201 }).round()).toBe("");
+    expect(new Rig(bootstrapMembers, { 2: 201, 3: 301 }).round()).toBe("");
   });
 
   test("does nothing while this node is no ready leader, or while another change is in progress", () => {

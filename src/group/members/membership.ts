@@ -7,8 +7,10 @@
  *     has caught up.
  * members/bind-before-commands. Every voter is bound to one data directory before the first command is proposed. A
  *     voter without a binding could acknowledge an entry, lose its disk, come back empty, and vote as if it had never
- *     seen the entry. The first binding needs a majority of the bootstrap members. Those that have not connected to the
- *     leader become learners, and are promoted once they have connected and caught up.
+ *     seen the entry. A majority of the bootstrap voters must still have their original directories.
+ * members/none-blank. The first binding waits until every bootstrap voter has a durable entry, or is known to have lost
+ *     its log. A voter without entries cannot be told from one with an empty disk (raft/blank-voter), so after the loss
+ *     of a single disk, the two could elect a leader that lacks acknowledged commands.
  *
  * Example for members/return-as-learner: n1, n2 and n3 are voters. Entry 9 is committed, because n1 and n3 have it.
  *   1. n3 loses its disk, and comes back with an empty directory under the same id.
@@ -44,6 +46,8 @@ export interface MembershipPort {
   readonly isReadyLeader: boolean;
   configuration(): { readonly configuration: Configuration; readonly index: LogIndex; readonly committed: boolean };
   incarnationOf(id: NodeId): Incarnation | undefined;
+  /** True if this peer has reported a durable entry to this leader. */
+  hasEntries(id: NodeId): boolean;
   change(members: readonly Member[]): StepOutcome;
 }
 
@@ -62,16 +66,15 @@ export function reconcileMembers(port: MembershipPort, foreignNodes: Map<NodeId,
   const { configuration, committed } = port.configuration();
   if (!committed || isJoint(configuration)) return false;
   let changed = false;
-  const isFirst = isUnbound(configuration);
   const actualOf = (m: Member): Incarnation | undefined =>
     m.id === port.nodeId ? port.incarnation : port.incarnationOf(m.id);
-  if (isFirst) {
+  if (isUnbound(configuration)) {
     const voters = configuration.members.filter((m) => m.role === "voter");
-    const knownVoters = voters.filter((m) => {
-      const actual = actualOf(m);
-      return actual !== undefined && !isReplacement(actual);
-    });
-    if (knownVoters.length < majority(voters.length)) return false;
+    const originals = voters.filter((m) => !isReplacement(actualOf(m) ?? 0));
+    if (originals.length < majority(voters.length)) return false;
+    const isPresent = (m: Member): boolean =>
+      m.id === port.nodeId || (port.hasEntries(m.id) && actualOf(m) !== undefined);
+    if (!originals.every(isPresent)) return false; // members/none-blank
   }
   const members = configuration.members.map((m): Member => {
     const actual = actualOf(m);
@@ -82,8 +85,6 @@ export function reconcileMembers(port: MembershipPort, foreignNodes: Map<NodeId,
         return { ...m, incarnation: actual, role: "learner", promote: true };
       return { ...m, incarnation: actual };
     }
-    // members/bind-before-commands
-    if (isFirst && m.role === "voter" && actual === undefined) return { ...m, role: "learner", promote: true };
     const foreign = foreignNodes.get(m.id);
     if (foreign?.expected === m.incarnation && actual === foreign.actual && m.id !== port.nodeId) {
       changed = true;
