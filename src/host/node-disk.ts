@@ -22,6 +22,7 @@ import { assert } from "../base/assert.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Disk, DiskFile, DiskLock, WriteOptions } from "../ports/disk.ts";
+import { awaitDescriptor } from "./await-descriptor.ts";
 import { DirectWrites } from "./direct-writes.ts";
 import { diskError, errnoOf } from "./disk-error.ts";
 import { lockFile } from "./lock-file.ts";
@@ -81,7 +82,7 @@ export class NodeDisk implements Disk {
   async open(path: string, options: { readonly create: boolean }): Promise<DiskFile | undefined> {
     const flags = constants.O_RDWR | (options.create ? constants.O_CREAT : 0);
     try {
-      return new NodeFile(path, await openFd(this.#resolve(path), flags, 0o600), this.#health);
+      return new NodeFile(path, await awaitDescriptor(() => openFd(this.#resolve(path), flags, 0o600)), this.#health);
     } catch (error) {
       if (errnoOf(error) === "ENOENT" && !options.create) return undefined;
       throw diskError(`open ${path}`, error);
@@ -90,7 +91,7 @@ export class NodeDisk implements Disk {
 
   async list(directory: string): Promise<readonly string[]> {
     try {
-      return (await readdir(this.#resolve(directory))).sort();
+      return (await awaitDescriptor(() => readdir(this.#resolve(directory)))).sort();
     } catch (error) {
       if (errnoOf(error) === "ENOENT") return [];
       throw diskError(`list ${directory}`, error);

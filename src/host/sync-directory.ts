@@ -1,5 +1,6 @@
 /** Makes the entries of a directory durable, on the platforms that have a call for it. */
 import { open } from "node:fs/promises";
+import { awaitDescriptor } from "./await-descriptor.ts";
 
 /**
  * Fails with system errors. Does nothing on Windows, where syncing a directory fails with EPERM: NTFS logs changes of
@@ -7,6 +8,6 @@ import { open } from "node:fs/promises";
  */
 export async function syncDirectory(path: string): Promise<void> {
   if (process.platform === "win32") return;
-  await using directory = await open(path, "r");
+  await using directory = await awaitDescriptor(() => open(path, "r"));
   await directory.sync();
 }

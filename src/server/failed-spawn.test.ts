@@ -1,4 +1,7 @@
-/** A process or thread that cannot start fails its caller only, and the next attempt works. */
+/**
+ * A shortage of file descriptors. A process or thread that cannot start fails its caller only, and the next attempt
+ * works. Disk operations wait.
+ */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -32,6 +35,31 @@ function run(body: string): string {
   expect(status, stderr).toBe(0);
   return stdout.trim();
 }
+
+test("writes and syncs wait for a descriptor, so that a brief shortage does not stop the node", () => {
+  const output = run(`
+    import { awaitDescriptor } from ${urlOf("host/await-descriptor.ts")};
+    import { LmdbEngine } from ${urlOf("host/lmdb/lmdb-engine.ts")};
+    import { NodeDisk } from ${urlOf("host/node-disk.ts")};
+    const disk = new NodeDisk(directory);
+    const engine = await LmdbEngine.open(directory + "/engine");
+    const put = (key) => engine.write([{ type: "put", key: Uint8Array.of(key), value: new Uint8Array(1e6), isLarge: true }]);
+    await put(1);
+    for (const operation of [
+      () => put(2),
+      () => disk.syncDirectory(""),
+      () => disk.list(""),
+      () => disk.open("segment", { create: true }),
+      () => awaitDescriptor(async () => openSync("/dev/null"), 0),
+    ]) {
+      exhaust();
+      const released = new Promise((resolve) => setTimeout(() => resolve(release()), 300));
+      print(await operation().then(() => "done", (error) => error.code));
+      await released;
+    }
+    await engine.close();`);
+  expect(output.split("\n")).toEqual(["done", "done", "done", "done", "EMFILE"]);
+});
 
 test("the job host reports a worker that gets no descriptors", () => {
   const output = run(`

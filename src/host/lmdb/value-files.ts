@@ -17,6 +17,7 @@ import { join } from "node:path";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { isError } from "../../base/realm.ts";
+import { awaitDescriptor } from "../await-descriptor.ts";
 import { diskError } from "../disk-error.ts";
 import { syncDirectory } from "../sync-directory.ts";
 
@@ -159,7 +160,7 @@ export class ValueFiles extends ValueFileReader {
 
   async #writeFile({ key, value }: LargeValue): Promise<void> {
     const name = hexOf(key);
-    const file = await open(join(this.#directory, name), "w", 0o600);
+    const file = await awaitDescriptor(() => open(join(this.#directory, name), "w", 0o600));
     try {
       this.#setSize(name, value.length);
       await file.writeFile(value);
