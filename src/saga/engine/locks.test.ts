@@ -63,6 +63,17 @@ describe("ctx.lock()", () => {
     await rig.until(rig.openJournal().share((rows) => enqueue(rows, "lock/x", "ended")));
     await rig.until((await rig.until(engine.start(hold, undefined))).result());
   });
+
+  it("saga-lock/ended-run: a process that has lost its run withdraws a request made after the run's end", async () => {
+    const rig = new SagaRig();
+    const journal = rig.openJournal();
+    const wait = { step: "", signal: AbortSignal.abort(new Error("lost")), untilMs: undefined };
+    await journal.create({ id: "open", saga: "a", version: 1, input: undefined, seed: "s", createdMs: 0 });
+    for (const run of ["ended", "open"])
+      await expect(rig.until(locksOf(rig, journal).acquire("x", run, wait))).rejects.toThrow("lost");
+    const owners = await rig.until(journal.share((rows) => rows.scan("owner/", 10)));
+    expect(owners.map(([key]) => key)).toEqual(["owner/open/x"]);
+  });
 });
 
 describe("ctx.lock()", () => {

@@ -8,7 +8,8 @@
  *     has ended, compensations included.
  * saga-lock/ended-run. An ended run holds no lock, even if it never released it. Its end adds an entry to the due
  *     list, and waiters in memory also check the holder's status. A process that was paused may request a lock after
- *     the run has ended. So a waiter that becomes the holder gets such an entry too, if others wait behind it.
+ *     the run has ended. It withdraws that request if it knows by then that it has lost the run. Since it may not, a
+ *     waiter that becomes the holder gets such an entry too, if others wait behind it.
  * saga-lock/reused-id. The locks of an ended run are released only if its requests are unchanged since before its
  *     status was read. The run may have been purged meanwhile, and a new one with its id has other step keys.
  * saga-lock/deadlock-victim. All runs in a deadlock cycle choose the same victim: the one with the greatest id.
@@ -95,6 +96,7 @@ export class Locks implements LockService {
       await enqueue(rows, waitQueueOf(name), owner);
       rows.put(`owner/${owner}/${name}`, JSON.stringify([...(isHeld ? ["#held"] : steps), step]));
     });
+    if (signal.aborted) await this.#leaveIfEnded(owner, [name]); // saga-lock/ended-run
     const waiting: Waiting = { name, owner, untilMs, acquired: new Deferred() };
     this.#waiting.add(waiting);
     const stop = (): void => {
