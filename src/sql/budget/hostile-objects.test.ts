@@ -45,6 +45,23 @@ test.for<readonly [string, string, RegExp]>([
   expect(cpuMs).toBeLessThan(2 * TIMEOUT_MS);
 });
 
+const nested = (depth: number, inner: string, open = "row(", close = ")"): string =>
+  `${open.repeat(depth)}${inner}${close.repeat(depth)}`;
+
+// Each level doubles the quotes of the text, although the value stays small.
+test.for<readonly [string, string]>([
+  ["a cast", `${nested(28, "1")}::text is null`],
+  ["an argument", `concat(${nested(28, "1")}) is null`],
+  ["quotes in a field", `${nested(20, `repeat('"', 500)`)}::text is null`],
+  ["arrays of records", `${nested(14, "1", "array[row(", ")]")}::text is null`],
+  ["many columns", list(1_000, () => `length(${nested(16, "oid")}::text)`)],
+])("the text of nested records: %s", async ([, columns]) => {
+  const sql = `select ${columns} from pg_database`;
+  const { state, cpuMs } = await measuredAgainIf(outlastsElection, () => server.measure(client, sql));
+  expect(state).toMatch(/54000|57014/);
+  expect(cpuMs).toBeLessThan(2 * TIMEOUT_MS);
+});
+
 // Each record has the previous one twice, so the last one is a tree of 2^32 records.
 test.for<readonly [string, (i: number) => string]>([
   ["assignments to fields", (i) => `x${i + 1}.a := x${i}; x${i + 1}.b := x${i}`],

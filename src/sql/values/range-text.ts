@@ -1,8 +1,7 @@
 /** The text formats of ranges, `[1,5)`, and of multiranges, `{[1,5),[7,)}`. */
-import { mapChunks } from "../budget/long-strings.ts";
 import { checkItemCount } from "../budget/size-limits.ts";
 import { SqlError } from "../sql-error.ts";
-import { delimiterAt, unquoted } from "./quoted-part.ts";
+import { delimiterAt, quoted, unquoted } from "./quoted-part.ts";
 import {
   type Bound,
   EMPTY_RANGE,
@@ -20,8 +19,7 @@ export function rangeText(range: Range, { subtype }: RangeAlgebra, environment: 
   const boundText = ({ value }: Bound): string => {
     if (value === null) return "";
     const text = subtype.textOf(value, environment);
-    if (!/^$|[()[\],"\\ \t-\r]/.test(text)) return text;
-    return `"${mapChunks(text, (piece) => piece.replace(/["\\]/g, "$&$&"))}"`;
+    return /^$|[()[\],"\\ \t-\r]/.test(text) ? quoted(text, environment.budget) : text;
   };
   const [open, close] = [includesLower(range) ? "[" : "(", includesUpper(range) ? "]" : ")"];
   return `${open}${boundText(range.lower)},${boundText(range.upper)}${close}`;

@@ -1,10 +1,9 @@
 /** Rows as values: `(1,"a b",)`. */
 import { concatBytes } from "../../base/bytes.ts";
-import { mapChunks } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
 import { skipSpaces } from "./ascii.ts";
 import { binaryView, defineType, fixedBytes, invalidBinary, isOtherType } from "./define-type.ts";
-import { delimiterAt, unquoted } from "./quoted-part.ts";
+import { delimiterAt, quoted, unquoted } from "./quoted-part.ts";
 import { requireType, type SqlType, type SqlTypes } from "./sql-type.ts";
 import { SqlRecord, type SqlValue } from "./sql-value.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
@@ -33,7 +32,7 @@ function recordText({ fields, typeOids }: SqlRecord, environment: ValueEnvironme
   const strings = fields.map((field, i) => {
     if (field === null) return "";
     const text = typeAt(typeOids, i, types).textOf(field, environment);
-    return needsQuotes.test(text) ? `"${mapChunks(text, (piece) => piece.replace(/["\\]/g, "$&$&"))}"` : text;
+    return needsQuotes.test(text) ? quoted(text, environment.budget) : text;
   });
   return `(${strings.join(",")})`;
 }
