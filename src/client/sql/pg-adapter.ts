@@ -55,6 +55,8 @@ export class TransactionAsPgPool implements PgAdapter {
   query(query: string | PgQuery, given?: readonly unknown[], callback?: unknown): Promise<PgResult> {
     const config = typeof query === "string" ? {} : query;
     if ("submit" in config) throw invalid("it has no cursors and streams; use DECLARE");
+    if ("query_timeout" in config && config.query_timeout !== undefined)
+      throw invalid("it has no query_timeout; use SET LOCAL statement_timeout, or the timeoutMs of the transaction");
     rejectCallbacks(given, callback, "callback" in config ? config.callback : undefined);
     return this.#query(query, given);
   }
