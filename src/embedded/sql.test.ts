@@ -420,3 +420,28 @@ test("a pool is not a transaction for files", async () => {
   for (const tx of [node.sql, new pg.Pool(node.pgConfig())])
     await expect(node.files.write("notes/a", "text", { tx })).rejects.toThrow("not a pool");
 });
+
+test("a role that the application chooses does not inherit its permissions on files and sagas", async () => {
+  await node.files.createBucket("private");
+  await node.files.write("private/a.csv", "a\n1\n");
+  await node.sql.exec(`create role app login; select althing.start('secret', '1', 'r');
+    create function begin_run() returns text security definer return althing.start('secret', '2', 'r2')`);
+  const client = new pg.Client({ ...node.pgConfig(), user: "app" });
+  await client.connect();
+  onTestFinished(() => client.end());
+  for (const text of [
+    "select * from read_csv('s3://private/a.csv')",
+    "copy (select 1) to 's3://private/b.csv'",
+    "select althing.delete_file('private/a.csv')",
+    "select althing.signal('r', 'approval', 'true')",
+  ])
+    await expect(client.query(text), text).rejects.toMatchObject({ code: "42501" });
+  expect((await client.query("select id from althing.runs")).rows).toEqual([]);
+  await client.query("select begin_run()");
+  expect(await node.sql`select count(*) from althing.runs where saga = 'secret'`).toEqual([{ count: 2 }]);
+});
+
+test("sql.pg() rejects query_timeout, which it would not apply", async () => {
+  const query = { text: "select 1", query_timeout: 200 };
+  await expect(node.sql.transaction((sql) => sql.pg<pg.Client>().query(query))).rejects.toThrow("no query_timeout");
+});

@@ -47,7 +47,7 @@ export async function sagasOf({ services }: SessionContext): Promise<SqlSagas> {
 }
 
 export function sagaClientOf({ permissions, roles }: SessionContext): SagaClient {
-  const isOther = roles.user !== roles.login && !roles.authority.isSuperuser;
+  const isOther = !roles.isClientUser && !roles.authority.isSuperuser;
   return { principal: permissions?.principal, role: isOther ? roles.user : undefined };
 }
 

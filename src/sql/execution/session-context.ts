@@ -45,10 +45,10 @@ import type { HeldNotices } from "./held-notices.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { PlannedStatement } from "./planned-statement.ts";
 import type { RowNumbers } from "./row-numbers.ts";
-import type { TransactionNumbers } from "./transaction-numbers.ts";
 import type { SessionRoles } from "./session-roles.ts";
 import type { SqlClock } from "./sql-clock.ts";
 import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
+import type { TransactionNumbers } from "./transaction-numbers.ts";
 
 /** The components shared by all sessions of a node. */
 export interface SharedServices extends SqlServerOptions {

@@ -125,6 +125,14 @@ export class SessionRoles implements RoleRules, RoleClient {
     return this.#session.settings.pathOf(this.user);
   }
 
+  /**
+   * Whether the client's permissions on buckets and sagas are those of the current user. The application of an embedded
+   * node has all permissions, which a role that it chooses must not inherit.
+   */
+  get isClientUser(): boolean {
+    return this.user === this.login && (this.#session.permissions !== undefined || this.authority.isSuperuser);
+  }
+
   /** `session_user` */
   get sessionUser(): string {
     return this.#session.settings.get("session_authorization");

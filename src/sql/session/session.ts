@@ -210,8 +210,11 @@ export class Session implements SqlSession, SessionContext {
   buckets(): SqlBuckets {
     const { user, roles, services, permissions, activity } = this;
     if (services.buckets === undefined) throw notSupported("a bucket on this server");
-    if (user === roles.login) return services.buckets({ permissions, connection: activity.client });
-    throw new SqlError("42501", `permission denied to use buckets as role "${user}"`, {
+    if (roles.isClientUser) return services.buckets({ permissions, connection: activity.client });
+    const message = `permission denied to use buckets as role "${user}"`;
+    if (user === roles.login)
+      throw new SqlError("42501", message, { hint: "Use node.sql, or connect to the node's port with a password." });
+    throw new SqlError("42501", message, {
       detail: `Bucket permissions belong to the user who logged in, "${roles.login}".`,
       hint: "Use RESET ROLE, or move the statement out of the SECURITY DEFINER function.",
     });
