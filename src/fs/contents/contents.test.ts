@@ -270,6 +270,17 @@ describe("ContentStore.write()", () => {
     expect(await failing).toBe("GROUP_OVERLOADED");
   });
 
+  it("blob-write/backpressure: an upload that waits uses an owner that has joined since", async () => {
+    owners = ids.slice(0, 1);
+    nodes.rejects.set(nodeId(4), "UNREACHABLE");
+    const waiting = written(5_000);
+    await clock.advance(1_000);
+    owners = ids.slice(0, 2);
+    await clock.advance(20_000);
+    expect(await read(await waiting)).toEqual(bytesOf(5_000));
+    expect(nodes.counts).toEqual([1, 1, 0, 0]);
+  });
+
   it("blob-write/backpressure: nodes that take long are not given up", async () => {
     for (const id of [2, 3, 4]) nodes.lateMs.set(nodeId(id), 50_000);
     const waiting = written(5_000);

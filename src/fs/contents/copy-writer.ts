@@ -13,7 +13,7 @@
  *     left to handoff.
  * blob-write/backpressure. If too few nodes can take a blob now, because they are overloaded or have just lost their
  *     connections, the put is retried for a while. The writer waits, and so does its client: an upload slows down
- *     instead of failing halfway.
+ *     instead of failing halfway. Each attempt uses the current owners and the current number of necessary copies.
  * blob-write/current-owners. An upload may take hours, and its slots may get other owners meanwhile. Their audits do
  *     not report its blobs as missing, because no file references them yet. So when the content is complete, its writer
  *     ensures that the new owners get replicas. If all nodes that had a blob have left the cluster, the upload fails.
@@ -72,7 +72,7 @@ export class CopyWriter {
   store(blob: NewBlob): StoredCopies {
     const { clock, nodes, placement, addHint } = this.#options;
     const owners = placement.owners(blob.slot);
-    const needed = placement.copiesNeeded;
+    let needed = placement.copiesNeeded;
     const inFlight = new Map<NodeId, AbortController>();
     const attempts: Promise<void>[] = [];
     const has = new Set<NodeId>();
@@ -93,10 +93,14 @@ export class CopyWriter {
       for (const controller of inFlight.values()) controller.abort();
     };
     let timeout: Timer | undefined;
+    // The owners may change between two attempts, and a new owner is no substitute.
+    const candidates = (): readonly NodeId[] => [
+      ...new Set([...placement.owners(blob.slot), ...placement.substitutes(blob.slot)]),
+    ];
     const callOnce = (): Promise<unknown> =>
       hedgedCall({
         clock,
-        nodes: [...owners, ...placement.substitutes(blob.slot)].filter((node) => !has.has(node)),
+        nodes: candidates().filter((node) => !has.has(node)),
         concurrency: Math.max(owners.length, needed) - has.size,
         needed: needed - has.size,
         hedgeMs: HEDGE_MS,
@@ -124,6 +128,7 @@ export class CopyWriter {
             abortAll(); // never two concurrent puts to one node
             await Promise.allSettled(attempts);
             await sleep(clock, RETRY_MS);
+            needed = placement.copiesNeeded;
           }
         }
       } finally {
