@@ -404,6 +404,14 @@ test.each([
   await expect(outputOf("invalid", "", options)).rejects.toMatchObject({ code: "REQUEST_INVALID", message });
 });
 
+test("`partitions` is rejected for a job without `reduce`, which would ignore it", async () => {
+  const file = join(directory, "map-only.ts");
+  const program = `import { job, lines } from "althing/mapreduce";
+    export default job({ input: lines(), map: (line, emit) => emit(null, line) });`;
+  await writeFile(file, program);
+  await expect(outputOf("map-only", "a\n", { partitions: 5 }, file)).rejects.toThrow("`partitions` needs a `reduce`");
+});
+
 test.each([{ input: 5 }, { input: [undefined] }, { output: 5 }, { params: new Map([["a", "b"]]) }, { params: "a=b" }])(
   "a job with %o, which has another type, is rejected",
   async (options) => {

@@ -239,6 +239,10 @@ class JobRun {
     const packed = typeof program === "string" ? this.#pool.packed : packCommands(program);
     assert(packed !== undefined, "the first executor packs the modules of a job");
     const stages = await withSideFiles(this.#storages, this.#pool.stages);
+    if (this.#options.partitions !== undefined && !stages.some(({ hasReduce }) => hasReduce)) {
+      const reason = "`partitions` needs a `reduce`; without one, the job writes a file for each map task";
+      throw new AlthingError("REQUEST_INVALID", `Cannot run the job: ${reason}`);
+    }
     const output = await outputLocation(this.#storages, stages, this.#options);
     const sink = sinkLocation(output, this.#options.mode);
     const inputs = await inputsOf(this.#storages, stages, this.#options.input);

@@ -529,6 +529,15 @@ test.each([
   expect(runInline(one, { input: ["x"] }).text).toBe(expected);
 });
 
+test("CSV output rejects a record that is only an object, instead of writing one field of JSON", () => {
+  const run = (row: unknown): string =>
+    runInline(job<string, null, unknown>({ input: lines(), map: (_, emit) => emit(null, row), output: csvOutput() }), {
+      input: ["x"],
+    }).text;
+  for (const row of [{ id: 1 }, Object.create(null)]) expect(() => run(row)).toThrow("emit an array of its fields");
+  expect([run([{ id: 1 }]), run(new Date(0))]).toEqual(['"{""id"":1}"\n', "1970-01-01T00:00:00.000Z\n"]);
+});
+
 test("CSV output writes null as an empty field", () => {
   const one = job({ input: lines(), value: json(), map: (line, emit) => emit(line, [null, 1]), output: csvOutput() });
   expect(runInline(one, { input: ["é"] }).text).toBe("é,,1\n");

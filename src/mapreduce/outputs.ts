@@ -64,7 +64,8 @@ export function jsonl(path?: string, ...extra: never[]): OutputFormat {
 
 /**
  * One CSV row per record (RFC 4180): the elements of the key, then those of the value. A null element is an empty
- * field. A key or value that is null has no field, so write `emit([city], 3)` if `city` can be null.
+ * field. A key or value that is null has no field, so write `emit([city], 3)` if `city` can be null. An object
+ * is a field of JSON, and fails the job if it is the whole record.
  */
 export function csv(path?: string, ...extra: never[]): OutputFormat {
   return {
@@ -73,6 +74,10 @@ export function csv(path?: string, ...extra: never[]): OutputFormat {
     suffix: ".csv",
     isCopy: false,
     write(out, key, value) {
+      if ((key ?? null) === null && isPlainObject(value))
+        throw new TypeError(
+          "Cannot write an object as a CSV row: emit an array of its fields, as in [row.id, row.name]",
+        );
       putLine(out, csvLine(fieldsOf(key, value).map((field) => textOf(field ?? ""))));
     },
   };
@@ -93,6 +98,13 @@ export function binary(path?: string, ...extra: never[]): OutputFormat {
       }
     },
   };
+}
+
+/** Of any realm. An instance of a class, such as a `Date`, has a longer chain of prototypes. */
+function isPlainObject(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
 function fieldsOf(key: unknown, value: unknown): readonly unknown[] {
