@@ -216,7 +216,9 @@ export class Session implements SqlSession, SessionContext {
       throw new SqlError("42501", message, { hint: "Use node.sql, or connect to the node's port with a password." });
     throw new SqlError("42501", message, {
       detail: `Bucket permissions belong to the user who logged in, "${roles.login}".`,
-      hint: "Use RESET ROLE, or move the statement out of the SECURITY DEFINER function.",
+      hint: roles.isRestricted
+        ? `A materialized view is refreshed as its owner. Connect as "${user}", or change the owner.`
+        : "Use RESET ROLE, or move the statement out of the SECURITY DEFINER function.",
     });
   }
 
