@@ -1,14 +1,20 @@
-/** etcd's Cluster service: the members of the meta group. */
+/**
+ * etcd's Cluster service: the members of the meta group.
+ *
+ * cluster/reachable-quorum. A request is rejected if its change would leave the voters that this node reaches without a
+ *     quorum, even with `force`. Undoing that change would need a quorum too. etcd has the same check.
+ */
 
 import { AlthingError } from "../base/errors.ts";
 import { type NodeId, nodeId } from "../base/ids.ts";
 import { splitAddress } from "../base/split-address.ts";
-import type { Member as GroupMember } from "../consensus/contract/configuration.ts";
+import { type Configuration, type Member as GroupMember, incomingVoters } from "../consensus/contract/configuration.ts";
 import { isAtVoterLimit, isDataOnly, META_VOTERS_MAX } from "../consensus/contract/learners.ts";
 import { memberQuorums } from "../consensus/quorum/member-quorums.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
 import { formatQuorums } from "../consensus/quorum/spec-text.ts";
 import type { CallOptions, ChangeOptions } from "../group/handle.ts";
+import { hasQuorum, listed } from "../group/members/majority.ts";
 import { EtcdError } from "./etcd-error.ts";
 import { decodeLeaderReply, encodeLeaderCall } from "./leader-call.ts";
 import { markLeaving } from "./leaving-members.ts";
@@ -45,8 +51,10 @@ export interface RemovalGuard {
 export class ClusterService {
   readonly #store: ReplicatedStore;
   readonly #guard: RemovalGuard | undefined;
+  readonly #isConnected: (node: NodeId) => boolean;
 
-  constructor(store: ReplicatedStore, guard?: RemovalGuard) {
+  constructor(store: ReplicatedStore, guard?: RemovalGuard, isConnected: (node: NodeId) => boolean = () => true) {
+    this.#isConnected = isConnected;
     this.#store = store;
     this.#guard = guard;
   }
@@ -71,7 +79,7 @@ export class ClusterService {
     const least = Math.max(0, ...this.#members.map((member) => member.id)) + 1;
     const bytes = command(CommandTag.memberId, MemberIdRequest, { least });
     const id = nodeId(resultOf(await this.#store.propose(bytes, { ...options, urgent: true }), "member-id").id);
-    await this.#store.handle.changeMembers(
+    await this.#changeMembers(
       (members) => {
         if (members.some((member) => member.address === address)) throw new EtcdError("PEER_URL_EXISTS");
         if (members.some((member) => member.id === id)) throw new EtcdError("MEMBER_EXISTS");
@@ -124,6 +132,8 @@ export class ClusterService {
     const leaving = this.#store.handle.members.find((member) => BigInt(member.id) === request.id);
     const guard = request.force ? undefined : this.#guard;
     if (leaving !== undefined) {
+      const staying = this.#members.filter(({ id }) => id !== leaving.id);
+      this.#checkReachable(staying, quorums.quorums); // before the member is marked or drained
       const mark = markLeaving({ id: leaving.id, listedAt: this.#store.handle.status().configurationIndex });
       await guard?.check(leaving.id); // so that a member with data is not fenced
       // Marks the id as used before the member is removed. The store never allocated the ids of the initial members, so
@@ -148,7 +158,7 @@ export class ClusterService {
   async update(request: MemberUpdateRequest, options?: CallOptions): Promise<MemberUpdateResponse> {
     const quorums = requestedQuorums(request.quorums);
     if (request.id === 0n && quorums.quorums !== undefined) {
-      await this.#store.handle.changeMembers((members) => members, { ...options, ...quorums });
+      await this.#changeMembers((members) => members, { ...options, ...quorums });
       await this.#catchUp(options);
       return this.#response();
     }
@@ -213,8 +223,36 @@ export class ClusterService {
     options?: ChangeOptions,
   ): Promise<void> {
     this.#find(this.#members, id); // fails early if the member does not exist
-    await this.#store.handle.changeMembers((members) => change(members, this.#find(members, id)), options);
+    await this.#changeMembers((members) => change(members, this.#find(members, id)), options);
     await this.#catchUp(options);
+  }
+
+  #changeMembers(
+    change: (members: readonly GroupMember[]) => readonly GroupMember[],
+    options?: ChangeOptions,
+  ): Promise<void> {
+    return this.#store.handle.changeMembers((members) => {
+      const changed = change(members);
+      this.#checkReachable(changed, options?.quorums);
+      return changed;
+    }, options);
+  }
+
+  /** cluster/reachable-quorum. If there is no quorum now, or no voter would remain, the group reports that. */
+  #checkReachable(members: readonly GroupMember[], requested: QuorumSpec | undefined): void {
+    const { configuration, nodeId: self } = this.#store.handle.status();
+    const isReachable = (id: NodeId): boolean => id === self || this.#isConnected(id);
+    const quorums = requested ?? configuration.quorums;
+    const isCustom = quorums !== undefined && quorums.type !== "majority";
+    const next: Configuration = { members, outgoing: [], ...(isCustom && { quorums }) };
+    if (hasQuorum(next, isReachable, false) || !hasQuorum(configuration, isReachable, false)) return;
+    const missing = incomingVoters(next).filter((id) => !isReachable(id));
+    const names = missing.length === 1 ? `node ${missing[0]} is` : `nodes ${listed(missing)} are`;
+    const reason = `the cluster would have no quorum, because ${names} unreachable`;
+    throw new AlthingError(
+      "MEMBERSHIP_REJECTED",
+      `Cannot change the members: ${reason}; nothing was changed; start or remove the unreachable members first`,
+    );
   }
 
   /**

@@ -4,6 +4,7 @@
  */
 import { BytesError } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import type { NodeId } from "../base/ids.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Caller } from "../group/handle.ts";
 import type { BackgroundLane } from "../ports/background-lane.ts";
@@ -61,6 +62,8 @@ export interface CoordinationOptions {
   /** For tests: see `WatchHubOptions`. */
   readonly smallChangesMax?: number;
   readonly removalGuard?: RemovalGuard;
+  /** Whether this node has a connection to another one. Default: true. */
+  readonly isConnected?: (node: NodeId) => boolean;
   /** Responds to `verifyClaim` of an acceptor. Default: false. */
   readonly vouch?: (claim: Uint8Array) => Promise<boolean>;
 }
@@ -137,7 +140,7 @@ export class Coordination {
     const queue = new LockQueue({ store: replicated, kv: this.kv, leases: this.leases, watches: this.watches });
     this.locks = new LockService(replicated, this.kv, queue);
     this.elections = new ElectionService(replicated, this.kv, queue);
-    this.cluster = new ClusterService(replicated, options.removalGuard);
+    this.cluster = new ClusterService(replicated, options.removalGuard, options.isConnected);
     this.maintenance = new MaintenanceService(replicated, { version: ETCD_VERSION, kernels });
     this.#autoCompaction = new AutoCompaction(ports, replicated, options.autoCompaction ?? { type: "off" });
     this.#clock = clock;

@@ -191,6 +191,7 @@ export class AlthingNode {
           },
           whileFenced: (member, remove) => keyspace?.whileFenced(member, remove) ?? remove(),
         },
+        isConnected: (id) => runtime.peers.isConnected(id),
         vouch: (claim): Promise<boolean> => access.vouchesFor(claim),
       }),
     );

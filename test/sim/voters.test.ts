@@ -1,4 +1,4 @@
-/** The voters of the meta group in clusters of more than five nodes (ADR 151). */
+/** The voters of the meta group as members join, fail and leave (ADR 151). */
 import { describe, expect, test } from "vitest";
 import { META_GROUP, nodeId } from "../../src/base/ids.ts";
 import { MemberAddRequest } from "../../src/coordination/messages.ts";
@@ -81,6 +81,38 @@ describe.each(["raft", "paxos"] as const)("voters on %s", (consensus) => {
       await client.sleep(11_000);
       expect(await votersAt(client, 7)).toEqual([3, 4, 5, 6, 7]);
       await at(client, 7, ({ node }) => node.coordination.directory.refresh());
+    });
+  });
+
+  test("a lost machine's replacement may fail too (voters/no-dead-fourth)", async () => {
+    const plan = [{ ...crash(3, 1_000), downMs: 24_000 }, crash(4, 19_000)];
+    await run({ consensus, nodes: 4, initialNodes: 3, faults: { plan, durationMs: 30_000 } }, async (client) => {
+      const beganMs = client.nowMs;
+      await client.sleep(3_000);
+      const request = MemberAddRequest.make({ peerUrls: ["http://node-4:7401"] });
+      await at(client, 1, ({ node }) => node.coordination.cluster.add(request));
+      await client.sleep(beganMs + 23_000 - client.nowMs);
+      expect(await votersAt(client, 1)).toEqual([1, 2, 4]);
+      await at(client, 1, ({ node }) => node.coordination.directory.refresh());
+      await client.sleep(beganMs + 29_000 - client.nowMs);
+      expect(await votersAt(client, 1), "the member that has returned votes again").toContain(3);
+    });
+  });
+
+  test("a change that would leave no quorum is rejected (cluster/reachable-quorum)", async () => {
+    await run({ consensus, nodes: 3, faults: { plan: [crash(3, 1_000)], durationMs: 9_000 } }, async (client) => {
+      const remove = (id: bigint, force: boolean): Promise<unknown> =>
+        at(client, 1, ({ node }) => node.coordination.cluster.remove({ id, quorums: "", force }));
+      await client.sleep(5_000);
+      for (const id of [1n, 2n])
+        for (const force of [false, true]) await expect(remove(id, force)).rejects.toThrow("node 3 is unreachable");
+      if (consensus === "paxos") {
+        const request = { id: 0n, peerUrls: [], quorums: "sizes:1,3" };
+        const update = at(client, 1, ({ node }) => node.coordination.cluster.update(request));
+        await expect(update).rejects.toThrow("would have no quorum");
+      }
+      await remove(3n, true);
+      expect(await votersAt(client, 1)).toEqual([1, 2]);
     });
   });
 

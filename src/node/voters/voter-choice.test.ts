@@ -29,6 +29,9 @@ describe("nextVoterChange()", () => {
     ["demotes a drained leader", "A- A A A A a", [1, 6]],
     ["demotes no voter that the quorum needs (voters/keep-quorum)", "A- A A A? A? a", undefined],
     ["demotes a surplus voter", "A A A B B C", [2, undefined]],
+    ["demotes a dead one of four voters (voters/no-dead-fourth)", "A A A! A", [3, undefined]],
+    ["waits for a late one of four voters", "A A A? A", undefined],
+    ["keeps a dead one of four voters while another is late", "A A! A? A", undefined],
     ["leaves free seats to the core", "A A A! b", undefined],
   ])("%s", (_, members, expected) => {
     const change = nextVoterChange(membersOf(members), options);

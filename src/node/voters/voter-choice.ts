@@ -7,6 +7,9 @@
  * voters/converge. An exchange strictly lowers the number of dead voters; or else that of drained voters; or else the
  *     imbalance between zones. So the voters stop changing when the nodes do, and a node that returns displaces no
  *     voter unless its zone has too few.
+ * voters/no-dead-fourth. Four voters of which one is dead tolerate no further failure, but the other three alone
+ *     tolerate one. So the dead one is demoted, as during the replacement of a lost machine. The core promotes it again
+ *     when it returns.
  *
  * Example: voters 1, 2 and 3 are in zone a, and 4 and 5 in zone b. Node 6 joins in zone c, and replaces a voter of zone
  * a. Then zone c fails, and a data-only member of another zone replaces node 6. It votes again when it returns.
@@ -26,7 +29,7 @@ export interface VoterCandidate {
 
 export interface VoterChange {
   readonly demote: NodeId;
-  /** Undefined: there are too many voters. */
+  /** Undefined: the group is better off with one voter fewer. */
   readonly promote: NodeId | undefined;
 }
 
@@ -36,6 +39,11 @@ export function nextVoterChange(
   { leader, votersMax }: { readonly leader: NodeId; readonly votersMax: number },
 ): VoterChange | undefined {
   const voters = members.filter(({ isVoter }) => isVoter);
+  if (voters.length === 4) {
+    // voters/no-dead-fourth
+    const [absent, ...more] = voters.filter(({ health }) => health !== "ready");
+    if (absent?.health === "dead" && more.length === 0) return { demote: absent.id, promote: undefined };
+  }
   if (voters.length < votersMax) return undefined;
   const isSurplus = voters.length > votersMax;
   const successors = members.filter(({ isVoter, health, isDrained }) => !isVoter && health === "ready" && !isDrained);

@@ -1,6 +1,6 @@
 /**
  * Exchanges voters of the meta group with data-only members. It runs on the leader, and only while the cluster has more
- * candidates than seats.
+ * candidates than seats, or four voters (voters/no-dead-fourth).
  * Owns    the health of the members as the leader sees it; executing a change.
  * Leaves  the choice to `voter-choice.ts`; filling a free seat to the consensus core (learners/voter-limit).
  *
@@ -9,7 +9,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Timings } from "../../config/limits.ts";
-import { isJoint, type Member } from "../../consensus/contract/configuration.ts";
+import { incomingVoters, isJoint, type Member } from "../../consensus/contract/configuration.ts";
 import { asDataOnly, hasAutomaticVoters, learnerTurnMs, META_VOTERS_MAX } from "../../consensus/contract/learners.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { GroupHandle, GroupStatus } from "../../group/handle.ts";
@@ -61,7 +61,8 @@ export class VoterController {
     const { meta } = this.#options;
     if (!meta.isReadyLeader) return false;
     const { configuration } = meta.status();
-    return configuration.members.filter(isCandidate).length > META_VOTERS_MAX && hasAutomaticVoters(configuration);
+    const hasSpare = configuration.members.filter(isCandidate).length > META_VOTERS_MAX;
+    return (hasSpare || incomingVoters(configuration).length === 4) && hasAutomaticVoters(configuration);
   }
 
   async #step(signal: AbortSignal): Promise<StepResult> {
