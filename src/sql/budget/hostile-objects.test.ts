@@ -23,6 +23,7 @@ const created = await client.run(`
   create function nested() returns void begin atomic
     delete from t0 where ${"(".repeat(6)}x${` in (${list(8, (i) => `'${i}'`)}))::text::citext`.repeat(6)} = 'a';
   end;
+  create domain d0 as text[]; ${list(26, (i) => `create domain d${i + 1} as d${i}[]`, ";")};
   set search_path = ''; set statement_timeout = ${TIMEOUT_MS}`);
 
 test.for<readonly [string, string, RegExp]>([
@@ -48,14 +49,17 @@ test.for<readonly [string, string, RegExp]>([
 const nested = (depth: number, inner: string, open = "row(", close = ")"): string =>
   `${open.repeat(depth)}${inner}${close.repeat(depth)}`;
 
+const inDomains = (text: string): string => `${"array[".repeat(27)}${text}${list(27, (i) => `]::public.d${i}`, "")}`;
+
 // Each level doubles the quotes of the text, although the value stays small.
 test.for<readonly [string, string]>([
   ["a cast", `${nested(28, "1")}::text is null`],
   ["an argument", `concat(${nested(28, "1")}) is null`],
   ["quotes in a field", `${nested(20, `repeat('"', 500)`)}::text is null`],
   ["arrays of records", `${nested(14, "1", "array[row(", ")]")}::text is null`],
+  ["domains over arrays", `${inDomains(`'"'`)}::text is null`],
   ["many columns", list(1_000, () => `length(${nested(16, "oid")}::text)`)],
-])("the text of nested records: %s", async ([, columns]) => {
+])("the text of nested values: %s", async ([, columns]) => {
   const sql = `select ${columns} from pg_database`;
   const { state, cpuMs } = await measuredAgainIf(outlastsElection, () => server.measure(client, sql));
   expect(state).toMatch(/54000|57014/);

@@ -5,11 +5,12 @@
 
 import { runToEnd } from "../../base/slices.ts";
 import type { Budget } from "../budget/budget.ts";
-import { mapChunks, unescaped } from "../budget/long-strings.ts";
+import { unescaped } from "../budget/long-strings.ts";
 import { checkItemCount, joinChecked } from "../budget/size-limits.ts";
 import type { Steps } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { skipSpaces, trimSpacesEnd } from "./ascii.ts";
+import { escaped } from "./quoted-part.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";
 import { trimTrailing } from "./text-order.ts";
 import { ELEMENT_BYTES } from "./value-size.ts";
@@ -17,18 +18,17 @@ import { ELEMENT_BYTES } from "./value-size.ts";
 export const DIMENSIONS_MAX = 6;
 
 const SPECIAL = /[{}",\\ \t-\r]/;
-/** Testing is much cheaper than a replacement that finds nothing. */
-const ESCAPABLE = /["\\]/;
+const BACKSLASHED = "\\$&";
 
 const needsQuotes = (text: string): boolean =>
   text === "" || SPECIAL.test(text) || (text.length === 4 && text.toLowerCase() === "null");
 
-const escaped = (piece: string): string => (ESCAPABLE.test(piece) ? piece.replace(/["\\]/g, "\\$&") : piece);
-const quoted = (text: string): string => (needsQuotes(text) ? `"${mapChunks(text, escaped)}"` : text);
+const quoted = (text: string, budget: Budget): string =>
+  needsQuotes(text) ? `"${escaped(text, BACKSLASHED, budget)}"` : text;
 
-export function arrayText(array: SqlArray, itemText: (item: SqlValue) => string): string {
+export function arrayText(array: SqlArray, itemText: (item: SqlValue) => string, budget: Budget): string {
   if (array.lengths.length === 0) return "{}";
-  let parts = array.items.map((item) => (item === null ? "NULL" : quoted(itemText(item))));
+  let parts = array.items.map((item) => (item === null ? "NULL" : quoted(itemText(item), budget)));
   // The innermost lists first, then lists of them.
   for (const length of [...array.lengths].reverse()) {
     const lists: string[] = [];
@@ -39,7 +39,11 @@ export function arrayText(array: SqlArray, itemText: (item: SqlValue) => string)
 }
 
 /** `arrayText` for a long array. An empty piece marks work without output. */
-export function* arrayPieces(array: SqlArray, itemPieces: (item: SqlValue) => Iterable<string>): Iterable<string> {
+export function* arrayPieces(
+  array: SqlArray,
+  itemPieces: (item: SqlValue) => Iterable<string>,
+  budget: Budget,
+): Iterable<string> {
   const strides = array.lengths.map((_, i) => array.lengths.slice(i).reduce((product, length) => product * length));
   const levelsAt = (position: number): number => strides.filter((stride) => position % stride === 0).length;
   for (const [i, item] of array.items.entries()) {
@@ -47,7 +51,7 @@ export function* arrayPieces(array: SqlArray, itemPieces: (item: SqlValue) => It
     yield (i === 0 ? boundsText(array) : `${"}".repeat(levels)},`) + "{".repeat(levels);
     const [first = "", second] = item === null ? [] : itemPieces(item);
     if (second === undefined) {
-      yield item === null ? "NULL" : quoted(first);
+      yield item === null ? "NULL" : quoted(first, budget);
       continue;
     }
     let isQuoted = false;
@@ -59,7 +63,7 @@ export function* arrayPieces(array: SqlArray, itemPieces: (item: SqlValue) => It
     }
     isQuoted ||= needsQuotes(start);
     if (isQuoted) yield '"';
-    for (const piece of itemPieces(item)) yield isQuoted ? escaped(piece) : piece;
+    for (const piece of itemPieces(item)) yield isQuoted ? escaped(piece, BACKSLASHED, budget) : piece;
     if (isQuoted) yield '"';
   }
   yield array.items.length === 0 ? "{}" : "}".repeat(strides.length);

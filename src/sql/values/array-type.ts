@@ -22,7 +22,8 @@ export function arrayTypeOf(element: SqlType): SqlType {
     category: "A",
     element,
     isComparable: element.isComparable,
-    textOf: (value: SqlArray, environment) => arrayText(value, (item) => element.textOf(item, environment)),
+    textOf: (value: SqlArray, environment) =>
+      arrayText(value, (item) => element.textOf(item, environment), environment.budget),
     parse: (text, typmod, environment) => parseArray(text, (item) => element.parse(item, typmod, environment)),
     binaryOf: (value: SqlArray, environment) =>
       arrayBytes(

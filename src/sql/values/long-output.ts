@@ -44,7 +44,7 @@ export function* textPieces(
   else if (value instanceof Jsonb) yield* joined(jsonPieces(value.root, size), size);
   else if (value instanceof SqlArray && element !== undefined)
     yield* joined(
-      arrayPieces(value, (item) => textPieces(item, element, environment, size)),
+      arrayPieces(value, (item) => textPieces(item, element, environment, size), environment.budget),
       size,
     );
   else if (value instanceof Uint8Array) {

@@ -1,27 +1,35 @@
-/** The quoting that the fields of a record literal and the bounds of a range literal share. */
-import { type Budget, LONG_WORK } from "../budget/budget.ts";
+/** The quoting that the fields of a record literal and the bounds of a range literal share. Arrays escape alike. */
+import { type Budget, BYTE_WORK, LONG_WORK } from "../budget/budget.ts";
 import { mapChunks, replaceEach } from "../budget/long-strings.ts";
 import { checkLength } from "../budget/size-limits.ts";
 
 /** For one character that needs an escape. */
-const QUOTE_WORK = 100;
+const ESCAPE_WORK = 100;
+/** Testing is much cheaper than a replacement that finds nothing. */
+const ESCAPABLE = /["\\]/;
 
 /**
- * Charged by the length of `text`, because the size of the value is no estimate of it: each level of nesting doubles
- * the quotes of the inner ones.
+ * Escapes quotes and backslashes with a `replacement` of `String.replace`. Charged by the length of `text`, because the
+ * size of a nested value is no estimate of it: each level doubles the escapes of the inner ones.
  */
-export function quoted(text: string, budget: Budget): string {
-  const quote = (): string => `"${mapChunks(text, (piece) => piece.replace(/["\\]/g, "$&$&"))}"`;
-  const work = text.length * QUOTE_WORK;
+export function escaped(text: string, replacement: string, budget: Budget): string {
+  if (!ESCAPABLE.test(text)) {
+    budget.spend(text.length * BYTE_WORK);
+    return text;
+  }
+  const escape = (): string => mapChunks(text, (piece) => piece.replace(/["\\]/g, replacement));
+  const work = text.length * ESCAPE_WORK;
   if (work < LONG_WORK) {
     budget.spend(work);
-    return quote();
+    return escape();
   }
   checkLength(text.length);
-  const result = budget.watched(text.length, quote, work);
+  const result = budget.watched(text.length, escape, work);
   budget.created(result.length, work);
   return result;
 }
+
+export const quoted = (text: string, budget: Budget): string => `"${escaped(text, "$&$&", budget)}"`;
 
 /** The position of the first of `delimiters` that is neither quoted nor escaped, or −1. */
 export function delimiterAt(text: string, from: number, delimiters: string): number {
