@@ -43,6 +43,16 @@ async function newRole(name: string, options = ""): Promise<pg.Client> {
   return await node.connectSql(name);
 }
 
+test("a session in the node's process that names a user of the cluster has only that user's privileges", async () => {
+  await node.addUser("chosen");
+  const ignore = (): void => undefined;
+  const reported = new Map<string, string>();
+  const listener = { notice: ignore, notification: ignore, setting: reported.set.bind(reported) };
+  const session = await node.server.sql?.open({ user: "chosen", database: "althing", settings: new Map(), listener });
+  onTestFinished(() => session?.close());
+  expect(reported.get("is_superuser")).toBe("off");
+});
+
 describe("a role from CREATE ROLE", () => {
   test("sql-roles/connect-only: is a user with the permission connect, and has only its privileges", async () => {
     const app = await newRole("app");

@@ -96,8 +96,10 @@ export class SessionRoles implements RoleRules, RoleClient {
     this.preparedMax = session.services.preparedMax;
     // A guest may choose any name. With that of a role from CREATE ROLE, it is that role.
     const { client = "node" } = session.permissions ?? {};
-    const isRole =
-      (store.role(login)?.origin ?? "cluster") !== "cluster" && !(client === "node" && login === BOOTSTRAP_ROLE);
+    // The application of an embedded node may choose the name of a user of the cluster too.
+    const origin = store.role(login)?.origin;
+    const isChosen = origin !== undefined && (origin !== "cluster" || session.permissions === undefined);
+    const isRole = isChosen && !(client === "node" && login === BOOTSTRAP_ROLE);
     this.#implicitUser = client === "user" || isRole ? undefined : login;
   }
 
