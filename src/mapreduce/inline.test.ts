@@ -530,11 +530,15 @@ test.each([
 });
 
 test("CSV output rejects a record that is only an object, instead of writing one field of JSON", () => {
-  const run = (row: unknown): string =>
-    runInline(job<string, null, unknown>({ input: lines(), map: (_, emit) => emit(null, row), output: csvOutput() }), {
-      input: ["x"],
-    }).text;
+  const run = (row: unknown, key: unknown = null): string =>
+    runInline(
+      job<string, unknown, unknown>({ input: lines(), map: (_, emit) => emit(key, row), output: csvOutput() }),
+      {
+        input: ["x"],
+      },
+    ).text;
   for (const row of [{ id: 1 }, Object.create(null)]) expect(() => run(row)).toThrow("emit an array of its fields");
+  expect(() => run(null, { id: 1 })).toThrow("emit an array of its fields");
   expect([run([{ id: 1 }]), run(new Date(0))]).toEqual(['"{""id"":1}"\n', "1970-01-01T00:00:00.000Z\n"]);
 });
 

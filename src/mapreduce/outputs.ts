@@ -65,7 +65,7 @@ export function jsonl(path?: string, ...extra: never[]): OutputFormat {
 /**
  * One CSV row per record (RFC 4180): the elements of the key, then those of the value. A null element is an empty
  * field. A key or value that is null has no field, so write `emit([city], 3)` if `city` can be null. An object
- * is a field of JSON, and fails the job if it is the whole record.
+ * is a field of JSON. A plain one fails the job if it is the whole record.
  */
 export function csv(path?: string, ...extra: never[]): OutputFormat {
   return {
@@ -74,11 +74,12 @@ export function csv(path?: string, ...extra: never[]): OutputFormat {
     suffix: ".csv",
     isCopy: false,
     write(out, key, value) {
-      if ((key ?? null) === null && isPlainObject(value))
+      const fields = fieldsOf(key, value);
+      if (fields.length === 1 && (isPlainObject(key) || isPlainObject(value)))
         throw new TypeError(
           "Cannot write an object as a CSV row: emit an array of its fields, as in [row.id, row.name]",
         );
-      putLine(out, csvLine(fieldsOf(key, value).map((field) => textOf(field ?? ""))));
+      putLine(out, csvLine(fields.map((field) => textOf(field ?? ""))));
     },
   };
 }
