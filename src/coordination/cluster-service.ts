@@ -1,20 +1,15 @@
-/**
- * etcd's Cluster service: the members of the meta group.
- *
- * cluster/reachable-quorum. A request is rejected if its change would leave the voters that this node reaches without a
- *     quorum, even with `force`. Undoing that change would need a quorum too. etcd has the same check.
- */
+/** etcd's Cluster service: the members of the meta group. */
 
 import { AlthingError } from "../base/errors.ts";
 import { type NodeId, nodeId } from "../base/ids.ts";
 import { splitAddress } from "../base/split-address.ts";
-import { type Configuration, type Member as GroupMember, incomingVoters } from "../consensus/contract/configuration.ts";
+import type { Member as GroupMember } from "../consensus/contract/configuration.ts";
 import { isAtVoterLimit, isDataOnly, META_VOTERS_MAX } from "../consensus/contract/learners.ts";
 import { memberQuorums } from "../consensus/quorum/member-quorums.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
 import { formatQuorums } from "../consensus/quorum/spec-text.ts";
 import type { CallOptions, ChangeOptions } from "../group/handle.ts";
-import { hasQuorum, listed } from "../group/members/majority.ts";
+import { checkReachableQuorum } from "../group/members/majority.ts";
 import { EtcdError } from "./etcd-error.ts";
 import { decodeLeaderReply, encodeLeaderCall } from "./leader-call.ts";
 import { markLeaving } from "./leaving-members.ts";
@@ -238,21 +233,8 @@ export class ClusterService {
     }, options);
   }
 
-  /** cluster/reachable-quorum. If there is no quorum now, or no voter would remain, the group reports that. */
-  #checkReachable(members: readonly GroupMember[], requested: QuorumSpec | undefined): void {
-    const { configuration, nodeId: self } = this.#store.handle.status();
-    const isReachable = (id: NodeId): boolean => id === self || this.#isConnected(id);
-    const quorums = requested ?? configuration.quorums;
-    const isCustom = quorums !== undefined && quorums.type !== "majority";
-    const next: Configuration = { members, outgoing: [], ...(isCustom && { quorums }) };
-    if (hasQuorum(next, isReachable, false) || !hasQuorum(configuration, isReachable, false)) return;
-    const missing = incomingVoters(next).filter((id) => !isReachable(id));
-    const names = missing.length === 1 ? `node ${missing[0]} is` : `nodes ${listed(missing)} are`;
-    const reason = `the cluster would have no quorum, because ${names} unreachable`;
-    throw new AlthingError(
-      "MEMBERSHIP_REJECTED",
-      `Cannot change the members: ${reason}; nothing was changed; start or remove the unreachable members first`,
-    );
+  #checkReachable(members: readonly GroupMember[], quorums: QuorumSpec | undefined): void {
+    checkReachableQuorum(this.#store.handle.status(), { members, quorums }, this.#isConnected);
   }
 
   /**

@@ -267,6 +267,29 @@ test("removal-recorder/last-voter also applies to the group of an application", 
   await expect(start(1, disk)).rejects.toThrow("there is no other copy; nothing was changed");
 });
 
+test("majority/reachable-after-change also applies to the group of an application", async () => {
+  const cluster = await Cluster.open("raft", [], 1);
+  const [{ clock }, network] = [cluster, new FakeNetwork()];
+  const peers = [1, 2, 3].map((id) => ({ id, address: `n${id}:1` }));
+  const start = (id: number) => {
+    const ports = fakePorts({
+      clock,
+      network,
+      disk: Object.assign(new FakeDisk(), { spaceBytes: 1e12 }),
+      random: fakeRandom(id),
+    });
+    const options = { id, dir: "", peers, machine: new AppendMachine() };
+    return cluster.until(openReplicatedNode(ports, options, { consensus: "raft" }));
+  };
+  const [first, second, third] = [await start(1), await start(2), await start(3)];
+  await clock.advance(2_000);
+  await cluster.until(third.close());
+  await clock.advance(3_000);
+  await expect(cluster.until(first.removeMember(2))).rejects.toThrow("no quorum, because node 3 is unreachable");
+  await cluster.until(first.removeMember(3));
+  await cluster.until(Promise.all([first.close(), second.close()]));
+});
+
 test("removal-recorder/only-when-committed a removal that fails excludes no node", async () => {
   const cluster = await Cluster.open("raft");
   const leader = cluster.node(cluster.node(1).group.leader ?? 0);

@@ -1,6 +1,6 @@
 /** A node that replicates one state machine of an application, for `althing/raft` and `althing/paxos`. */
 import { AlthingError } from "../base/errors.ts";
-import { groupId } from "../base/ids.ts";
+import { groupId, type NodeId } from "../base/ids.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "../config/limits.ts";
 import { type ConsensusEngine, type InitialMember, type NodeConfig, nodeDefaults } from "../config/node-config.ts";
@@ -8,7 +8,8 @@ import { checkArgument, isAddress, isBoolean, isIntegerFrom, optional } from "..
 import type { Member } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
-import { callOptionNames, type ReplicatedGroup } from "../group/handle.ts";
+import { type ChangeOptions, callOptionNames, type ReplicatedGroup } from "../group/handle.ts";
+import { checkReachableQuorum } from "../group/members/majority.ts";
 import type { StateMachine } from "../group/state-machine.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
@@ -68,13 +69,16 @@ export class ReplicatedNode<Result, Query, QueryResult> {
    * node then closes itself, and further calls fail with CLOSED.
    */
   readonly failed: Promise<unknown>;
+  readonly #isConnected: (node: NodeId) => boolean;
   readonly #close: () => Promise<void>;
 
   constructor(
     group: ReplicatedGroup<Result, Query, QueryResult>,
     failed: Promise<unknown>,
+    isConnected: (node: NodeId) => boolean,
     close: () => Promise<void>,
   ) {
+    this.#isConnected = isConnected;
     let failure: { readonly cause: unknown } | undefined;
     let closing: Promise<void> | undefined;
     this.group = checkedGroup(group, () => failure);
@@ -107,12 +111,12 @@ export class ReplicatedNode<Result, Query, QueryResult> {
    * MEMBERSHIP_REJECTED, naming two quorums, if they might not overlap; then nothing has changed.
    */
   changeQuorums(quorums: QuorumSpec): Promise<void> {
-    return this.group.changeMembers((members) => members, { quorums });
+    return this.#change((members) => members, { quorums });
   }
 
   /**
    * `quorums`: the quorums after the removal. Default: the current ones, without the removed member. Fails with
-   * MEMBERSHIP_REJECTED if there is no such member.
+   * MEMBERSHIP_REJECTED if there is no such member, or if the reachable voters would have no quorum.
    */
   async removeMember(id: number, options: { readonly quorums?: QuorumSpec } = {}): Promise<void> {
     checkKnownOptions("remove a member", options, [...callOptionNames, "quorums"]);
@@ -122,7 +126,15 @@ export class ReplicatedNode<Result, Query, QueryResult> {
     const { quorums: _, ...waitOptions } = options;
     if (!isKnown()) await this.group.changeMembers((members) => members, { ...waitOptions, repeatable: true });
     if (!isKnown()) throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove a member: there is no member ${id}`);
-    await this.group.changeMembers((members) => members.filter((m) => m.id !== id), options);
+    await this.#change((members) => members.filter((m) => m.id !== id), options);
+  }
+
+  #change(change: (members: readonly Member[]) => readonly Member[], options: ChangeOptions): Promise<void> {
+    return this.group.changeMembers((before) => {
+      const members = change(before);
+      checkReachableQuorum(this.group.status(), { members, quorums: options.quorums }, this.#isConnected);
+      return members;
+    }, options);
   }
 
   close(): Promise<void> {
@@ -174,11 +186,16 @@ export async function openReplicatedNode<Result, Query, QueryResult>(
         });
     const directory = { list: () => [], onChange: () => () => undefined };
     const recorder = new RemovalRecorder({ runtime, group, directory }); // removal-recorder/last-voter
-    return new ReplicatedNode(group, runtime.failed, async () => {
-      await recorder.close();
-      await group.close();
-      await runtime.close();
-    });
+    return new ReplicatedNode(
+      group,
+      runtime.failed,
+      (id) => runtime.peers.isConnected(id),
+      async () => {
+        await recorder.close();
+        await group.close();
+        await runtime.close();
+      },
+    );
   } catch (error) {
     await runtime.close();
     throw error;

@@ -99,7 +99,7 @@ describe.each(["raft", "paxos"] as const)("voters on %s", (consensus) => {
     });
   });
 
-  test("a change that would leave no quorum is rejected (cluster/reachable-quorum)", async () => {
+  test("a change that would leave no quorum is rejected (majority/reachable-after-change)", async () => {
     await run({ consensus, nodes: 3, faults: { plan: [crash(3, 1_000)], durationMs: 9_000 } }, async (client) => {
       const remove = (id: bigint, force: boolean): Promise<unknown> =>
         at(client, 1, ({ node }) => node.coordination.cluster.remove({ id, quorums: "", force }));
@@ -109,7 +109,7 @@ describe.each(["raft", "paxos"] as const)("voters on %s", (consensus) => {
       if (consensus === "paxos") {
         const request = { id: 0n, peerUrls: [], quorums: "sizes:1,3" };
         const update = at(client, 1, ({ node }) => node.coordination.cluster.update(request));
-        await expect(update).rejects.toThrow("would have no quorum");
+        await expect(update).rejects.toThrow("would be no quorum");
       }
       await remove(3n, true);
       expect(await votersAt(client, 1)).toEqual([1, 2]);

@@ -20,7 +20,7 @@ const members = [1, 2, 3].map((id) => ({
 }));
 
 /** Node 1 as the leader, with the promise of node 2 and everything durable. */
-function leading() {
+function leading(chosen = zero) {
   const options = {
     id: nodeId(1),
     heartbeatMs: 10,
@@ -35,7 +35,7 @@ function leading() {
     random: () => 0.5,
     crc32,
   };
-  const start = { index: zero, term: NO_BALLOT, chain: 0, configuration: { members, outgoing: [] } };
+  const start = { index: chosen, term: NO_BALLOT, chain: 0, configuration: { members, outgoing: [] } };
   const core = recoverPaxos(options, { start, records: [], damagedUpTo: undefined }, 0);
   const step = (input: Input): Effects => {
     const effects = core.step(input, 200);
@@ -129,6 +129,15 @@ test.each([
     core.step({ type: "tick" }, nowMs);
   }
   expect(core.role).toBe(role);
+});
+
+test("members/none-blank: the match index of a replica is 0 until it has reported a chosen slot", () => {
+  const { core, tell, ballot } = leading(logIndex(1));
+  const matchAfter = (chosen: number): number | undefined => {
+    tell({ type: "heartbeat-response", ballot, round: 1, chosen: logIndex(chosen), isMute: false });
+    return core.status().peers.find(({ peer }) => peer === 2)?.match;
+  };
+  expect([matchAfter(0), matchAfter(1)]).toEqual([0, 1]);
 });
 
 test("a request from a stranger does not show that the member is alive", () => {

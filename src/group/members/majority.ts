@@ -9,6 +9,8 @@
  * majority/grace-period. A majority counts as lost only after a grace period longer than any election. Until then a
  *     call waits, because it will probably succeed: a client sees no error for a transient failure.
  * majority/connected-suffices. While connected to a known leader, or to enough voters, a node rejects nothing.
+ * majority/reachable-after-change. A user's change of the members is rejected if it would leave the voters that this
+ *     node reaches without a quorum, because undoing it would need a quorum too. etcd has the same check.
  *
  * Example: nodes 2 and 3 of three nodes fail, with an election timeout of 500 ms.
  *      0 ms   their connections break; a put at node 1 waits
@@ -18,8 +20,14 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { LogIndex, NodeId } from "../../base/ids.ts";
-import { type Configuration, configurationQuorums, incomingVoters } from "../../consensus/contract/configuration.ts";
+import {
+  type Configuration,
+  configurationQuorums,
+  incomingVoters,
+  type Member,
+} from "../../consensus/contract/configuration.ts";
 import { majority } from "../../consensus/quorum/quorum.ts";
+import type { QuorumSpec } from "../../consensus/quorum/quorum-spec.ts";
 import type { CoreDriver } from "../driver.ts";
 import { removedError } from "../group-errors.ts";
 
@@ -93,11 +101,32 @@ export function hasQuorum(configuration: Configuration, isReachable: (id: NodeId
   return system.isPhase2(mask) && (leads || system.isPhase1(mask));
 }
 
-/** "no majority: nodes 2 and 3 are unreachable" */
-export function noMajorityText(missing: readonly NodeId[]): string {
-  const names = missing.length === 1 ? `node ${missing[0]} is` : `nodes ${listed(missing)} are`;
-  return `no majority: ${names} unreachable`;
+/**
+ * Throws MEMBERSHIP_REJECTED if the group could no longer elect a leader, or no longer commit
+ * (majority/reachable-after-change). `quorums` undefined: they stay as they are.
+ */
+export function checkReachableQuorum(
+  { configuration, nodeId }: { readonly configuration: Configuration; readonly nodeId: NodeId },
+  change: { readonly members: readonly Member[]; readonly quorums: QuorumSpec | undefined },
+  isConnected: (id: NodeId) => boolean,
+): void {
+  const { members, quorums = configuration.quorums } = change;
+  const isReachable = (id: NodeId): boolean => id === nodeId || isConnected(id);
+  const isCustom = quorums !== undefined && quorums.type !== "majority";
+  const next: Configuration = { members, outgoing: [], ...(isCustom && { quorums }) };
+  const isLost = (leads: boolean): boolean =>
+    hasQuorum(configuration, isReachable, leads) && !hasQuorum(next, isReachable, leads);
+  if (!isLost(false) && !isLost(true)) return;
+  const reason = `there would be no quorum, because ${unreachableText(incomingVoters(next).filter((id) => !isReachable(id)))}`;
+  const advice = "start or remove the unreachable members first";
+  throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot change the members: ${reason}; nothing was changed; ${advice}`);
 }
+
+const unreachableText = (ids: readonly NodeId[]): string =>
+  `${ids.length === 1 ? `node ${ids[0]} is` : `nodes ${listed(ids)} are`} unreachable`;
+
+/** "no majority: nodes 2 and 3 are unreachable" */
+export const noMajorityText = (missing: readonly NodeId[]): string => `no majority: ${unreachableText(missing)}`;
 
 /** "1, 2 and 3" */
 export function listed(ids: readonly number[]): string {

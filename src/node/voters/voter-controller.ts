@@ -13,6 +13,7 @@ import { incomingVoters, isJoint, type Member } from "../../consensus/contract/c
 import { asDataOnly, hasAutomaticVoters, learnerTurnMs, META_VOTERS_MAX } from "../../consensus/contract/learners.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { GroupHandle, GroupStatus } from "../../group/handle.ts";
+import { isUnbound } from "../../group/members/membership.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { nodeRecord } from "../tablets/node-records.ts";
 import { nextVoterChange, type VoterCandidate, type VoterChange } from "./voter-choice.ts";
@@ -61,6 +62,7 @@ export class VoterController {
     const { meta } = this.#options;
     if (!meta.isReadyLeader) return false;
     const { configuration } = meta.status();
+    if (isUnbound(configuration)) return false; // members/none-blank
     const hasSpare = configuration.members.filter(isCandidate).length > META_VOTERS_MAX;
     return (hasSpare || incomingVoters(configuration).length === 4) && hasAutomaticVoters(configuration);
   }
