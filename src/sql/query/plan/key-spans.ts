@@ -204,12 +204,36 @@ function prefixComparisons(condition: Expression, pattern: Expression): readonly
   return [from, { operator: "<", values: [{ ...pattern, value: after }], condition, isLossy: true }];
 }
 
-/** The span of an index that the predicates select. It may be unconstrained. */
+/** Assumed for an array that is computed when the statement runs. */
+const UNKNOWN_LIST_LENGTH = 30;
+/** This many combinations of the values of several lists are always looked up, and more than the maximum never. */
+const COMBINATIONS_MIN = 10_000;
+const COMBINATIONS_MAX = 1_000_000;
+
+function valueCount({ operator, values }: Comparison): number {
+  const [list] = values;
+  if (operator !== "any" || list === undefined) return Math.max(1, values.length);
+  return listLength(list);
+}
+
+function listLength(list: Expression): number {
+  if (list.type === "constant") return (list.value as SqlArray | null)?.items.length ?? 0;
+  if (list.type === "relabel" || list.type === "cast") return listLength(list.argument);
+  return list.type === "array" ? childrenOf(list).length : UNKNOWN_LIST_LENGTH;
+}
+
+/**
+ * The span of an index that the predicates select. It may be unconstrained. Lists on several columns give a key for
+ * each combination, so a further list is not used if there would be more keys than the table's `rows`.
+ */
 export function spanOf(
   columns: readonly IndexColumn[],
   conditions: readonly Expression[],
   tableIds: ReadonlySet<number>,
+  rows = 0,
 ): Span {
+  const keysMax = Math.min(COMBINATIONS_MAX, Math.max(COMBINATIONS_MIN, rows));
+  let keys = 1;
   const equal: Comparison[] = [];
   const covered = new Set<Expression>();
   // In `f() <> '' AND id = f()::int` the guard needs the session, so it is tested only after the scan.
@@ -221,6 +245,9 @@ export function spanOf(
     const same =
       found.find(({ operator, values }) => operator === "=" && values.length === 1) ?? found.find(isEquality);
     if (same !== undefined) {
+      const count = valueCount(same);
+      if (keys > 1 && count > 1 && keys * count > keysMax) break;
+      keys *= count;
       equal.push(same);
       if (same.isLossy !== true) covered.add(same.condition);
       // n pairs of values would be n² keys

@@ -37,6 +37,17 @@ describe("a row of values narrows all its index columns", () => {
     expect(tables.counts.gets + tables.counts.scanned).toBeLessThanOrEqual(read);
   });
 
+  it.each([
+    ["lists", (length: number) => `IN (${times(length, String).join()})`],
+    ["arrays", (length: number) => `= ANY ('{${times(length, String).join()}}')`],
+    ["computed arrays", (length: number) => `= ANY (ARRAY(SELECT generate_series(0, ${length - 1})))`],
+  ])("does not look up every combination of long %s", async (_, within) => {
+    Object.assign(tables.counts, { gets: 0, scanned: 0 });
+    const query = `SELECT count(*) FROM keyed WHERE tenant ${within(5)} AND k ${within(5)} AND id ${within(1_200)}`;
+    expect((await runQuery(tables, query)).rows.join()).toBe("1200");
+    expect(tables.counts.gets + tables.counts.scanned).toBeLessThan(10_000);
+  });
+
   // Some ranges of a batch are read twice, because `MemoryTables` simulates tablets that have moved.
   it.each([
     ["keyed WHERE (tenant, k, id)", list((i) => `${i % 2}, ${Math.floor(i / 20)}, ${i * 30 + (i % 2)}`), 40],

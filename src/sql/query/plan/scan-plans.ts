@@ -354,9 +354,9 @@ function pathOf(
 ): Path {
   spend(100);
   const columns = columnsOf(planner, node, index);
-  const span = extendedSpan(spanOf(columns, conditions, tableIds), columns, tableIds);
   const tables = forAccessPaths(planner);
   const all = tableRows(node.table, tables);
+  const span = extendedSpan(spanOf(columns, conditions, tableIds, all), columns, tableIds);
   const isUnique = secondary === undefined ? index.key.length > 0 : secondary.isUnique;
   const isOne = isUnique && span.equal.length === index.key.length && isSingle(span);
   const narrowing = new Set(
