@@ -441,6 +441,11 @@ test("a role that the application chooses does not inherit its permissions on fi
   expect(await node.sql`select count(*) from althing.runs where saga = 'secret'`).toEqual([{ count: 2 }]);
 });
 
+test("a connection with the name of a role that was dropped fails, instead of having a superuser", async () => {
+  await node.sql.exec("create role gone login; drop role gone");
+  await expect(new pg.Client({ ...node.pgConfig(), user: "gone" }).connect()).rejects.toMatchObject({ code: "28000" });
+});
+
 test("sql.pg() rejects query_timeout, which it would not apply", async () => {
   const query = { text: "select 1", query_timeout: 200 };
   await expect(node.sql.transaction((sql) => sql.pg<pg.Client>().query(query))).rejects.toThrow("no query_timeout");

@@ -206,9 +206,9 @@ export class PgConnection {
     user: string,
     database: string,
     token: string | undefined,
-  ): Promise<Pick<SqlSessionOptions, "user" | "permissions"> & { readonly isAdministrator: boolean }> {
+  ): Promise<Pick<SqlSessionOptions, "user" | "permissions" | "requiresRole"> & { readonly isAdministrator: boolean }> {
     const { authenticator, kernels, random } = this.#options;
-    if (authenticator === "in-process") return { user, isAdministrator: false };
+    if (authenticator === "in-process") return { user, requiresRole: true, isAdministrator: false };
     const security = securityOf(this.#socket);
     const prove = async (verifier: string): Promise<Uint8Array> => {
       const { channelBinding } = security;

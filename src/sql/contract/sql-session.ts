@@ -50,6 +50,8 @@ export interface SqlSessionOptions {
   readonly acceptsDataRows?: boolean;
   /** The node only checks the user's privileges. CONNECTION LIMIT neither limits nor counts it. Default false. */
   readonly isAccessCheck?: boolean;
+  /** A `user` that is no role fails with 28000, instead of being a superuser. Default false. */
+  readonly requiresRole?: boolean;
   /** The session runs the statements of a MapReduce job. Default false. */
   readonly isJob?: boolean;
   /** Default: the session may do everything, as an application in the node's own process may. */

@@ -146,7 +146,7 @@ export class LocalSqlServer implements SqlServer {
       closed: () => this.#sessions.delete(processId),
     });
     try {
-      checkAdmission(session, this.#sessions.values());
+      checkAdmission(session, this.#sessions.values(), options.requiresRole === true);
     } catch (error) {
       await session.close();
       throw error;
