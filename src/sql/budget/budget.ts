@@ -15,10 +15,10 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Watchdog } from "../../ports/watchdog.ts";
-import { SqlError } from "../sql-error.ts";
+import { hasState, SqlError } from "../sql-error.ts";
 import { JoinedStrings } from "./joined-strings.ts";
 import { MemoryPool } from "./memory-pool.ts";
-import { valueTooLarge } from "./size-limits.ts";
+import { VALUE_BYTES_MAX, valueTooLarge } from "./size-limits.ts";
 
 /** Work units for reading or writing one byte of a value. */
 export const BYTE_WORK = 4;
@@ -54,6 +54,8 @@ export interface BudgetOptions {
   readonly pause?: (() => Promise<void>) | undefined;
   /** Those of another budget, to share them. */
   readonly strings?: JoinedStrings;
+  /** The longest part of a value's text that may be escaped. It bounds nested values if there are no `steps`. */
+  readonly escapedLengthMax?: number;
 }
 
 export interface StepLimits {
@@ -186,6 +188,11 @@ export class Budget {
     this.spend(work);
   }
 
+  /** Fails with 54000 if a text of this length may not be escaped. */
+  checkEscapedLength(length: number): void {
+    if (length > (this.#options.escapedLengthMax ?? VALUE_BYTES_MAX)) throw valueTooLarge();
+  }
+
   /** Records the creation of a value of this size. */
   created(bytes: number, work: number = bytes * BYTE_WORK): void {
     this.stepBytes += bytes;
@@ -307,6 +314,16 @@ export class Budget {
       detail: `It needs more than ${limitMs} ms of CPU time, during which the node cannot serve other requests.`,
       hint: "Split large values into several rows, use a simpler pattern, or raise timings.sqlStepMs.",
     });
+  }
+}
+
+/** Converts a value to text outside a statement. Undefined: the escapes of a nested value exceed `escapedLengthMax`. */
+export function textUnlessTooLong(convert: () => string): string | undefined {
+  try {
+    return convert();
+  } catch (error) {
+    if (hasState(error, "54000")) return undefined;
+    throw error;
   }
 }
 

@@ -8,7 +8,7 @@ import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
-import { Budget, LONG_WORK } from "../budget/budget.ts";
+import { BATCH_BYTES, Budget, LONG_WORK } from "../budget/budget.ts";
 import { toJsonText } from "../functions/to-json.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
@@ -72,7 +72,7 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
   const environment: SqlEnvironment = {
     ...ports,
     types,
-    budget: new Budget(),
+    budget: new Budget({ escapedLengthMax: BATCH_BYTES }), // only the bounds of a range are escaped
     settings: defaultValueSettings,
     names: { textOf: () => undefined, oidOf: () => undefined },
     // The text of a value does not depend on the time.

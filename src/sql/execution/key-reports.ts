@@ -2,7 +2,7 @@
  * Names the table and row of a stored key, for lock chains. It uses only the catalogs that this node has cached, so it
  * also works without a quorum. The node of a waiting session has the catalog of that session's database.
  */
-import { Budget } from "../budget/budget.ts";
+import { Budget, textUnlessTooLong } from "../budget/budget.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { StoredIndex, Table } from "../catalog/relation.ts";
 import { keyColumnsOf } from "../catalog/table-entries.ts";
@@ -48,11 +48,12 @@ function rowOf(
   if (index.key.length === 0) return "without a primary key";
   const columns = keyColumnsOf(index, catalog.types);
   const values = leadingKeyValues(encoded, columns);
-  const environment = defaultEnvironment(services, catalog, new Budget());
+  const environment = defaultEnvironment(services, catalog, new Budget({ escapedLengthMax: 100 * VALUE_LENGTH_MAX }));
   const texts = columns.map(({ type }, i) => {
     const value = values[i];
     if (value === undefined) return "…";
-    const text = value === null ? "null" : type.textOf(value, environment);
+    const text = value === null ? "null" : textUnlessTooLong(() => type.textOf(value, environment));
+    if (text === undefined) return "…";
     return text.length > VALUE_LENGTH_MAX ? `${text.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : text;
   });
   const names = index.key.map(

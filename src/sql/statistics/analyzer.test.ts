@@ -266,3 +266,16 @@ test.each([0, INTERVAL_MS])("the statistics of a dropped table are removed with 
   };
   expect([await storedAfter(60_000), await storedAfter(3_600_000)]).toEqual([2, 1]);
 });
+
+test("ANALYZE omits a small value whose text doubles at each level of nesting", async () => {
+  const { session } = await cluster();
+  const types = Array.from({ length: 30 }, (_, i) => `create type t${i + 1} as (a t${i})`);
+  const value = `${"row(".repeat(31)}1${")".repeat(31)}::t30`;
+  await session.run(`create type t0 as (a int); ${types.join(";")}; create table nested (a t30, b t2);
+    insert into nested select ${value}, row(row(row(1)))::t2 from generate_series(1, 2)`);
+  expect(await session.run("analyze nested")).toEqual(["ANALYZE"]);
+  const [shown] = await session.run(
+    "select attname from pg_stats where tablename = 'nested' and most_common_vals is not null",
+  );
+  expect(shown).toBe("b");
+});

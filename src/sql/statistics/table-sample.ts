@@ -7,6 +7,7 @@
 
 import { Prng } from "../../base/prng.ts";
 import { SliceMeter, sortInSlices } from "../../base/slices.ts";
+import { textUnlessTooLong } from "../budget/budget.ts";
 import type { ColumnStatistics, Table, TableStatistics } from "../catalog/relation.ts";
 import { type SampledPage, sampledPage, sampleProgram } from "../query/programs/sample-program.ts";
 import { tableRange } from "../storage/row-keys.ts";
@@ -20,7 +21,7 @@ import { sizeOf } from "../values/value-size.ts";
 const SAMPLE_BYTES = 16 * 1024 * 1024;
 const STATISTICS_TARGET = 100;
 /** Longer values count as distinct and are omitted, as in PostgreSQL (WIDTH_THRESHOLD). */
-const VALUE_LENGTH_MAX = 1_024;
+export const VALUE_LENGTH_MAX = 1_024;
 /** Stands for a long value. One that is stored out of line is not even read. */
 const TOO_LONG = new Uint8Array(VALUE_LENGTH_MAX + 1);
 /** Every node that uses a database keeps the statistics of all its tables in memory. */
@@ -160,14 +161,17 @@ function distributionOf(
   const buckets = Math.min(STATISTICS_TARGET, others.length - 1);
   const boundAt = (_: unknown, p: number): SqlValue => others[Math.round((p * (others.length - 1)) / buckets)] ?? null;
   const histogram = buckets < 1 ? [] : Array.from({ length: buckets + 1 }, boundAt);
-  const text = (value: SqlValue): string => type.textOf(value, environment);
+  const ifShort = (value: SqlValue): readonly string[] => {
+    const text = textUnlessTooLong(() => type.textOf(value, environment));
+    return text === undefined || text.length > VALUE_LENGTH_MAX ? [] : [text];
+  };
   return {
     nullShare,
     distinct,
-    frequent: [...frequent]
-      .map(({ value, count }) => ({ value: text(value), share: count / size }))
-      .filter(({ value }) => value.length <= VALUE_LENGTH_MAX),
-    histogram: histogram.map(text).filter((bound) => bound.length <= VALUE_LENGTH_MAX),
+    frequent: [...frequent].flatMap(({ value, count }) =>
+      ifShort(value).map((text) => ({ value: text, share: count / size })),
+    ),
+    histogram: histogram.flatMap(ifShort),
   };
 }
 

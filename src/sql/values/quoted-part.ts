@@ -1,7 +1,6 @@
 /** The quoting that the fields of a record literal and the bounds of a range literal share. Arrays escape alike. */
 import { type Budget, BYTE_WORK, LONG_WORK } from "../budget/budget.ts";
 import { mapChunks, replaceEach } from "../budget/long-strings.ts";
-import { checkLength } from "../budget/size-limits.ts";
 
 /** For one character that needs an escape. */
 const ESCAPE_WORK = 100;
@@ -17,13 +16,13 @@ export function escaped(text: string, replacement: string, budget: Budget): stri
     budget.spend(text.length * BYTE_WORK);
     return text;
   }
+  budget.checkEscapedLength(text.length);
   const escape = (): string => mapChunks(text, (piece) => piece.replace(/["\\]/g, replacement));
   const work = text.length * ESCAPE_WORK;
   if (work < LONG_WORK) {
     budget.spend(work);
     return escape();
   }
-  checkLength(text.length);
   const result = budget.watched(text.length, escape, work);
   budget.created(result.length, work);
   return result;
