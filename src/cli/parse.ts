@@ -35,9 +35,9 @@ export function duration(text: string): number {
 
 const unitBytes: Readonly<Record<string, number>> = { "": 1, K: 2 ** 10, M: 2 ** 20, G: 2 ** 30, T: 2 ** 40 };
 
-/** The bytes of `500`, `64K`, `10GiB`; null for `none`. */
-export function byteLimit(text: string): number | null {
-  if (text === "none") return null;
+/** The bytes of `500`, `64K`, `10GiB`; or `none`. Not null, which commander replaces with "" in an option. */
+export function byteLimit(text: string): number | "none" {
+  if (text === "none") return text;
   const match = /^(\d+(?:\.\d+)?)([KMGT]?)(?:i?B)?$/i.exec(text);
   const bytes =
     match === null ? Number.NaN : Number(match[1]) * (unitBytes[(match[2] ?? "").toUpperCase()] ?? Number.NaN);

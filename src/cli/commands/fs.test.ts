@@ -457,6 +457,8 @@ test("errors say what to do next, and have their exit codes", async () => {
     code: 1,
     stderr: expect.stringContaining("fs quota PATH"),
   });
+  await ok("quota", "box", "--files", "9");
+  expect(await ok("quota", "box", "--bytes", "none", "--files", "none")).toMatch(/used, limit none\n.* limit none\n$/);
   expect(await run("put", at("none"), "box")).toMatchObject({ code: 4 });
   expect(await run("put", at("none"))).toMatchObject({ code: 2 });
   expect(await runInProcess(["fs", "ls", "--endpoints", "127.0.0.1:1"])).toMatchObject({

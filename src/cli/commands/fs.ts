@@ -23,9 +23,8 @@ export interface MoveOptions extends ClientOptions {
 }
 
 interface QuotaOptions extends ClientOptions {
-  /** Null: no limit. */
-  readonly bytes?: number | null;
-  readonly files?: number | null;
+  readonly bytes?: number | "none";
+  readonly files?: number | "none";
 }
 
 const PAGE_ROWS = 1_000;
@@ -331,7 +330,10 @@ export async function quota(
   const { output, signal } = context;
   const path = folderPath(arg);
   await withFiles(context, options, async ({ files }) => {
-    const change = { ...(bytes === undefined ? {} : { bytes }), ...(count === undefined ? {} : { files: count }) };
+    const change = {
+      ...(bytes === undefined ? {} : { bytes: bytes === "none" ? null : bytes }),
+      ...(count === undefined ? {} : { files: count === "none" ? null : count }),
+    };
     if (Object.keys(change).length > 0) await files.setQuota(path, change, { signal });
     const limit = await files.quota(path, { signal });
     const used = await files.usage(path, { signal });

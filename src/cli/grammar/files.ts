@@ -106,7 +106,7 @@ export function defineFs(program: Command): void {
     .argument("<path>", "a bucket, or bucket/folder/")
     .option("--bytes <size>", "for example 500MB or 10GB; none removes the limit", byteLimit)
     .option("--files <count>", "maximum number of files; none removes the limit", (text) =>
-      text === "none" ? null : integerIn(0)(text),
+      text === "none" ? text : integerIn(0)(text),
     )
     .action(oneShot(async () => (await import("../commands/fs.ts")).quota));
 }
