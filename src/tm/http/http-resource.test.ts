@@ -138,6 +138,7 @@ it("rejects invalid URLs, secrets, headers and inputs before it sends anything",
     expect(() => clientOf(url), url).toThrow("the URL is invalid");
   expect(() => clientOf("https://ship", { secret: undefined as never })).toThrow("the secret is empty");
   expect(() => clientOf("https://ship", { headers: { a: "b\r\nc: d" } })).toThrow("printable ASCII");
+  expect(() => clientOf("https://ship", { headers: new Headers({ a: "b" }) as never })).toThrow("a plain object");
   const begin = () => clientOf("https://ship.invalid").begin(newXid(), unhurried);
   await expect(begin().call("a", new Map())).rejects.toMatchObject({ code: "REQUEST_INVALID" });
   await expect(begin().call("a", "é".repeat(600_000))).rejects.toMatchObject({ code: "REQUEST_TOO_LARGE" });

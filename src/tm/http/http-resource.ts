@@ -101,6 +101,9 @@ export class ParticipantClient implements HttpResource {
     this.#ports = ports;
     this.#url = baseUrlOf(action, url);
     this.#secret = options.secret;
+    // The entries of a `Headers` or a `Map` are not properties, and would be ignored.
+    if (Symbol.iterator in Object(options.headers))
+      throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: the headers must be a plain object`);
     const headers = Object.entries(options.headers ?? {});
     if (!headers.every(([name, value]) => /^[\w-]+$/.test(name) && typeof value === "string" && /^[ -~]*$/.test(value)))
       throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: the headers must be strings of printable ASCII`);
