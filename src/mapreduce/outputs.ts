@@ -1,6 +1,6 @@
 /** How the records of a result are written. */
 import { csvLine } from "../formats/text/csv-line.ts";
-import { bytesText, jsonLine, jsonText } from "./codecs.ts";
+import { bytesText, isPlainObject, jsonLine, jsonText } from "./codecs.ts";
 import type { Arena } from "./engine/arena.ts";
 import { putText } from "./engine/put-text.ts";
 import { outputPath } from "./paths.ts";
@@ -99,13 +99,6 @@ export function binary(path?: string, ...extra: never[]): OutputFormat {
       }
     },
   };
-}
-
-/** Of any realm. An instance of a class, such as a `Date`, has a longer chain of prototypes. */
-function isPlainObject(value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
 function fieldsOf(key: unknown, value: unknown): readonly unknown[] {
