@@ -74,7 +74,8 @@ export class FilesReporter {
         throw rejection(`node ${node} cannot repair parts of files that have no intact copy; ${next}`);
       }
       if (state.auditedVersion !== placement.version || state.missing + state.damaged > 0) {
-        const next = "try again in a few minutes; `althing fs doctor` shows the progress";
+        const start = own?.state === undefined ? `start node ${leaving} if it has the only copies, or ` : "";
+        const next = `${start}try again in a few minutes; \`althing fs doctor\` shows the progress`;
         throw rejection(
           `node ${node} is still getting copies of files, and may need those of node ${leaving}; ${next}`,
         );
