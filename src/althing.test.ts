@@ -163,6 +163,7 @@ describe("replicate()", () => {
     [{ id: "1" }, "id"],
     [{ peers: [{ id: 1, addres: "h:1" }] }, "peers[0].addres"],
     [{ peers: "h:1" }, "peers"],
+    [{ peers: undefined }, "listen"],
     [{ machine: {} }, "machine"],
     [{ machine: { ...machine, results: undefined } }, "machine.results"],
     [{ limits: { awakeGroupsMax: -1 } }, "limits.awakeGroupsMax"],

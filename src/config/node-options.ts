@@ -253,5 +253,9 @@ export function checkReplicateOptions(options: unknown, engine: "raft" | "paxos"
   checkOptions(options, "start the node", (value, at) => {
     fields(value, at);
     requirePresent(value, "peers", "peers");
+    const { peers, listen } = value as Readonly<Record<string, unknown>>; // checked above
+    if (peers !== undefined || listen !== undefined) return;
+    const next = "set it to the address that is passed to addMember() or addLearner()";
+    throw new OptionError("listen", `listen is required if peers is undefined; ${next}`);
   });
 }

@@ -37,7 +37,7 @@ export interface ReplicateOptions<Result, Query, QueryResult> {
    * node.
    */
   readonly peers: readonly PeerOptions[] | undefined;
-  /** Where to listen; default: this node's address in `peers`. */
+  /** Where to listen; default: this node's address in `peers`. Required if `peers` is undefined. */
   readonly listen?: string;
   readonly machine: StateMachine<Result, Query, QueryResult>;
   /** This node is an acceptor, and `machine` is not used. Default: its entry in `peers`. */
