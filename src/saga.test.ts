@@ -1,6 +1,9 @@
 /** Sagas with a real node and real time. Everything else: `src/saga/`. */
 
+import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Pool } from "pg";
@@ -10,7 +13,7 @@ import { type Client, connect } from "./client.ts";
 import { postgresBinDirectory, sharedPostgres } from "./host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "./host/postgres/testing/when-installed.ts";
 import { DatabaseJournal } from "./saga/journals/database-journal.ts";
-import { openEngine, SagaAbort, saga } from "./saga.ts";
+import { type HttpSettings, openEngine, SagaAbort, saga } from "./saga.ts";
 import { memoryDatabase } from "./saga-testing.ts";
 import { uncaughtErrors } from "./sim/testing/uncaught-errors.ts";
 
@@ -192,4 +195,40 @@ test("code that a step has scheduled still cannot use the saga's context after t
   await engine.start(work, undefined);
   await ended.promise;
   expect(await late).toContain("Cannot call ctx.uuid() inside a step");
+});
+
+/** Calls a local service with the settings for its origin. Returns whether the request was signed. */
+async function isSigned(settingsFor: (origin: string) => HttpSettings): Promise<boolean> {
+  await using server = createServer((request, response) => response.end(String("signature" in request.headers)));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const call = saga("call", (ctx) => ctx.http("call", `${origin}/charge`));
+  await using engine = await openEngine({ db: memoryDatabase() }, { sagas: [call], http: settingsFor(origin) });
+  return String(await (await engine.start(call, undefined)).result()) === "true";
+}
+
+async function expectInvalidHttp(http: object, text: string): Promise<void> {
+  const opened = openEngine({ db: memoryDatabase() }, { http });
+  await expect(opened).rejects.toMatchObject({ code: "REQUEST_INVALID", message: expect.stringContaining(text) });
+  await expect(opened).rejects.not.toThrow("hunter2");
+}
+
+const notOrigins = [
+  ...["bank.example", "localhost:4000", "ws://bank.example", "https://bank.example/api", "https://bank.example?a"],
+  ...["https://*.example", "https://a.example,b.example", "https://user:hunter2@bank.example", "hunter2", ""],
+];
+
+test("http.secrets normalizes its origins", async () => {
+  expect(await isSigned((origin) => ({ allowPrivate: true, secrets: { [`${origin}/`]: "s" } }))).toBe(true);
+});
+
+test("http.secrets rejects entries that would sign nothing, and shows no secret", async () => {
+  const bank = "https://bank.example";
+  for (const key of notOrigins)
+    await expectInvalidHttp({ secrets: { [bank]: "s", [key]: "hunter2" } }, "key 2 of http.secrets is not an origin");
+  for (const secret of [undefined, "", 7, ["hunter2"]])
+    await expectInvalidHttp({ secrets: { [bank]: secret } }, `the secret for ${bank} in http.secrets is empty`);
+  for (const secrets of ["hunter2", null, ["hunter2"], new Map([[bank, "hunter2"]])])
+    await expectInvalidHttp({ secrets }, "http.secrets must be a plain object");
+  await expectInvalidHttp({ secrets: { [bank]: "s", [`${bank}:443/`]: "hunter2" } }, `two keys for ${bank}`);
 });
