@@ -232,3 +232,14 @@ test("http.secrets rejects entries that would sign nothing, and shows no secret"
     await expectInvalidHttp({ secrets }, "http.secrets must be a plain object");
   await expectInvalidHttp({ secrets: { [bank]: "s", [`${bank}:443/`]: "hunter2" } }, `two keys for ${bank}`);
 });
+
+test("http.allowPrivate normalizes its origins", async () => {
+  expect(await isSigned((origin) => ({ allowPrivate: [`${origin}/`] }))).toBe(false);
+});
+
+test("http.allowPrivate rejects everything but a boolean or an array of origins", async () => {
+  for (const allowPrivate of ["http://127.0.0.1:4000", "false", null, 1])
+    await expectInvalidHttp({ allowPrivate }, "http.allowPrivate must be true, false or an array of origins");
+  for (const entry of [...notOrigins, undefined])
+    await expectInvalidHttp({ allowPrivate: [entry] }, "http.allowPrivate[0] is not an origin");
+});

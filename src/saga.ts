@@ -56,7 +56,7 @@ import {
 } from "./saga/engine/engine-options.ts";
 import { checkQueues } from "./saga/engine/queues.ts";
 import { SagaEngine } from "./saga/engine/saga-engine.ts";
-import { parseSecrets } from "./saga/http/http-settings.ts";
+import { parseAllowPrivate, parseSecrets } from "./saga/http/http-settings.ts";
 import { Participants } from "./saga/http/participants.ts";
 import type { Journal } from "./saga/journal.ts";
 import { DatabaseJournal } from "./saga/journals/database-journal.ts";
@@ -179,6 +179,7 @@ async function open(
   const { queues = {}, schedules = [], http = {}, shutdownTimeoutMs = SHUTDOWN_TIMEOUT_MS } = settings;
   checkKnownOptions("open the engine: http", http, ["secrets", "allowPrivate"]);
   const secrets = parseSecrets(http.secrets);
+  const allowPrivate = parseAllowPrivate(http.allowPrivate);
   const names = sagas.map(({ name, version }) => `${name}, version ${version}`);
   const twice = names.find((name, index) => names.indexOf(name) !== index);
   if (twice !== undefined) {
@@ -210,7 +211,7 @@ async function open(
   const journal = await journalOf(source, { home, namespace, isWorker });
   const cluster = typeof source === "string" ? undefined : addressOf(source, namespace);
   const services = {
-    participants: new Participants(new NodeOutbound(http), clock, secrets, tracing),
+    participants: new Participants(new NodeOutbound({ allowPrivate }), clock, secrets, tracing),
     jobs: cluster === undefined || "postgres" in cluster ? undefined : new SagaJobs(cluster),
     tracing,
     attempts: attemptScope,

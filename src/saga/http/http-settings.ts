@@ -25,6 +25,14 @@ export function parseSecrets(secrets: unknown = {}): Readonly<Record<string, str
   return parsed;
 }
 
+/** Returns the boolean, or the normalized origins. Throws `AlthingError` REQUEST_INVALID. */
+export function parseAllowPrivate(allowed: unknown = false): boolean | readonly string[] {
+  if (typeof allowed === "boolean") return allowed;
+  if (!Array.isArray(allowed))
+    throw invalid('http.allowPrivate must be true, false or an array of origins, such as ["http://10.0.0.5:4000"]');
+  return allowed.map((entry: unknown, index) => parseOrigin(entry, `http.allowPrivate[${index}]`));
+}
+
 function parseOrigin(text: unknown, name: string): string {
   const notOrigin = (): AlthingError => {
     const form = "https://host[:port] or http://host[:port], without a path, query, credentials or wildcard";
