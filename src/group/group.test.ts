@@ -14,7 +14,7 @@ import { appendCommand } from "../sim/testing/append-machine.ts";
 import { settle } from "../sim/testing/manual-clock.ts";
 import { encodePart } from "./batch.ts";
 import { encodePeerFrame } from "./peers/frames.ts";
-import { command, GROUP, offerAt9, Rig } from "./testing/group-rig.ts";
+import { command, GROUP, memberOf, offerAt9, Rig } from "./testing/group-rig.ts";
 
 describe("changeMembers()", () => {
   const members = (...ids: number[]): Configuration => ({
@@ -299,5 +299,38 @@ describe("publishing the node's name and addresses", () => {
       stop();
     }
     expect(unhandled).toEqual([expect.any(AssertionError)]);
+  });
+});
+
+describe("a closed group", () => {
+  const closed = { type: "rejected", reason: "closed" };
+
+  test("reports that it is closed, also if it had lost its majority", async () => {
+    const { group, core, clock } = await new Rig().open({ bootstrap: { members: [1, 3].map(memberOf), outgoing: [] } });
+    core.leader = undefined;
+    await clock.advance(6_000);
+    expect(group.status().missing).toEqual([3]);
+    await group.close();
+    const calls = [
+      group.read(1, { level: "linearizable" }),
+      group.callLeader(utf8("a")),
+      group.changeMembers((members) => members),
+      group.transferLeader(nodeId(3)),
+    ];
+    const ends = Promise.all([group.propose(utf8("a")), ...calls.map((call) => call.catch((error: unknown) => error))]);
+    await clock.advance(1);
+    expect(await ends).toMatchObject([closed, ...calls.map(() => ({ code: "CLOSED" }))]);
+  });
+
+  test("reports that it is closed, also if its disk is full", async () => {
+    const { group, core, clock, wal } = await new Rig().open();
+    await group.close();
+    core.role = "leader";
+    core.leader = nodeId(1);
+    wal.hasSpace = false;
+    wal.spareBytes = 0;
+    const outcome = group.propose(utf8("a"));
+    await clock.advance(1);
+    expect(await outcome).toMatchObject(closed);
   });
 });

@@ -272,11 +272,11 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   }
 
   submit(command: Uint8Array, done: (outcome: Outcome<Result>) => void, options: CallOptions = {}): void {
-    const { ports, settings } = this.#driver;
+    const { ports, settings, closed } = this.#driver;
     const deadlineMs = ports.clock.monotonicMs() + (options.timeoutMs ?? settings.timings.callTimeoutMs);
     // Only for local commands. Forwarded ones are accepted until the layer above raises a cluster-wide alarm.
     const acceptedBytes = this.#proposer.pendingBytes + command.length;
-    const full = options.urgent !== true && this.isLeader && !this.#checkpoints.space.admits(acceptedBytes);
+    const full = !closed && options.urgent !== true && this.isLeader && !this.#checkpoints.space.admits(acceptedBytes);
     const cause = this.#unavailable("write");
     const reason =
       cause !== undefined
@@ -297,6 +297,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   /** The reason why no leader can respond now: this node was removed, or cannot reach a majority. */
   #unavailable(action: string): AlthingError | undefined {
     if (this.#removal.asOf !== undefined) return removedError(action);
+    if (this.#driver.closed) return undefined; // the majority is no longer tracked, and the call fails as closed
     const { missing } = this.#majority;
     return missing.length === 0 ? undefined : noMajorityError(action, missing);
   }
