@@ -108,7 +108,8 @@ export class ReplicatedNode<Result, Query, QueryResult> {
 
   /**
    * Changes which sets of voters form a quorum (Paxos). `quorums` may include members that do not vote yet. Fails with
-   * MEMBERSHIP_REJECTED, naming two quorums, if they might not overlap; then nothing has changed.
+   * MEMBERSHIP_REJECTED if two quorums might not overlap (the message names them), or if the reachable voters would
+   * have no quorum; then nothing has changed.
    */
   changeQuorums(quorums: QuorumSpec): Promise<void> {
     return this.#change((members) => members, { quorums });
