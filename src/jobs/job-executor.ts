@@ -31,6 +31,7 @@ import type { EngineHost, Run } from "../mapreduce/engine/run-file.ts";
 import { shufflePlan } from "../mapreduce/engine/shuffle-plan.ts";
 import { type Counters, reasonOf, type TaskIdentity } from "../mapreduce/engine/task.ts";
 import { runAwaiting } from "../mapreduce/engine/task-steps.ts";
+import { hasSchema } from "../mapreduce/formats/format.ts";
 import type { AnyJob } from "../mapreduce/job.ts";
 import {
   type LostRuns,
@@ -427,6 +428,14 @@ async function loadStages(file: string): Promise<readonly AnyJob[]> {
     const reason = `two stages have an output "${duplicate}", and all outputs are sibling directories`;
     throw new AlthingError("REQUEST_INVALID", `Cannot run ${file}: ${reason}; rename one of them`);
   }
+  for (const [i, { input }] of jobs.entries()) {
+    const format = input.find(({ paths }) => paths.length === 0)?.format;
+    if (format?.hasHeader !== true || jobs[i - 1]?.output.type !== "csv") continue;
+    const reason = "a stage expects a header, but `csvOutput()` of the previous stage writes none";
+    const reader = `${format.hasByteRecords === true ? "byteCsv" : "csv"}([], { header: false })`;
+    const next = `use \`${reader}\`, or \`jsonlOutput()\` and \`jsonl()\``;
+    throw new AlthingError("REQUEST_INVALID", `Cannot run ${file}: ${reason}; ${next}`);
+  }
   return jobs;
 }
 
@@ -446,7 +455,7 @@ function descriptionOf(job: AnyJob): StageDescription {
       paths,
       canSplit: format.canSplit,
       needsStarts: format.startsOf !== undefined,
-      ...(format.columnar !== undefined || format.hasHeader === true ? { hasSchema: true } : {}),
+      ...(hasSchema(format) ? { hasSchema: true } : {}),
     })),
     hasReduce: reduce !== undefined,
     isSorted: partition === "sorted",

@@ -1,7 +1,7 @@
 /** Aligns splits to zstd frames or CSV rows, which readers cannot find mid-file. It reads everything before them. */
 import { checkSameColumns, type FileColumns } from "../formats/columns.ts";
 import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
-import type { Format } from "../mapreduce/formats/format.ts";
+import { type Format, hasSchema } from "../mapreduce/formats/format.ts";
 import type { AnyJob } from "../mapreduce/job.ts";
 import { hasFrames, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
 import type { Split, SplitStart } from "../mapreduce/master/task-messages.ts";
@@ -17,8 +17,7 @@ export async function recordStarts(
   onPage: () => void,
 ): Promise<readonly SplitStart[]> {
   const format = splits[0]?.start === 0 ? inputs[splits[0].input]?.format : undefined;
-  if (format?.columnar !== undefined || format?.hasHeader === true)
-    return await compareSchemas(format, splits, storages, onPage);
+  if (format !== undefined && hasSchema(format)) return await compareSchemas(format, splits, storages, onPage);
   const starts = new Map<Split, SplitStart>();
   const files = Map.groupBy(splits, ({ input, type, file }) => `${input} ${type} ${file.path}`);
   for (const ofFile of files.values()) {

@@ -360,6 +360,23 @@ test("a stage that reads the output path of an earlier one is rejected", { timeo
   await expect(outputOf("stale-stage", "a\n", {}, file)).rejects.toThrow("only the last stage writes its output path");
 });
 
+test.each(["csv", "byteCsv"])("%s() cannot expect a header from csvOutput()", { timeout: SLOW_MS }, async (format) => {
+  const runWith = async (header: boolean): Promise<readonly string[]> => {
+    const name = `${format}-header-${header}`;
+    const file = join(directory, `${name}.mjs`);
+    const code = `import { ${format}, csvOutput, job, lines, sum } from "althing/mapreduce";
+      const map = (_, emit) => emit("rows", 1);
+      export default [
+        job({ input: lines(), map, output: csvOutput() }),
+        job({ input: ${format}([], { header: ${header} }), map, reduce: sum() }),
+      ];`;
+    await writeFile(file, code);
+    return await outputOf(name, "a\nb\nc\n", {}, file);
+  };
+  await expect(runWith(true)).rejects.toThrow(`use \`${format}([], { header: false })\``);
+  expect(await runWith(false)).toEqual(["rows\t3"]);
+});
+
 test("an output that exists is left alone", async () => {
   const output = join(directory, "there");
   await writeFile(output, "mine");

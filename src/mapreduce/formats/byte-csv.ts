@@ -47,6 +47,7 @@ export function byteCsv(paths: string | readonly string[] = [], options: ByteCsv
   }
   const format: Format<ByteRow> = {
     canSplit: true,
+    hasHeader: header,
     hasByteRecords: true,
     reusesRecord: true,
     headBytes: HEAD_BYTES,

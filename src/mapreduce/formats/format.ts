@@ -13,7 +13,7 @@ export interface Format<R> {
   readonly canSplit: boolean;
   /** The number of bytes from the start of the file that every split needs, as `head`. */
   readonly headBytes: number;
-  /** True if a record is an object whose keys come from a header row. The files of one input must agree on them. */
+  /** True if the first row of each file names the columns. */
   readonly hasHeader?: boolean;
   /** True if a record is bytes, which cannot be joined. */
   readonly hasByteRecords?: boolean;
@@ -25,6 +25,10 @@ export interface Format<R> {
   /** Set if a reader cannot find the first record of its split. It aligns the `offsets` offsets to records. */
   readonly startsOf?: (offsets: readonly number[], recordBytesMax: number) => StartFinder;
 }
+
+/** Whether records are objects whose keys come from the file. The files of one input must agree on them. */
+export const hasSchema = ({ columnar, hasHeader, hasByteRecords }: Format<unknown>): boolean =>
+  columnar !== undefined || (hasHeader === true && hasByteRecords !== true);
 
 export interface Columnar<R> {
   /** The columns that `scan` reads. Undefined: it skips the file. */
