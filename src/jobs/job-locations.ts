@@ -41,11 +41,12 @@ export async function inputsOf(
     throw invalid(
       `Cannot read ${unused}: the job names its own input; remove that path from the job, or omit this one`,
     );
-  for (const [i, { output }] of stages.entries()) {
-    const later = stages.slice(i + 1).flatMap(({ inputs }) => inputs.flatMap(({ paths }) => paths));
-    if (output !== undefined && later.some((path) => `${path}/`.startsWith(`${withoutEndSlash(output)}/`)))
-      throw invalid(`Cannot read ${output}: only the last stage writes its output path; omit the path in both stages`);
-  }
+  const unwritten = stages.slice(0, -1).find(({ output }) => output !== undefined)?.output;
+  if (unwritten !== undefined)
+    throw invalid(
+      `Cannot write ${unwritten}: only the last stage writes its output path; omit the path, because an input ` +
+        "without one reads the previous stage, or keep the records with `outputs`",
+    );
   return await Promise.all(stages.map((stage, i) => locationsOf(storages, stage, given, i > 0)));
 }
 

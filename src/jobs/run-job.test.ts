@@ -351,13 +351,23 @@ test("an input is rejected if the job names its own", { timeout: SLOW_MS }, asyn
   await expect(outputOf("own-input", "a\n", {}, file)).rejects.toThrow("the job names its own input");
 });
 
-test("a stage that reads the output path of an earlier one is rejected", { timeout: SLOW_MS }, async () => {
-  const file = join(directory, "stale-stage.mjs");
+test("an output path is rejected on a stage that is not the last", { timeout: SLOW_MS }, async () => {
+  const file = join(directory, "middle-path.mjs");
   const code = `import { job, lines, text } from "althing/mapreduce";
-    const [map, path] = [(line, emit) => emit(line, 1), ${JSON.stringify(file)}];
-    export default [job({ input: lines(), map, output: text(path + "/") }), job({ input: lines(path), map })];`;
+    const map = (line, emit) => emit(line, 1);
+    export default [job({ input: lines(), map, output: text("./middle") }), job({ input: lines(), map })];`;
   await writeFile(file, code);
-  await expect(outputOf("stale-stage", "a\n", {}, file)).rejects.toThrow("only the last stage writes its output path");
+  await expect(outputOf("middle-path", "a\n", {}, file)).rejects.toThrow("only the last stage writes its output path");
+});
+
+test("iterate() writes the output path of its job in the last round", { timeout: SLOW_MS }, async () => {
+  const [file, output] = [join(directory, "rounds.mjs"), join(directory, "rounds")];
+  const code = `import { iterate, job, lines, text } from "althing/mapreduce";
+    const map = (_, emit) => emit("a");
+    export default iterate(job({ input: lines(), map, output: text(${JSON.stringify(output)}) }), { rounds: 2 });`;
+  await writeFile(file, code);
+  await runJobFile(file, { input: file, executors: 1 });
+  expect(await readFile(join(output, "part-00000"), "utf8")).toBe("a\na\na\n");
 });
 
 test.each(["csv", "byteCsv"])("%s() cannot expect a header from csvOutput()", { timeout: SLOW_MS }, async (format) => {

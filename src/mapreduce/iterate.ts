@@ -30,12 +30,16 @@ export function iterate<R, K, V, S>(
   if (whileCounted !== undefined && typeof whileCounted !== "string")
     throw invalid("`whileCounted` must be the name of a counter");
   return Array.from({ length: rounds }, (_, index) => {
-    const stage = typeof round === "function" ? round(index) : round;
+    const stage = typeof round === "function" ? round(index) : index < rounds - 1 ? withoutOutputPath(round) : round;
     if (stage.input.every(({ paths }) => paths.length > 0))
       throw invalid("all its inputs name files, so no round would read the previous one; remove the path of one");
     return index === 0 || whileCounted === undefined ? stage : Object.freeze({ ...stage, ifCounted: whileCounted });
   });
 }
+
+/** The path is for the result of the last round. A pipeline rejects it on any other stage. */
+const withoutOutputPath = <R, K, V, S>(job: Job<R, K, V, S>): Job<R, K, V, S> =>
+  Object.freeze({ ...job, output: { ...job.output, path: undefined } });
 
 const invalid = (reason: string): AlthingError =>
   new AlthingError("REQUEST_INVALID", `Cannot iterate the job: ${reason}`);
