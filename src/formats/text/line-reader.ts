@@ -18,7 +18,7 @@ export const currentLine: { text: string | undefined; view: DataView; from: numb
 };
 
 export interface LineOptions {
-  /** Not UTF-16, whose newlines are not single bytes. Default `utf-8`. */
+  /** Default `utf-8`. The caller must convert UTF-16 to UTF-8, because its newlines are not single bytes. */
   readonly encoding?: Encoding | undefined;
   /** Whether a CR at the end of a line is removed. */
   readonly dropsReturn?: boolean;
@@ -49,7 +49,7 @@ export class LineReader implements RecordReader, LineTarget {
     this.#bytesMax = bytesMax;
     this.#sink = sink;
     this.#options = options;
-    this.#transcoder = encoding === "utf-8" ? undefined : new Transcoder(encoding);
+    this.#transcoder = encoding.startsWith("utf") ? undefined : new Transcoder(encoding);
   }
 
   /** Computed on demand, because few callers ask, and finding the lines in the bytes too would double the work. */
@@ -134,11 +134,12 @@ export class LineReader implements RecordReader, LineTarget {
     this.#moveTo(offset);
     const text = this.#decode(line);
     if (text !== undefined) return this.#deliver(text);
+    const reason = `it is not ${(this.#options.encoding ?? "utf-8").toUpperCase()}`;
     // A CSV row may have several lines. Each counts, so `badRecords.max` bounds the number of skipped lines.
     for (let at = 0; at < line.length; ) {
       const newline = line.indexOf(NEWLINE, at);
       const end = newline === -1 ? line.length : newline;
-      if (end > at) this.#sink.bad("it is not UTF-8", excerptOf(line.subarray(at, end)));
+      if (end > at) this.#sink.bad(reason, excerptOf(line.subarray(at, end)));
       at = end + 1;
     }
   }

@@ -36,7 +36,7 @@ test("half a surrogate pair or an odd last byte in UTF-16 is a bad record", () =
   const file = Uint8Array.of(...Buffer.from("😀\u0a0a\n\ud83dx\n\ude00\nz\n", "utf16le"), 65);
   for (let size = 1; size < 6; size++) {
     const { records, bad } = read(lines([], { encoding: "utf-16le" }), file, 99, size);
-    expect([records, bad.length]).toEqual([["😀\u0a0a", "z"], 3]);
+    expect([records, bad]).toEqual([["😀\u0a0a", "z"], Array(3).fill("it is not UTF-16LE")]);
   }
 });
 

@@ -17,11 +17,11 @@ export interface HiveOptions {
   readonly hive?: boolean;
 }
 
-/** `create` gets an encoding in which a newline is one byte. UTF-16 is converted to UTF-8 before its reader. */
+/** UTF-16 is converted to UTF-8 before the reader of `create`, which needs newlines that are one byte. */
 export function encoded<R>({ encoding = "utf-8" }: TextOptions, create: (encoding: Encoding) => Format<R>): Format<R> {
   if (!encodings.includes(encoding))
     throw new AlthingError("REQUEST_INVALID", `Cannot read text: \`encoding\` must be one of ${encodings.join(", ")}`);
-  const format = encoding.startsWith("utf-16") ? transcoded(encoding, create("utf-8")) : create(encoding);
+  const format = encoding.startsWith("utf-16") ? transcoded(encoding, create(encoding)) : create(encoding);
   return {
     ...format,
     open(range, sink, options) {
