@@ -1,10 +1,11 @@
 import { describe, expect, test } from "vitest";
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import type { Configuration, Member } from "../../consensus/contract/configuration.ts";
+import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { CoreDriver } from "../driver.ts";
 import { noLag } from "../testing/no-lag.ts";
-import { MajorityCheck, noMajorityText } from "./majority.ts";
+import { checkReachableQuorum, MajorityCheck, noMajorityText } from "./majority.ts";
 
 const ids = (...all: number[]): NodeId[] => all.map(nodeId);
 const voters = (count: number): readonly Member[] =>
@@ -101,4 +102,23 @@ describe("MajorityCheck", () => {
 test("noMajorityText()", () => {
   expect(noMajorityText(ids(2))).toBe("no majority: node 2 is unreachable");
   expect(noMajorityText(ids(1, 2, 5))).toBe("no majority: nodes 1, 2 and 5 are unreachable");
+});
+
+test.each([
+  { count: 3, down: [3], quorums: "majority", remove: 2, isRejected: true },
+  { count: 3, down: [3], quorums: "majority", remove: 3, isRejected: false },
+  { count: 3, down: [3], quorums: "weighted:2,2/1=1,2=1,3=1", remove: 2, isRejected: true },
+  { count: 3, down: [3], quorums: "weighted:2,2/1=1,2=1,3=1", remove: 3, isRejected: false },
+  // No leader could be elected, but the current one still commits.
+  { count: 5, down: [4, 5], quorums: "sizes:4,2", next: "sizes:2,4", isRejected: true },
+  { count: 5, down: [4, 5], quorums: "sizes:4,2", next: "majority", isRejected: false },
+])("majority/reachable-after-change: %j", ({ count, down, quorums, remove, next, isRejected }) => {
+  const spec = parseQuorums(quorums);
+  const configuration = { members: voters(count), outgoing: [], ...(spec.type !== "majority" && { quorums: spec }) };
+  const members = configuration.members.filter(({ id }) => id !== remove);
+  const change = { members, quorums: next === undefined ? undefined : parseQuorums(next) };
+  const check = (): void =>
+    checkReachableQuorum({ configuration, nodeId: nodeId(1) }, change, (id) => !down.includes(id));
+  if (isRejected) expect(check).toThrow("there would be no quorum");
+  else expect(check).not.toThrow();
 });

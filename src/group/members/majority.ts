@@ -27,7 +27,7 @@ import {
   type Member,
 } from "../../consensus/contract/configuration.ts";
 import { majority } from "../../consensus/quorum/quorum.ts";
-import type { QuorumSpec } from "../../consensus/quorum/quorum-spec.ts";
+import { type QuorumSpec, restrictedTo } from "../../consensus/quorum/quorum-spec.ts";
 import type { CoreDriver } from "../driver.ts";
 import { removedError } from "../group-errors.ts";
 
@@ -103,14 +103,16 @@ export function hasQuorum(configuration: Configuration, isReachable: (id: NodeId
 
 /**
  * Throws MEMBERSHIP_REJECTED if the group could no longer elect a leader, or no longer commit
- * (majority/reachable-after-change). `quorums` undefined: they stay as they are.
+ * (majority/reachable-after-change). `quorums` undefined: they stay, without the members that leave.
  */
 export function checkReachableQuorum(
   { configuration, nodeId }: { readonly configuration: Configuration; readonly nodeId: NodeId },
   change: { readonly members: readonly Member[]; readonly quorums: QuorumSpec | undefined },
   isConnected: (id: NodeId) => boolean,
 ): void {
-  const { members, quorums = configuration.quorums } = change;
+  const { members } = change;
+  const staying = new Set(members.map(({ id }) => id));
+  const quorums = change.quorums ?? (configuration.quorums && restrictedTo(configuration.quorums, staying));
   const isReachable = (id: NodeId): boolean => id === nodeId || isConnected(id);
   const isCustom = quorums !== undefined && quorums.type !== "majority";
   const next: Configuration = { members, outgoing: [], ...(isCustom && { quorums }) };
