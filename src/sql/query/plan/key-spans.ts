@@ -204,8 +204,6 @@ function prefixComparisons(condition: Expression, pattern: Expression): readonly
   return [from, { operator: "<", values: [{ ...pattern, value: after }], condition, isLossy: true }];
 }
 
-/** Assumed for an array that is computed when the statement runs. */
-const UNKNOWN_LIST_LENGTH = 30;
 /** This many combinations of the values of several lists are always looked up, and more than the maximum never. */
 const COMBINATIONS_MIN = 10_000;
 const COMBINATIONS_MAX = 1_000_000;
@@ -216,10 +214,11 @@ function valueCount({ operator, values }: Comparison): number {
   return listLength(list);
 }
 
+/** An unknown length counts as 1. Such an array is usually short, and a filter would read more rows than a lookup. */
 function listLength(list: Expression): number {
   if (list.type === "constant") return (list.value as SqlArray | null)?.items.length ?? 0;
   if (list.type === "relabel" || list.type === "cast") return listLength(list.argument);
-  return list.type === "array" ? childrenOf(list).length : UNKNOWN_LIST_LENGTH;
+  return list.type === "array" ? childrenOf(list).length : 1;
 }
 
 /**

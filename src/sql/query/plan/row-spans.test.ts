@@ -40,12 +40,18 @@ describe("a row of values narrows all its index columns", () => {
   it.each([
     ["lists", (length: number) => `IN (${times(length, String).join()})`],
     ["arrays", (length: number) => `= ANY ('{${times(length, String).join()}}')`],
-    ["computed arrays", (length: number) => `= ANY (ARRAY(SELECT generate_series(0, ${length - 1})))`],
   ])("does not look up every combination of long %s", async (_, within) => {
     Object.assign(tables.counts, { gets: 0, scanned: 0 });
     const query = `SELECT count(*) FROM keyed WHERE tenant ${within(5)} AND k ${within(5)} AND id ${within(1_200)}`;
     expect((await runQuery(tables, query)).rows.join()).toBe("1200");
     expect(tables.counts.gets + tables.counts.scanned).toBeLessThan(10_000);
+  });
+
+  it("looks up the keys of arrays whose lengths are unknown", async () => {
+    Object.assign(tables.counts, { gets: 0, scanned: 0 });
+    const all = ["tenant", "k", "id"].map((column) => `${column} = ANY (ARRAY(SELECT 0))`).join(" AND ");
+    expect((await runQuery(tables, `SELECT id FROM keyed WHERE ${all}`)).rows.join()).toBe("0");
+    expect(tables.counts.gets + tables.counts.scanned).toBe(1);
   });
 
   // Some ranges of a batch are read twice, because `MemoryTables` simulates tablets that have moved.
