@@ -18,7 +18,7 @@ import type { Watchdog } from "../../ports/watchdog.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { JoinedStrings } from "./joined-strings.ts";
 import { MemoryPool } from "./memory-pool.ts";
-import { VALUE_BYTES_MAX, valueTooLarge } from "./size-limits.ts";
+import { checkLength, valueTooLarge } from "./size-limits.ts";
 
 /** Work units for reading or writing one byte of a value. */
 export const BYTE_WORK = 4;
@@ -44,6 +44,8 @@ const HEAP_CHECK_BYTES = 2 * 1024 * 1024;
 const BUSY_SHARE = 0.8;
 const STARVED_SHARE = 0.2;
 const RESTARTS_MAX = 2;
+/** Each level of a nested value escapes the text of the inner ones again. */
+export const ESCAPES_PER_CHARACTER = 16;
 
 export interface BudgetOptions {
   readonly pool?: MemoryPool | undefined;
@@ -54,8 +56,6 @@ export interface BudgetOptions {
   readonly pause?: (() => Promise<void>) | undefined;
   /** Those of another budget, to share them. */
   readonly strings?: JoinedStrings;
-  /** The longest part of a value's text that may be escaped. It bounds nested values if there are no `steps`. */
-  readonly escapedLengthMax?: number;
 }
 
 export interface StepLimits {
@@ -95,6 +95,7 @@ export class Budget {
   #sleepMs = 0;
   #deadlineMs = Number.POSITIVE_INFINITY;
   #isWatched = false;
+  #escapesLeft = Number.POSITIVE_INFINITY;
 
   constructor(options: BudgetOptions = {}) {
     this.#options = options;
@@ -188,9 +189,16 @@ export class Budget {
     this.spend(work);
   }
 
+  /** Limits the total length of the text that is escaped from now on, for conversions without `steps`. */
+  allowEscapes(length: number): void {
+    this.#escapesLeft = length;
+  }
+
   /** Fails with 54000 if a text of this length may not be escaped. */
-  checkEscapedLength(length: number): void {
-    if (length > (this.#options.escapedLengthMax ?? VALUE_BYTES_MAX)) throw valueTooLarge();
+  spendOnEscapes(length: number): void {
+    checkLength(length);
+    if ((this.#escapesLeft -= length) < 0)
+      throw new SqlError("54000", "a value is nested too deeply to be converted to text");
   }
 
   /** Records the creation of a value of this size. */
@@ -317,8 +325,9 @@ export class Budget {
   }
 }
 
-/** Converts a value to text outside a statement. Undefined: the escapes of a nested value exceed `escapedLengthMax`. */
-export function textUnlessTooLong(convert: () => string): string | undefined {
+/** Converts a value to text outside a statement. Undefined: it is nested, and its text is far longer than `length`. */
+export function textUnlessTooLong(budget: Budget, length: number, convert: () => string): string | undefined {
+  budget.allowEscapes(ESCAPES_PER_CHARACTER * length);
   try {
     return convert();
   } catch (error) {

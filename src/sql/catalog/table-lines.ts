@@ -8,7 +8,7 @@ import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
-import { BATCH_BYTES, Budget, LONG_WORK } from "../budget/budget.ts";
+import { Budget, ESCAPES_PER_CHARACTER, LONG_WORK } from "../budget/budget.ts";
 import { toJsonText } from "../functions/to-json.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
@@ -25,6 +25,9 @@ import { sizeOf } from "../values/value-size.ts";
 import { catalogIn } from "./catalog-store.ts";
 import { descendantsOf } from "./partitions.ts";
 import type { Table } from "./relation.ts";
+
+/** The text of a row may be longer than its size by this much, because values of a fixed size count as 0. */
+const SMALL_ROW_BYTES = 4_096;
 
 export interface TableLines {
   /** The table, and then its partitions. A partitioned table has no rows, but its policies decide the access. */
@@ -72,7 +75,7 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
   const environment: SqlEnvironment = {
     ...ports,
     types,
-    budget: new Budget({ escapedLengthMax: BATCH_BYTES }), // only the bounds of a range are escaped
+    budget: new Budget(),
     settings: defaultValueSettings,
     names: { textOf: () => undefined, oidOf: () => undefined },
     // The text of a value does not depend on the time.
@@ -158,6 +161,7 @@ export function jsonLineOf(
     };
     const { budget } = environment;
     const bytes = row.reduce<number>((sum, value) => sum + sizeOf(value), 0);
+    budget.allowEscapes(ESCAPES_PER_CHARACTER * (bytes + SMALL_ROW_BYTES)); // for the bounds of ranges
     const line = bytes * FORMAT_WORK < LONG_WORK ? format() : budget.watched(bytes, format, bytes * FORMAT_WORK);
     budget.created(line.length, 10 * line.length);
     return line;

@@ -48,11 +48,16 @@ function rowOf(
   if (index.key.length === 0) return "without a primary key";
   const columns = keyColumnsOf(index, catalog.types);
   const values = leadingKeyValues(encoded, columns);
-  const environment = defaultEnvironment(services, catalog, new Budget({ escapedLengthMax: 100 * VALUE_LENGTH_MAX }));
+  const environment = defaultEnvironment(services, catalog, new Budget());
   const texts = columns.map(({ type }, i) => {
     const value = values[i];
     if (value === undefined) return "…";
-    const text = value === null ? "null" : textUnlessTooLong(() => type.textOf(value, environment));
+    const text =
+      value === null
+        ? "null"
+        : textUnlessTooLong(environment.budget, encoded.length + VALUE_LENGTH_MAX, () =>
+            type.textOf(value, environment),
+          );
     if (text === undefined) return "…";
     return text.length > VALUE_LENGTH_MAX ? `${text.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : text;
   });

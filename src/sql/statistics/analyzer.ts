@@ -28,7 +28,7 @@ import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { CLAIM_MS, dueAtMs, isAutoAnalyzed, thresholdOf } from "./analyze-policy.ts";
 import { StatisticsStore, type TableActivity } from "./statistics-store.ts";
-import { type SampleSource, statisticsOf, VALUE_LENGTH_MAX } from "./table-sample.ts";
+import { type SampleSource, statisticsOf } from "./table-sample.ts";
 
 /** How old the cache may be when a statement uses it, before it is refreshed. */
 const REFRESH_MS = 10_000;
@@ -164,7 +164,7 @@ export class Analyzer {
     const startMs = clock.monotonicMs();
     const own = claim === undefined ? this.#databases.get(database)?.unreported.get(storage) : undefined;
     if (own !== undefined) Object.assign(own, { changed: 0, grown: 0, changedMax: 0 });
-    const environment = environmentOf(catalog, new Budget({ escapedLengthMax: VALUE_LENGTH_MAX }));
+    const environment = environmentOf(catalog, new Budget());
     const statistics = await statisticsOf(table, {
       ...source,
       environment,

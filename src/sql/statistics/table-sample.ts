@@ -21,7 +21,7 @@ import { sizeOf } from "../values/value-size.ts";
 const SAMPLE_BYTES = 16 * 1024 * 1024;
 const STATISTICS_TARGET = 100;
 /** Longer values count as distinct and are omitted, as in PostgreSQL (WIDTH_THRESHOLD). */
-export const VALUE_LENGTH_MAX = 1_024;
+const VALUE_LENGTH_MAX = 1_024;
 /** Stands for a long value. One that is stored out of line is not even read. */
 const TOO_LONG = new Uint8Array(VALUE_LENGTH_MAX + 1);
 /** Every node that uses a database keeps the statistics of all its tables in memory. */
@@ -162,7 +162,7 @@ function distributionOf(
   const boundAt = (_: unknown, p: number): SqlValue => others[Math.round((p * (others.length - 1)) / buckets)] ?? null;
   const histogram = buckets < 1 ? [] : Array.from({ length: buckets + 1 }, boundAt);
   const ifShort = (value: SqlValue): readonly string[] => {
-    const text = textUnlessTooLong(() => type.textOf(value, environment));
+    const text = textUnlessTooLong(environment.budget, VALUE_LENGTH_MAX, () => type.textOf(value, environment));
     return text === undefined || text.length > VALUE_LENGTH_MAX ? [] : [text];
   };
   return {

@@ -16,7 +16,7 @@ export function escaped(text: string, replacement: string, budget: Budget): stri
     budget.spend(text.length * BYTE_WORK);
     return text;
   }
-  budget.checkEscapedLength(text.length);
+  budget.spendOnEscapes(text.length);
   const escape = (): string => mapChunks(text, (piece) => piece.replace(/["\\]/g, replacement));
   const work = text.length * ESCAPE_WORK;
   if (work < LONG_WORK) {
