@@ -169,6 +169,12 @@ it.each([
   expect(await rehearse(wrong, undefined)).toMatchObject({ status: "parked", reason: expect.stringContaining(reason) });
 });
 
+it("headers that are no plain object park the run, instead of being dropped", async () => {
+  const wrong = saga("wrong", (ctx) => ctx.http("go", shop, { headers: new Headers({ a: "b" }) as never }));
+  const reason = expect.stringContaining("must be a plain object");
+  expect(await rehearse(wrong, undefined)).toMatchObject({ status: "parked", reason });
+});
+
 it.each([
   "https://me:hunter2@shop.example",
   "https://:hunter2@shop.example",

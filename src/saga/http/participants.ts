@@ -82,6 +82,9 @@ export class Participants {
     const { url, headers, body, timeoutMs } = request;
     const method = request.method.toUpperCase(); // as Node.js sends it, because the signature covers it
     const { origin, pathname, search, href } = parsed(url);
+    // The entries of a `Headers` or a `Map` are not properties, and would be ignored.
+    if (Symbol.iterator in Object(headers))
+      throw new UsageError(`Cannot call the service ${origin}: \`headers\` must be a plain object`);
     const text = body === undefined ? undefined : textOf(body, origin);
     const traceparent = this.#tracing?.active();
     const own = {
