@@ -429,8 +429,8 @@ async function loadStages(file: string): Promise<readonly AnyJob[]> {
     throw new AlthingError("REQUEST_INVALID", `Cannot run ${file}: ${reason}; rename one of them`);
   }
   for (const [i, { input }] of jobs.entries()) {
-    const format = input.find(({ paths }) => paths.length === 0)?.format;
-    if (format?.hasHeader !== true || jobs[i - 1]?.output.type !== "csv") continue;
+    const format = input.find((one) => one.paths.length === 0 && one.format.hasHeader === true)?.format;
+    if (format === undefined || jobs[i - 1]?.output.type !== "csv") continue;
     const reason = "a stage expects a header, but `csvOutput()` of the previous stage writes none";
     const reader = `${format.hasByteRecords === true ? "byteCsv" : "csv"}([], { header: false })`;
     const next = `use \`${reader}\`, or \`jsonlOutput()\` and \`jsonl()\``;

@@ -11,6 +11,7 @@ import { fromBase64, toBase64 } from "../base/base64.ts";
 import { hexOf } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { isOpaqueIterable } from "../base/opaque-iterable.ts";
+import { isPlain } from "../base/realm.ts";
 import { hasLongInteger, rawJSON, withExponent } from "../formats/text/json-lines.ts";
 import { type Arena, ArenaCursor } from "./engine/arena.ts";
 import { putText } from "./engine/put-text.ts";
@@ -149,7 +150,7 @@ const isEmptied = (value: unknown): boolean =>
   isOpaque(value) || value instanceof ArrayBuffer || isOpaqueIterable(value);
 
 export const isPlainObject = (value: unknown): value is object =>
-  typeof value === "object" && value !== null && [Object.prototype, null].includes(Reflect.getPrototypeOf(value));
+  typeof value === "object" && value !== null && isPlain(value);
 
 function stringify(value: unknown): string {
   const text = JSON.stringify(value) as string | undefined;
