@@ -14,8 +14,8 @@ export const filesMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/contents/copy-writer.ts",
-        find: "const needed = placement.copiesNeeded;",
-        replace: "const needed = 1;",
+        find: "let needed = placement.copiesNeeded;",
+        replace: "let needed = 1;",
       },
     ],
     why: "a file is acknowledged while one disk has it, and is lost with that disk",

@@ -218,7 +218,7 @@ function valueCount({ operator, values }: Comparison): number {
 function listLength(list: Expression): number {
   if (list.type === "constant") return (list.value as SqlArray | null)?.items.length ?? 0;
   if (list.type === "relabel" || list.type === "cast") return listLength(list.argument);
-  return list.type === "array" ? childrenOf(list).length : 1;
+  return list.type === "array" ? list.args.length : 1;
 }
 
 /**
