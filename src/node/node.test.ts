@@ -23,6 +23,9 @@ test("AlthingNode.unreadiness() gives the reasons; resources are reported until 
   const status = node.group.status.bind(node.group);
   node.group.status = () => ({ ...status(), damaged: true });
   expect(node.unreadiness()).toEqual(["damaged log entries are being repaired"]);
+  const members = node.group.members.map((member) => ({ ...member, incarnation: 0 }));
+  node.group.status = () => ({ ...status(), configuration: { members, outgoing: [] } });
+  expect(node.unreadiness()).toEqual(["the new cluster waits for its voters"]);
   node.group.status = () => ({ ...status(), removedAsOf: logIndex(9) });
   expect(node.unreadiness()).toEqual(["this node was removed from the cluster"]);
   expect(node.status().group.removedAsOf).toBe(9);

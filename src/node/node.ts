@@ -23,6 +23,7 @@ import { timeBounds } from "../coordination/timestamps/clock-quorum.ts";
 import type { MasterKeys } from "../fs/encryption/keyring.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
+import { isUnbound } from "../group/members/membership.ts";
 import { PeerCalls } from "../group/peers/node-calls.ts";
 import { startOfMeta } from "../group/replica.ts";
 import { TabletMap } from "../keyspace/tablet-map.ts";
@@ -308,7 +309,7 @@ export class AlthingNode {
   /** The reasons why this node should get no requests now, not even for etcd's keys. `readiness` has further checks. */
   unreadiness(): readonly string[] {
     if (this.#isShuttingDown) return ["this node is shutting down"];
-    const { removedAsOf, damaged, missing } = this.group.status();
+    const { removedAsOf, damaged, missing, configuration } = this.group.status();
     if (removedAsOf !== undefined) return ["this node was removed from the cluster"];
     if (this.config.acceptor === true) return ["this node is an acceptor and holds no state to serve"];
     const { damage, isComplete } = this.store;
@@ -316,6 +317,7 @@ export class AlthingNode {
     const reasons: string[] = [];
     if (missing.length > 0) reasons.push(noMajorityText(missing));
     else if (this.group.leader === undefined) reasons.push("no leader is known");
+    else if (isUnbound(configuration)) reasons.push("the new cluster waits for its voters"); // members/none-blank
     if (damaged) reasons.push("damaged log entries are being repaired");
     if (!isComplete) reasons.push("a snapshot is being installed");
     return reasons;

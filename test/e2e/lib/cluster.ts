@@ -128,7 +128,7 @@ export class Cluster {
     return node;
   }
 
-  /** Waits until every running node responds and names the same leader. */
+  /** Waits until every running node responds and names the same leader, and a new cluster no longer needs them all. */
   async ready(limitMs = READY_LIMIT_MS): Promise<ClusterNode> {
     const started = this.nodes.filter((node) => node.process.running);
     return await until("a leader that all nodes know", limitMs, async () => {
@@ -140,6 +140,8 @@ export class Cluster {
       const states = await Promise.all(running.map((node) => node.status()));
       const leader = states[0]?.leader ?? 0n;
       if (leader === 0n || !states.every((state) => state?.leader === leader)) return undefined;
+      // The second entry binds the members (members/none-blank).
+      if (states.some((state) => (state?.raftIndex ?? 0n) < 2n)) return undefined;
       return running[states.findIndex((state) => state?.memberId === leader)];
     });
   }
