@@ -446,6 +446,21 @@ test("a connection with the name of a role that was dropped fails, instead of ha
   await expect(new pg.Client({ ...node.pgConfig(), user: "gone" }).connect()).rejects.toMatchObject({ code: "28000" });
 });
 
+test.each([
+  ["reborn", "drop role reborn; create role reborn superuser"],
+  ["moved", "alter role moved rename to former; create role moved superuser"],
+])("an open connection of the role %s does not become the next role of that name", async (user, change) => {
+  await node.sql.exec(`create role ${user} login in role pg_read_all_data`);
+  const client = new pg.Client({ ...node.pgConfig(), user }).on("error", () => undefined);
+  await client.connect();
+  onTestFinished(() => client.end());
+  const read = (): Promise<unknown> => client.query("select n from counters where id = $1", [1]);
+  await node.sql.exec(`alter role ${user} password 'changed' connection limit 5`);
+  for (let i = 0; i < 10; i++) await read(); // later ones take the path of direct reads
+  await node.sql.exec(change);
+  await expect(read()).rejects.toMatchObject({ code: "28000" });
+});
+
 test("sql.pg() rejects query_timeout, which it would not apply", async () => {
   const query = { text: "select 1", query_timeout: 200 };
   await expect(node.sql.transaction((sql) => sql.pg<pg.Client>().query(query))).rejects.toThrow("no query_timeout");

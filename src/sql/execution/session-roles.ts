@@ -64,6 +64,7 @@ interface RoleSession {
   closePortals(since: number): void;
   /** Reports a bug, and terminates the session. */
   abandon(why: string): void;
+  terminate(error: SqlError): void;
 }
 
 export class SessionRoles implements RoleRules, RoleClient {
@@ -74,6 +75,8 @@ export class SessionRoles implements RoleRules, RoleClient {
   readonly #session: RoleSession;
   readonly #store: SqlRoleStore;
   readonly #implicitUser: string | undefined;
+  /** That of the role of a session in this process. Other sessions have permissions, which end them with their role. */
+  readonly #loginSerial: number | undefined;
   /** The owner of the running SECURITY DEFINER function. */
   #definer: Ownership | undefined;
   /** The number of calls of `#runAs` that have not ended. */
@@ -101,6 +104,7 @@ export class SessionRoles implements RoleRules, RoleClient {
     const isChosen = origin !== undefined && (origin !== "cluster" || session.permissions === undefined);
     const isRole = isChosen && !(client === "node" && login === BOOTSTRAP_ROLE);
     this.#implicitUser = client === "user" || isRole ? undefined : login;
+    this.#loginSerial = isRole && session.permissions === undefined ? store.role(login)?.serial : undefined;
   }
 
   /** `current_user` */
@@ -196,6 +200,14 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** session-roles/one-at-a-time. Call it where no function can be running as another role. */
   checkOwnUser(): void {
     if (this.#depth > 0) this.#session.abandon("a function of another role is still running");
+  }
+
+  /** Terminates the session if its role was dropped or renamed. It would become the next role of that name. */
+  checkLogin(): void {
+    if (this.#loginSerial === undefined || this.#store.role(this.login)?.serial === this.#loginSerial) return;
+    this.#session.terminate(
+      new SqlError("28000", `terminating connection because role "${this.login}" was dropped or renamed`),
+    );
   }
 
   /** The user as which a statement runs the triggers and expressions of the table. */

@@ -347,6 +347,7 @@ export class Session implements SqlSession, SessionContext {
 
   /** Applies only if no statement is running and no idle timer needs a reset, so the session state does not change. */
   #executeDirect(statement: DirectStatement, parametersOf: ParameterReader): MaybePromise<DirectResult | undefined> {
+    this.roles.checkLogin();
     if (this.#block !== undefined || this.#isClosed || this.#idleTimer !== undefined) return undefined;
     this.#beginBudget();
     const result = this.activity.runDirect(statement.statement, () =>
@@ -544,6 +545,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   #checkOpen(): void {
+    this.roles.checkLogin();
     if (!this.#isClosed) return;
     throw this.#terminated ?? new SqlError("57P01", "terminating connection due to administrator command");
   }
