@@ -92,6 +92,14 @@ describe("a blocked statement", () => {
         row: `(u, d, n, b, t, x, j)=(${uuid}, 1999-12-31, -0.0125, t, 2026-01-02 03:04:05+00, null, …)`,
       },
     ],
+    [
+      `insert into mixed values (1, ${values.replace("-0.0125", "1e131000")})`,
+      `insert into mixed values (2, ${values.replace("-0.0125", "1e131000")})`,
+      {
+        object: "index mixed_key of table public.mixed",
+        row: `(u, d, n, b, t, x, j)=(${uuid}, 1999-12-31, …, t, 2026-01-02 03:04:05+00, null, …)`,
+      },
+    ],
   ])("names the lock of `%s`, and can be cancelled", async (holds, waits, name) => {
     const { ann, waiter, outcome } = await block(holds, waits);
     expect(waiter.waitsFor).toEqual(name);

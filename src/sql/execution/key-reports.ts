@@ -10,6 +10,7 @@ import type { KeyName } from "../contract/activity.ts";
 import { advisoryNameOf } from "../services/advisory-claims.ts";
 import { CATALOG_STORAGE, columnsOf, isSqlKey, PREFIX_BYTES, storageOfKey } from "../storage/row-keys.ts";
 import { leadingKeyValues } from "../values/key-values.ts";
+import { sizeOf } from "../values/value-size.ts";
 import { defaultEnvironment } from "./default-environment.ts";
 import type { SharedServices } from "./session-context.ts";
 
@@ -51,7 +52,8 @@ function rowOf(
   const environment = defaultEnvironment(services, catalog, new Budget());
   const texts = columns.map(({ type }, i) => {
     const value = values[i];
-    if (value === undefined) return "…";
+    // A short key may hold a number with 131,000 digits.
+    if (value === undefined || (typeof value !== "string" && sizeOf(value) > 10 * VALUE_LENGTH_MAX)) return "…";
     const text =
       value === null
         ? "null"
