@@ -77,6 +77,11 @@ export class S3Client {
     return this.#request(request, (response) => response);
   }
 
+  /** As `send`, but also retries a body that breaks off. */
+  download(request: S3Request): Promise<{ readonly status: number; readonly bytes: Uint8Array }> {
+    return this.#request(request, async (response) => ({ status: response.status, bytes: await response.bytes() }));
+  }
+
   /** `read` is part of each attempt, so a body that breaks off while it reads is requested again. */
   async #request<T>(request: S3Request, read: (response: HttpResponse) => T | Promise<T>): Promise<T> {
     const { action, bucket, method = "GET", target, headers = {}, body, timeoutMs } = request;

@@ -1,4 +1,4 @@
-/** Conditional writes against servers that differ in their support. `test/e2e/cli` uses real servers. */
+/** Conditional writes and retries, against servers that differ. `test/e2e/cli` uses real servers. */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -22,4 +22,18 @@ test.each([
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`; // a TCP address
   await new S3Target({ url: "s3://bucket/prefix", s3: { endpoint } }).putIfAbsent("a", Uint8Array.of(1));
   expect(conditions).toEqual(expected);
+});
+
+test("S3Target.get() retries a download that breaks off", async () => {
+  let requests = 0;
+  const server = createServer((_, response) => {
+    response.writeHead(200, { "content-length": 2 });
+    if (++requests === 1) response.write("a", () => response.destroy());
+    else response.end("ab");
+  }).listen(0, "127.0.0.1");
+  onTestFinished(() => server.close().closeAllConnections());
+  await once(server, "listening");
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`; // a TCP address
+  const bytes = await new S3Target({ url: "s3://bucket/prefix", s3: { endpoint } }).get("a");
+  expect([...(bytes ?? [])]).toEqual([0x61, 0x62]);
 });

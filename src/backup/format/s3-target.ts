@@ -56,14 +56,13 @@ export class S3Target implements BackupTarget {
   async get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
     const headers = part === undefined ? {} : { range: `bytes=${part.offset}-${part.offset + part.length - 1}` };
     try {
-      const response = await this.#send("read", name, { headers });
-      const bytes = await response.bytes();
-      const isWhole = part !== undefined && response.status !== 206;
+      const target = objectTarget(`${this.#prefix}${name}`);
+      const { status, bytes } = await this.#client.download({ ...this.#call("read"), target, headers });
+      const isWhole = part !== undefined && status !== 206;
       return isWhole ? bytes.subarray(part.offset, part.offset + part.length) : bytes;
     } catch (error) {
       if (hasCode(error, "NOT_FOUND")) return error.details["status"] === 416 ? new Uint8Array(0) : undefined;
-      if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
-      throw new AlthingError("UNREACHABLE", error.message, { cause: error }); // the download broke off
+      throw error;
     }
   }
 
