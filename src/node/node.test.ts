@@ -25,7 +25,7 @@ test("AlthingNode.unreadiness() gives the reasons; resources are reported until 
   expect(node.unreadiness()).toEqual(["damaged log entries are being repaired"]);
   const members = node.group.members.map((member) => ({ ...member, incarnation: 0 }));
   node.group.status = () => ({ ...status(), configuration: { members, outgoing: [] } });
-  expect(node.unreadiness()).toEqual(["the new cluster waits for its voters"]);
+  expect(node.unreadiness()).toEqual(["this node waits for its data, or a new cluster for its voters"]);
   node.group.status = () => ({ ...status(), removedAsOf: logIndex(9) });
   expect(node.unreadiness()).toEqual(["this node was removed from the cluster"]);
   expect(node.status().group.removedAsOf).toBe(9);

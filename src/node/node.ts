@@ -317,7 +317,7 @@ export class AlthingNode {
     const reasons: string[] = [];
     if (missing.length > 0) reasons.push(noMajorityText(missing));
     else if (this.group.leader === undefined) reasons.push("no leader is known");
-    else if (isUnbound(configuration)) reasons.push("the new cluster waits for its voters"); // members/none-blank
+    else if (isUnbound(configuration)) reasons.push("this node waits for its data, or a new cluster for its voters");
     if (damaged) reasons.push("damaged log entries are being repaired");
     if (!isComplete) reasons.push("a snapshot is being installed");
     return reasons;
