@@ -189,7 +189,7 @@ export class Budget {
     this.spend(work);
   }
 
-  /** Limits the total length of the text that is escaped from now on, for conversions without `steps`. */
+  /** Limits the total length of the text that is escaped from now on. Not for the budget of a session. */
   allowEscapes(length: number): void {
     this.#escapesLeft = length;
   }

@@ -129,6 +129,8 @@ function newFormatter(
   const { environment } = source;
   const loader = new RowLoader(columns, environment.types);
   const format = (values: readonly SqlValue[]): string => {
+    const bytes = values.reduce<number>((sum, value) => sum + sizeOf(value), SMALL_ROW_BYTES);
+    environment.budget.allowEscapes(ESCAPES_PER_CHARACTER * bytes); // for the bounds of ranges
     const members = new Array<string>(columns.length);
     for (const [i, { prefix, type, position }] of columns.entries())
       members[position] = prefix + exact(toJsonText(values[i] ?? null, type, environment), type);
@@ -161,7 +163,6 @@ export function jsonLineOf(
     };
     const { budget } = environment;
     const bytes = row.reduce<number>((sum, value) => sum + sizeOf(value), 0);
-    budget.allowEscapes(ESCAPES_PER_CHARACTER * (bytes + SMALL_ROW_BYTES)); // for the bounds of ranges
     const line = bytes * FORMAT_WORK < LONG_WORK ? format() : budget.watched(bytes, format, bytes * FORMAT_WORK);
     budget.created(line.length, 10 * line.length);
     return line;

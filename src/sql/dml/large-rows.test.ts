@@ -303,5 +303,6 @@ test("a job's line of a small row is bounded, although nested values double thei
     expect.unreachable();
   const [row] = (await server.until(reads.scan(ranges[0] ?? expect.unreachable()).next())) ?? [];
   const [key, stored] = row ?? expect.unreachable();
-  await expect(server.until((async () => await lineOf(stored, key))())).rejects.toThrow("nested too deeply");
+  const length = async (): Promise<number> => (await lineOf(stored, key)).length; // the line is too long for a diff
+  await expect(server.until(length())).rejects.toThrow("nested too deeply");
 });
