@@ -140,6 +140,13 @@ test("bucket-sql/one-version each call of a stable function in a routine reads t
   expect(await withReplacement(() => sql.query(block))).toMatchObject({ command: "DO" });
 });
 
+test("a COPY to JSON does not limit the escapes of later statements", async () => {
+  await sql.query("copy (select 1 as n) to 's3://lake/escapes.jsonl' (format json)");
+  expect(await rowsOf(`select length(array[repeat('"', 100000)]::text) as n`)).toEqual([
+    expect.stringContaining("200004"),
+  ]);
+});
+
 test("CREATE TABLE AS EXECUTE infers the columns of a file", async () => {
   await put("prepared.csv", "id,name\n1,Þóra\n");
   await sql.query({ name: "from_file", text: "select * from read_csv('s3://lake/prepared.csv')" });

@@ -93,14 +93,10 @@ export class CopyWriter {
       for (const controller of inFlight.values()) controller.abort();
     };
     let timeout: Timer | undefined;
-    // The owners may change between two attempts, and a new owner is no substitute.
-    const candidates = (): readonly NodeId[] => [
-      ...new Set([...placement.owners(blob.slot), ...placement.substitutes(blob.slot)]),
-    ];
     const callOnce = (): Promise<unknown> =>
       hedgedCall({
         clock,
-        nodes: candidates().filter((node) => !has.has(node)),
+        nodes: [...placement.owners(blob.slot), ...placement.substitutes(blob.slot)].filter((node) => !has.has(node)),
         concurrency: Math.max(owners.length, needed) - has.size,
         needed: needed - has.size,
         hedgeMs: HEDGE_MS,

@@ -29,7 +29,7 @@ export interface VoterCandidate {
 
 export interface VoterChange {
   readonly demote: NodeId;
-  /** Undefined: the group is better off with one voter fewer. */
+  /** Undefined: the voter is demoted without a successor. */
   readonly promote: NodeId | undefined;
 }
 

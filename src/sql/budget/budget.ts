@@ -194,7 +194,7 @@ export class Budget {
     this.#escapesLeft = length;
   }
 
-  /** Fails with 54000 if a text of this length may not be escaped. */
+  /** Charges the escaping of a string of this length. Fails with 54000 above the limit. */
   spendOnEscapes(length: number): void {
     checkLength(length);
     if ((this.#escapesLeft -= length) < 0)

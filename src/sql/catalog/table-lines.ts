@@ -26,7 +26,7 @@ import { catalogIn } from "./catalog-store.ts";
 import { descendantsOf } from "./partitions.ts";
 import type { Table } from "./relation.ts";
 
-/** The text of a row may be longer than its size by this much, because values of a fixed size count as 0. */
+/** Added to the size of a row, in which values of a fixed size count as 0. */
 const SMALL_ROW_BYTES = 4_096;
 
 export interface TableLines {

@@ -75,7 +75,7 @@ export class SessionRoles implements RoleRules, RoleClient {
   readonly #session: RoleSession;
   readonly #store: SqlRoleStore;
   readonly #implicitUser: string | undefined;
-  /** That of the role of a session in this process. Other sessions have permissions, which end them with their role. */
+  /** The serial of the login role of an in-process session. Other sessions are ended by their `permissions`. */
   readonly #loginSerial: number | undefined;
   /** The owner of the running SECURITY DEFINER function. */
   #definer: Ownership | undefined;
@@ -100,11 +100,11 @@ export class SessionRoles implements RoleRules, RoleClient {
     // A guest may choose any name. With that of a role from CREATE ROLE, it is that role.
     const { client = "node" } = session.permissions ?? {};
     // The application of an embedded node may choose the name of a user of the cluster too.
-    const origin = store.role(login)?.origin;
+    const { origin, serial } = store.role(login) ?? {};
     const isChosen = origin !== undefined && (origin !== "cluster" || session.permissions === undefined);
     const isRole = isChosen && !(client === "node" && login === BOOTSTRAP_ROLE);
     this.#implicitUser = client === "user" || isRole ? undefined : login;
-    this.#loginSerial = isRole && session.permissions === undefined ? store.role(login)?.serial : undefined;
+    this.#loginSerial = isRole && session.permissions === undefined ? serial : undefined;
   }
 
   /** `current_user` */
@@ -202,7 +202,7 @@ export class SessionRoles implements RoleRules, RoleClient {
     if (this.#depth > 0) this.#session.abandon("a function of another role is still running");
   }
 
-  /** Terminates the session if its role was dropped or renamed. It would become the next role of that name. */
+  /** Terminates the session if its role was dropped or renamed. Otherwise it would become the next of that name. */
   checkLogin(): void {
     if (this.#loginSerial === undefined || this.#store.role(this.login)?.serial === this.#loginSerial) return;
     this.#session.terminate(

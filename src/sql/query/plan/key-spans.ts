@@ -204,7 +204,7 @@ function prefixComparisons(condition: Expression, pattern: Expression): readonly
   return [from, { operator: "<", values: [{ ...pattern, value: after }], condition, isLossy: true }];
 }
 
-/** This many combinations of the values of several lists are always looked up, and more than the maximum never. */
+/** The limit on the combinations of several lists is the table's row count, clamped to this range. */
 const COMBINATIONS_MIN = 10_000;
 const COMBINATIONS_MAX = 1_000_000;
 
