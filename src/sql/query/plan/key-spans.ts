@@ -12,6 +12,7 @@ import { checkItemCount } from "../../budget/size-limits.ts";
 import type { StoredIndex } from "../../catalog/relation.ts";
 import { keyColumnsOf } from "../../catalog/table-entries.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
+import { SqlError } from "../../sql-error.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { afterColumns, encodeKey, type KeyColumn } from "../../values/key-codec.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
@@ -49,6 +50,12 @@ export interface Span {
   readonly upper: Comparison | undefined;
   /** Predicates that the span enforces exactly, and that need no recheck. */
   readonly covered: ReadonlySet<Expression>;
+}
+
+/** A cheaper span for the executions in which the lists of a span have too many combinations. */
+export interface Fallback {
+  readonly span: Span;
+  readonly isNeeded: (runtime: Runtime) => boolean;
 }
 
 const flipped = { "=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<=" } as const;
@@ -208,17 +215,53 @@ function prefixComparisons(condition: Expression, pattern: Expression): readonly
 const COMBINATIONS_MIN = 10_000;
 const COMBINATIONS_MAX = 1_000_000;
 
-function valueCount({ operator, values }: Comparison): number {
+const combinationsMax = (rows: number): number => Math.min(COMBINATIONS_MAX, Math.max(COMBINATIONS_MIN, rows));
+
+/** Undefined if it is known only at run time. */
+function valueCount({ operator, values }: Comparison): number | undefined {
   const [list] = values;
   if (operator !== "any" || list === undefined) return Math.max(1, values.length);
   return listLength(list);
 }
 
-/** An unknown length counts as 1. Such an array is usually short, and a filter would read more rows than a lookup. */
-function listLength(list: Expression): number {
+function listLength(list: Expression): number | undefined {
   if (list.type === "constant") return (list.value as SqlArray | null)?.items.length ?? 0;
   if (list.type === "relabel" || list.type === "cast") return listLength(list.argument);
-  return list.type === "array" ? list.args.length : 1;
+  return list.type === "array" ? list.args.length : undefined;
+}
+
+/** If a span has several lists, and one has an unknown length, it may have to end before the second list. */
+export function fallbackOf({ equal, covered }: Span, rows: number, layout: RowLayout): Fallback | undefined {
+  const lists = equal.filter((one) => one.isPaired !== true && valueCount(one) !== 1);
+  const [, second] = lists;
+  if (second === undefined || lists.every((list) => valueCount(list) !== undefined)) return undefined;
+  const counts = lists.map((list) => runtimeCount(list, layout));
+  const kept = equal.slice(0, equal.indexOf(second));
+  const enforced = new Set(kept.map(({ condition }) => condition).filter((condition) => covered.has(condition)));
+  return {
+    span: { equal: kept, lower: undefined, upper: undefined, covered: enforced },
+    isNeeded: (runtime) => {
+      const [first = 0, ...others] = counts.map((count) => count(runtime));
+      const keys = others.reduce((product, count) => product * count, first);
+      return keys > Math.max(first, ...others, combinationsMax(rows));
+    },
+  };
+}
+
+/** An array that has to be waited for counts as 1. */
+function runtimeCount(list: Comparison, layout: RowLayout): (runtime: Runtime) => number {
+  const [known, [array]] = [valueCount(list), list.values];
+  if (known !== undefined || array === undefined || isAsync(array)) return () => known ?? 1;
+  const compute = compile(array, layout);
+  return (runtime) => {
+    try {
+      return (compute(NO_ROW, runtime) as SqlArray | null)?.items.length ?? 0;
+    } catch (error) {
+      // Another predicate may guard the array. Otherwise the scan raises the error.
+      if (!(error instanceof SqlError) || !error.sqlState.startsWith("22")) throw error;
+      return 0;
+    }
+  };
 }
 
 /**
@@ -231,7 +274,7 @@ export function spanOf(
   tableIds: ReadonlySet<number>,
   rows = 0,
 ): Span {
-  const keysMax = Math.min(COMBINATIONS_MAX, Math.max(COMBINATIONS_MIN, rows));
+  const keysMax = combinationsMax(rows);
   let keys = 1;
   const equal: Comparison[] = [];
   const covered = new Set<Expression>();
@@ -244,7 +287,7 @@ export function spanOf(
     const same =
       found.find(({ operator, values }) => operator === "=" && values.length === 1) ?? found.find(isEquality);
     if (same !== undefined) {
-      const count = valueCount(same);
+      const count = valueCount(same) ?? 1; // see `fallbackOf`
       if (keys > 1 && count > 1 && keys * count > keysMax) break;
       keys *= count;
       equal.push(same);

@@ -47,6 +47,28 @@ describe("a row of values narrows all its index columns", () => {
     expect(tables.counts.gets + tables.counts.scanned).toBeLessThan(10_000);
   });
 
+  it.each([
+    ["keyed", "tenant = ANY ($1::text::int[]) AND k = ANY ($2::text::int[]) AND id = ANY ($3::text::int[])"],
+    ["keyed", "tenant IN (0, 1) AND k = ANY ($2::text::int[]) AND id = ANY ($3::text::int[]) AND $1::text IS NOT NULL"],
+    ["t", "k = ANY ($2::text::int[]) AND id = ANY ($3::text::int[]) AND tenant = ANY ($1::text::int[])"],
+  ])("chooses between lookups and a filter by the lengths of parameters: %s WHERE %s", async (table, where) => {
+    const run = async (...lengths: readonly number[]): Promise<readonly [string, number]> => {
+      Object.assign(tables.counts, { gets: 0, scanned: 0 });
+      const arrays = lengths.map((length) => `{${times(length, String).join()}}`);
+      const { rows: found } = await runQuery(tables, `SELECT count(*), max(id) FROM ${table} WHERE ${where}`, arrays);
+      return [found.join(), tables.counts.gets + tables.counts.scanned];
+    };
+    const [few, many] = [await run(2, 2, 3), await run(2, 110, 100)];
+    expect([few[0], many[0]]).toEqual(["3,2", "100,99"]);
+    expect(few[1]).toBeLessThanOrEqual(12);
+    expect(many[1]).toBeLessThan(10_000);
+  });
+
+  it("does not evaluate a guarded array to count its values", async () => {
+    const where = "$1::text <> 'x' AND tenant = ANY ($1::text::int[]) AND k IN (0, 1)";
+    expect((await runQuery(tables, `SELECT id FROM keyed WHERE ${where}`, ["x"])).rows).toEqual([]);
+  });
+
   it("looks up the keys of arrays whose lengths are unknown", async () => {
     Object.assign(tables.counts, { gets: 0, scanned: 0 });
     const all = ["tenant", "k", "id"].map((column) => `${column} = ANY (ARRAY(SELECT 0))`).join(" AND ");

@@ -20,6 +20,7 @@ import { compile, isAsync } from "../run/compile-expression.ts";
 import { ginScan } from "../run/gin-scan.ts";
 import type { Operator } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
+import { either } from "../run/row-operators.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { lookup, type RowSpec, scan } from "../run/scan.ts";
 import { selectivityOf as estimateSelectivity, forAccessPaths, tableRows } from "./estimate.ts";
@@ -28,6 +29,7 @@ import { implies } from "./implies.ts";
 import { LOOKUP_COST, ROW_COST } from "./join-costs.ts";
 import {
   entriesOf,
+  fallbackOf,
   type IndexColumn,
   isConstrained,
   isRowIndependent,
@@ -109,7 +111,17 @@ export function planScan(
     .filter((path) => !paired.some((other) => isNarrower(other, path)))
     .reduce((a, b) => (b.total < a.total ? b : a));
   const properties = best.gin === undefined ? required : { ...required, grouping: undefined, limit: undefined };
-  return planPath(planner, node, best, conditions, properties);
+  const fallback =
+    best.span.equal.length < 2
+      ? undefined
+      : fallbackOf(best.span, tableRows(table, planner), planner.layoutOf({ variables: [] }, required.frame));
+  if (fallback === undefined) return planPath(planner, node, best, conditions, properties);
+  // Both plans return the same columns, and neither provides an order.
+  const shared = { ...properties, needed: withColumns(required.needed, conditions), grouping: undefined };
+  const plan = (span: Span): Operator => planPath(planner, node, { ...best, span }, conditions, shared).operator;
+  const usual = plan(best.span);
+  const operator = either((_, runtime) => fallback.isNeeded(runtime), [plan(fallback.span), usual], usual.info);
+  return { operator, isOrdered: false };
 }
 
 /**
