@@ -10,7 +10,6 @@ import type { KeyName } from "../contract/activity.ts";
 import { advisoryNameOf } from "../services/advisory-claims.ts";
 import { CATALOG_STORAGE, columnsOf, isSqlKey, PREFIX_BYTES, storageOfKey } from "../storage/row-keys.ts";
 import { leadingKeyValues } from "../values/key-values.ts";
-import { sizeOf } from "../values/value-size.ts";
 import { defaultEnvironment } from "./default-environment.ts";
 import type { SharedServices } from "./session-context.ts";
 
@@ -52,8 +51,7 @@ function rowOf(
   const environment = defaultEnvironment(services, catalog, new Budget());
   const texts = columns.map(({ type }, i) => {
     const value = values[i];
-    // A short key may hold a number with 131,000 digits.
-    if (value === undefined || (typeof value !== "string" && sizeOf(value) > 10 * VALUE_LENGTH_MAX)) return "…";
+    if (value === undefined) return "…";
     const text =
       value === null
         ? "null"

@@ -8,9 +8,13 @@ import { Numeric } from "./numeric.ts";
 import type { SqlType } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 
-/** The leading values, up to the first that is incomplete or has another type. */
-export function leadingKeyValues(key: Uint8Array, columns: readonly KeyColumn[]): readonly SqlValue[] {
-  const values: SqlValue[] = [];
+/** A short key may hold a number with 131,000 digits, which would take milliseconds to build. */
+const DIGITS_MAX = 1_000;
+const TOO_LONG = Symbol("too long");
+
+/** The leading values, up to the first that is incomplete or has another type. A very long number is undefined. */
+export function leadingKeyValues(key: Uint8Array, columns: readonly KeyColumn[]): readonly (SqlValue | undefined)[] {
+  const values: (SqlValue | undefined)[] = [];
   let rest = key;
   for (const { type, isDescending } of columns) {
     const isNull = rest[0] === NULL_FIRST || rest[0] === NULL_LAST;
@@ -18,7 +22,7 @@ export function leadingKeyValues(key: Uint8Array, columns: readonly KeyColumn[])
     try {
       const value = isNull ? null : readValue(input, type);
       if (value === undefined) break;
-      values.push(value);
+      values.push(value === TOO_LONG ? undefined : value);
     } catch (error) {
       if (error instanceof BytesError) break;
       throw error;
@@ -28,7 +32,7 @@ export function leadingKeyValues(key: Uint8Array, columns: readonly KeyColumn[])
   return values;
 }
 
-function readValue(input: ByteReader, { representation }: SqlType): SqlValue | undefined {
+function readValue(input: ByteReader, { representation }: SqlType): SqlValue | typeof TOO_LONG | undefined {
   const tag = input.u8();
   if (representation === "boolean") return tag === TRUE;
   if (representation === "integer") return Number(readInteger(input, tag));
@@ -44,13 +48,14 @@ function readInteger(input: ByteReader, tag: number): bigint {
   return tag < INTEGER ? -size : size;
 }
 
-function readNumber(input: ByteReader, tag: number): Numeric | undefined {
+function readNumber(input: ByteReader, tag: number): Numeric | typeof TOO_LONG | undefined {
   if (tag === NUMERIC.zero) return Numeric.ZERO;
   if (tag !== NUMERIC.positive && tag !== NUMERIC.negative) return undefined;
   const [sign, mask] = tag === NUMERIC.negative ? [-1n, 0xff] : [1n, 0];
   const exponent = Number(sign * readInteger(input, input.u8()));
   let digits = "";
   for (let pair = input.u8() ^ mask; pair !== 0; pair = input.u8() ^ mask) digits += String(pair - 1).padStart(2, "0");
+  if (digits.length + Math.abs(exponent) > DIGITS_MAX) return TOO_LONG;
   digits = digits.replace(/0$/, "").padEnd(exponent, "0");
   return new Numeric(sign * BigInt(digits), digits.length - exponent);
 }
