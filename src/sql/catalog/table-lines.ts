@@ -28,6 +28,8 @@ import type { Table } from "./relation.ts";
 
 /** Added to the size of a row, in which values of a fixed size count as 0. */
 const SMALL_ROW_BYTES = 4_096;
+/** The size of a row is no upper bound on its cost: `0e-16000` counts as 16,000 bytes, and is stored in ten. */
+const ESCAPES_MAX = 16 * 1024 * 1024;
 
 export interface TableLines {
   /** The table, and then its partitions. A partitioned table has no rows, but its policies decide the access. */
@@ -130,7 +132,7 @@ function newFormatter(
   const loader = new RowLoader(columns, environment.types);
   const format = (values: readonly SqlValue[]): string => {
     const bytes = values.reduce<number>((sum, value) => sum + sizeOf(value), SMALL_ROW_BYTES);
-    environment.budget.allowEscapes(ESCAPES_PER_CHARACTER * bytes); // for the bounds of ranges
+    environment.budget.allowEscapes(Math.min(ESCAPES_MAX, ESCAPES_PER_CHARACTER * bytes)); // for the bounds of ranges
     const members = new Array<string>(columns.length);
     for (const [i, { prefix, type, position }] of columns.entries())
       members[position] = prefix + exact(toJsonText(values[i] ?? null, type, environment), type);

@@ -292,11 +292,13 @@ test("table-lines/one-snapshot: jobs read the values", async () => {
   expect(JSON.parse(line)).toEqual({ id: 1, n: 0, s: `${"é".repeat(20)}1`, b: "\\x000102030405060708" });
 });
 
-test("a job's line of a small row is bounded, although nested values double their quotes at each level", async () => {
+test.each([0, 500])("a job's line is bounded, although nesting doubles quotes (%i long zeros)", async (zeros) => {
   const { server, a, begin } = await open();
   const types = Array.from({ length: 19 }, (_, i) => `create type c${i + 1} as (a c${i})`).join(";");
-  await a.run(`create type c0 as (a int); ${types}; create type r as range (subtype = c19); create table n (a r[])`);
-  await a.run(`insert into n select array_fill(r(${"row(".repeat(20)}1${")".repeat(20)}::c19, null), array[20])`);
+  await a.run(`create type c0 as (a int); ${types}; create type r as range (subtype = c19)`);
+  await a.run("create table n (a r[], pad numeric[])");
+  const range = `r(${"row(".repeat(20)}1${")".repeat(20)}::c19, null)`;
+  await a.run(`insert into n select array_fill(${range}, array[20]), array_fill(0e-16000, array[${zeros}])`);
   const reads = begin().statement();
   const { ranges, lineOf } =
     (await server.until(tableLines({ ...testEnvironment(), scan: (it) => reads.scan(it) }, "n"))) ??
