@@ -162,6 +162,7 @@ const losses = {
   "CREATE on the schema": "revoke create on schema s from missing_user, missing_other",
   "USAGE on types and EXECUTE": `revoke all on type s.e, s.c, s.d from public, missing_user;
     revoke all on all routines in schema s from public, missing_user`,
+  "TRIGGER on a table": "revoke trigger on s.t from missing_user",
   ownership: "reassign owned by missing_user to missing_owner",
 };
 

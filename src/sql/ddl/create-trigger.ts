@@ -24,8 +24,9 @@ export async function createTrigger(ddl: DdlContext, statement: CreateTrigStmt):
     operations: (["INSERT", "DELETE", "UPDATE", "TRUNCATE"] as const).filter((it) => (events & triggerBits[it]) !== 0),
   };
   const relation = relationFor(ddl, statement.relation, shape);
-  const referenced = constrrel && ddl.table(constrrel).oid;
+  const referenced = constrrel && ddl.table(constrrel);
   ddl.authority.require(relation, "t");
+  if (referenced !== undefined) ddl.authority.require(referenced, "t");
   if (relation.kind === "table" && shape.level === "ROW")
     for (const partition of descendantsOf(ddl.change.catalog, relation)) ddl.authority.require(partition, "t");
   checkShape(shape, statement);
@@ -34,7 +35,11 @@ export async function createTrigger(ddl: DdlContext, statement: CreateTrigStmt):
   const routine = triggerFunctionNamed(ddl, namesOf(statement.funcname));
   const old = replaced(relation, statement);
   const isDeferrable = statement.deferrable === true;
-  const constraint = { isDeferrable, isInitiallyDeferred: statement.initdeferred === true, referenced };
+  const constraint = {
+    isDeferrable,
+    isInitiallyDeferred: statement.initdeferred === true,
+    referenced: referenced?.oid,
+  };
   const trigger: Trigger = {
     ...old,
     ...shape,
