@@ -9,6 +9,9 @@ describe("redactedStatement() (statement-text/no-constants)", () => {
   it.each([
     ["select  a1, $2, -1.5e3,\n'x''y' from \"t'ä\" -- note", 'select a1, $2, -$3, $4 from "t\'ä"'],
     ["alter role a password 'secret'", "alter role a password $1"],
+    ['alter user a password "secret"; select b', "alter user a password …; select b"],
+    ["CREATE ROLE a LOGIN PASSWORD /**/ se!cr-et", "CREATE ROLE a LOGIN PASSWORD …"],
+    ["create group a password 'secret' login", "create group a password $1 login"],
     ["select /* /* */ ' */ 'secret'", "select $1"],
     ["select $é$ secret $É$ secret $é$, a$b$", "select $1, a$b$"],
     ["select e'a' -- '\n'\\' secret', U&'secret', 0xff, 1_000", "select $1, $2, $3, $4"],
@@ -27,6 +30,8 @@ describe("redactedStatement() (statement-text/no-constants)", () => {
 
   it.each([
     "alter table s.t set (toast.a = b)",
+    "alter role a password null login",
+    "create table users (role text, password text)",
     "create table c (a int references p on delete set null, b s.ty, d interval day to second, e int)",
     'create table c (a int references p on delete set null, "b" "s"."ty" default "x" = y, e int)',
     "alter table t alter c set data type s.ty using a = b, add d int",

@@ -68,21 +68,29 @@ export function normalizedTokens(text: string): readonly TextToken[] {
   return tokens.map((token) => (token.type === "constant" ? { type: "parameter", text: `$${++number}` } : token));
 }
 
+const ROLE_COMMAND = /^(?:create|alter) (?:role|user|group)$/;
+
 /**
  * Removes the value of `SET app.key TO value`, which may be a name. It is also a clause of ALTER DATABASE, ALTER ROLE
- * and CREATE FUNCTION.
+ * and CREATE FUNCTION. Also removes a role's password that lacks its single quotes.
  */
 function withoutCustomValues(tokens: readonly TextToken[]): string {
   let result = "";
   let command: string | undefined;
+  let object: string | undefined;
   let previous = "";
   let state: "other" | "name" | "custom-name" | "value" = "other";
   for (const { type, text } of tokens) {
-    if (text === ";") [command, state] = [undefined, "other"];
+    if (text === ";") [command, object, previous, state] = [undefined, undefined, "", "other"];
+    if (state !== "value" && previous === "password" && ROLE_COMMAND.test(`${command} ${object}`)) {
+      if (type === "parameter") previous = "";
+      else if (type === "other" && text.toLowerCase() !== "null") [state, result] = ["value", `${result}…`];
+    }
     if (state === "value") continue;
     result += type === "comment" ? " " : text;
     if (type !== "other" || text === ";") continue;
     const word = text.toLowerCase();
+    if (command !== undefined) object ??= word;
     command ??= word;
     // Two adjacent words are not one name, as in SET DATA TYPE s.t.
     const followsWord = WORD.test(previous) && !["set", "local", "session"].includes(previous);
