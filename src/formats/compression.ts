@@ -2,6 +2,14 @@
 
 export type NativeCodec = "gzip" | "zstd" | "brotli";
 
+const suffixes = { gz: "gzip", zst: "zstd", bz2: "bzip2" } as const;
+
+/** The compression of a whole file, by the suffix of its name in any case. */
+export function compressionOf(path: string): "gzip" | "zstd" | "bzip2" | undefined {
+  const [, suffix] = /\.(gz|zst|bz2)$/i.exec(path) ?? [];
+  return suffix === undefined ? undefined : suffixes[suffix.toLowerCase() as keyof typeof suffixes];
+}
+
 export interface Compression {
   /** As in zlib. */
   crc32(bytes: Uint8Array): number;

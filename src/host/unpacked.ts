@@ -2,6 +2,7 @@
 import { pipeline, Readable, type Transform } from "node:stream";
 import { createGunzip, createZstdDecompress } from "node:zlib";
 import { AlthingError, messageOf } from "../base/errors.ts";
+import { compressionOf } from "../formats/compression.ts";
 import { FormatError } from "../formats/format-error.ts";
 import { zstdFrames } from "./zstd-frames.ts";
 
@@ -14,10 +15,11 @@ export async function* unpacked(
   pages: AsyncIterable<Uint8Array>,
   offset = 0,
 ): AsyncGenerator<Uint8Array, void, undefined> {
+  const codec = compressionOf(path);
   try {
-    if (path.endsWith(".gz")) yield* gunzipped(pages);
-    else if (path.endsWith(".bz2")) yield* (await import("../formats/bzip2.ts")).unpackBzip2(path, pages);
-    else if (!path.endsWith(".zst")) yield* pages;
+    if (codec === "gzip") yield* gunzipped(pages);
+    else if (codec === "bzip2") yield* (await import("../formats/bzip2.ts")).unpackBzip2(path, pages);
+    else if (codec === undefined) yield* pages;
     else for await (const { chunks } of zstdFrames(pages, offset)) yield* through(createZstdDecompress(), chunks);
   } catch (error) {
     throw unpackError(path, error);

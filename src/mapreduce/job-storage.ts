@@ -7,6 +7,7 @@
 import { AlthingError } from "../base/errors.ts";
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import type { Holding } from "../database/held-snapshot.ts";
+import { compressionOf } from "../formats/compression.ts";
 
 export interface StoredFile {
   readonly path: string;
@@ -72,10 +73,10 @@ export const TABLE = "table:";
 export const inputChanged = (path: string, cause?: unknown): AlthingError =>
   new AlthingError("JOB_FAILED", `Cannot read ${path}: it has changed or vanished since the job began`, { cause });
 
-export const isCompressed = (path: string): boolean => /\.(gz|zst|bz2)$/.test(path);
+export const isCompressed = (path: string): boolean => compressionOf(path) !== undefined;
 
 /** A zstd file can be decompressed from any frame, gzip and bzip2 only from their start. */
-export const hasFrames = (path: string): boolean => path.endsWith(".zst");
+export const hasFrames = (path: string): boolean => compressionOf(path) === "zstd";
 
 /**
  * Turns a pattern into a test for whole paths. A star stands for any characters but a slash, two stars for any. As in

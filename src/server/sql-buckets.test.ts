@@ -70,12 +70,12 @@ test("COPY writes and reads each format without loss, and DuckDB reads the same 
     insert into kinds (id, s) values (0, '');
     create table copied (like kinds);
     set timezone = 'Asia/Tokyo'`);
-  for (const name of ["k.parquet", "k.csv.gz", "k.jsonl.zst", "k.txt"]) {
+  for (const name of ["k.parquet", "k.csv.gz", "k.jsonl.zst", "k.txt", "K.CSV.GZ", "K.JSONL.ZST"]) {
     expect((await sql.query(`copy kinds to 's3://lake/${name}'`)).rowCount).toBe(1_000);
     await sql.query(`truncate copied; copy copied from 's3://lake/${name}'`);
     expect(await rowsOf("table kinds except table copied"), name).toEqual([]);
     if (name === "k.txt") continue;
-    const file = join(directory, name);
+    const file = join(directory, name.toLowerCase());
     await writeFile(file, (await get(name)) ?? "");
     const read = await duck.runAndReadAll(`select count(*)::int, sum(id)::int, max(s), max(big)::text from '${file}'`);
     expect(read.getRows(), name).toEqual([[1_000, 499_500, 'größe "999",\n😀', "9007199254740993"]]);

@@ -5,6 +5,7 @@
  *     existed before is unchanged, and otherwise there is none.
  */
 import { concatBytes, utf8 } from "../../base/bytes.ts";
+import { compressionOf } from "../../formats/compression.ts";
 import { type ParquetWriterOptions, parquetCodecs } from "../../formats/parquet/parquet.ts";
 import { parquetColumn } from "../buckets/parquet-values.ts";
 import { located } from "../buckets/record-pump.ts";
@@ -53,8 +54,8 @@ export function checkText(files: readonly BucketFile[]): void {
 export function checkTarget(url: string, isParquet: boolean): void {
   if (/\*|\/$/.test(pathOf(url)))
     throw new SqlError("22023", `COPY cannot write to "${url}"`, { hint: "Name one file, without a pattern." });
-  if (url.endsWith(".bz2")) throw notSupported("writing bzip2", { hint: "Use .gz or .zst." });
-  if (isParquet && /\.(gz|zst)$/.test(url))
+  if (compressionOf(url) === "bzip2") throw notSupported("writing bzip2", { hint: "Use .gz or .zst." });
+  if (isParquet && compressionOf(url) !== undefined)
     throw new SqlError("22023", "a Parquet file cannot be compressed as a whole", {
       hint: "Use the option COMPRESSION.",
     });
@@ -66,7 +67,8 @@ export async function writeFile(
   url: string,
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  const codec = url.endsWith(".gz") ? "gzip" : url.endsWith(".zst") ? "zstd" : undefined;
+  const found = compressionOf(url);
+  const codec = found === "bzip2" ? undefined : found; // `checkTarget` rejects it
   async function* packed(): AsyncGenerator<Uint8Array, void, undefined> {
     for await (const chunk of chunks) {
       // Both formats allow several members in one file.
