@@ -303,6 +303,22 @@ describe("permissions", () => {
     await owner.session.change("setattr", { file: await ref(""), mode: 0o755 }); // the root is no object
   });
 
+  test("a Deny for the source of a copy applies to copies and renames through the file API", async () => {
+    const Condition = { StringLike: { "s3:x-amz-copy-source": "box/anna/draft*" } };
+    await using _ = await withPolicy({
+      ...{ Effect: "Deny", Principal: "*", Action: "s3:PutObject", Resource: "arn:aws:s3:::box/anna/out/*" },
+      Condition,
+    });
+    for (const path of ["anna/draft", "anna/final"]) await put(path);
+    const statuses: number[] = [];
+    for (const name of ["draft", "final"])
+      for (const call of ["copy", "rename"]) {
+        const body = { from: `box/anna/${name}`, to: `box/anna/out/${call}` };
+        statuses.push((await node.post(anna.account, `files/${call}`, body)).status);
+      }
+    expect(statuses).toEqual([403, 403, 200, 200]);
+  });
+
   test("pinned-bucket/same-bucket: the cached policy of a deleted bucket admits nothing in its successor", async () => {
     await put("private/successor");
     const [file, found] = [await ref("private/successor"), await store().bucket(bucket)];

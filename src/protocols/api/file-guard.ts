@@ -39,7 +39,7 @@ import type { HttpClient } from "../trusted-proxies.ts";
 export type FileAccess = readonly [
   action: S3Action,
   path: string,
-  options?: Pick<Access, "isPrefix" | "versionId"> &
+  options?: Pick<Access, "isPrefix" | "versionId" | "copySource"> &
     Omit<Listing, "prefix"> & {
       /** Needed only if the bucket has versions. */
       readonly ifVersioned?: boolean;
@@ -52,6 +52,11 @@ export type FileAccess = readonly [
 export const accessesToMatch = (path: string, ifMatch: string | undefined): readonly FileAccess[] =>
   confirmsEtag(ifMatch) ? [["s3:GetObject", path]] : [];
 
+function sourceOf(path: string): string {
+  const { bucket, key } = bucketAndPrefix("use", path);
+  return `${bucket}/${key}`;
+}
+
 type Accesses = { readonly [Name in FileCallName]: (request: FileCalls[Name]["request"]) => readonly FileAccess[] };
 
 /** file-guard/authorize-first. A new call does not compile without its actions. Trash counts as old versions. */
@@ -63,7 +68,7 @@ export const accessesOf: Accesses = {
   list: ({ path, delimiter, limit }) => [["s3:ListBucket", path, { delimiter, maxKeys: limit?.toString() }]],
   copy: ({ from, to, ifMatch }) => [
     ["s3:GetObject", from],
-    ["s3:PutObject", to],
+    ["s3:PutObject", to, { copySource: sourceOf(from) }],
     ["s3:PutObjectTagging", to, { ifTagsMatter: true }],
     ...accessesToMatch(to, ifMatch),
   ],
@@ -74,7 +79,7 @@ export const accessesOf: Accesses = {
     return [
       ["s3:GetObject", from, { isPrefix }],
       ["s3:DeleteObject", from, { isPrefix }],
-      ["s3:PutObject", to, { isPrefix }],
+      ["s3:PutObject", to, { isPrefix, copySource: isPrefix ? undefined : sourceOf(from) }],
       ["s3:PutObjectTagging", to, { isPrefix, ifTagsMatter: true }],
       ...(isPrefix ? [["s3:ListBucket", from] as const] : []),
       ...versions.map((action): FileAccess => [action, from, { isPrefix, ifVersioned: true }]),
@@ -280,7 +285,8 @@ export async function fileDenial(
   const context: RequestContext = { ...sender(), caller: s3CallerOf(authorizer, principal), nowMs: Date.now() };
   const decide = accesses.length > FEW_ACCESSES ? isAllowedInTurn : isAllowed; // s3-access/bounded-work
   const checksByBucket = new Map<string, ObjectChecks>();
-  for (const [action, path, { isPrefix, versionId, ifVersioned, ifTagsMatter, delimiter, maxKeys } = {}] of accesses) {
+  for (const [action, path, options = {}] of accesses) {
+    const { isPrefix, versionId, copySource, ifVersioned, ifTagsMatter, delimiter, maxKeys } = options;
     const { bucket, key } = bucketAndPrefix("use", path);
     const { on, permission } = s3Actions[action];
     const found = on === "service" ? undefined : await objects.bucket(bucket);
@@ -293,6 +299,7 @@ export async function fileDenial(
       bucket,
       key: on === "object" ? key : "",
       versionId,
+      copySource,
       isPrefix,
       listing,
       isOfUpload: ifTagsMatter === true,

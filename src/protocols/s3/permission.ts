@@ -59,6 +59,8 @@ export interface Access {
   readonly isPrefix?: boolean | undefined;
   /** Sets an attribute of an object that the request creates. A bucket ACL that allows the upload allows this. */
   readonly isOfUpload?: boolean;
+  /** `bucket/key` of the file that is copied or renamed to `key`, for a request that has no header for it. */
+  readonly copySource?: string | undefined;
   /** The parameters of a listing. The user needs the permission only for its prefix. */
   readonly listing?: Listing | undefined;
 }
@@ -260,7 +262,11 @@ function evaluate(
 const SNAPSHOT_FOLDERS_MAX = 4;
 
 /** s3-access/used-values-only */
-function conditionContextOf(context: RequestContext, { listing, versionId }: Access, tags: Tags): ConditionContext {
+function conditionContextOf(
+  context: RequestContext,
+  { listing, versionId, copySource }: Access,
+  tags: Tags,
+): ConditionContext {
   const { headers, caller, declared } = context;
   const { retention, legalHold } = declared?.lock ?? {};
   return (key) => {
@@ -298,7 +304,7 @@ function conditionContextOf(context: RequestContext, { listing, versionId }: Acc
       case "s3:versionid":
         return versionId === null ? "null" : versionId;
       case "s3:x-amz-copy-source":
-        return canonicalSource(headers["x-amz-copy-source"]);
+        return copySource ?? canonicalSource(headers["x-amz-copy-source"]);
       case "s3:x-amz-grant-read":
       case "s3:x-amz-grant-write":
       case "s3:x-amz-grant-read-acp":
