@@ -3,7 +3,7 @@ import type { Directory } from "../coordination/directory.ts";
 import type { Audit } from "./audit/audit-log.ts";
 import { Authenticator, type AuthenticatorOptions } from "./authenticator.ts";
 import { Authorizer } from "./authorizer.ts";
-import { type VerifyClaim, decodeClaim, MemberVerdicts } from "./member-verdicts.ts";
+import { decodeClaim, MemberVerdicts, type VerifyClaim } from "./member-verdicts.ts";
 import { StoredUsers, type StoredUsersOptions } from "./stored-users.ts";
 import { TokenSigner } from "./token-signer.ts";
 

@@ -162,6 +162,10 @@ export function atAddress(principal: Principal, address: string): Principal {
 /** False for the built-in principals. */
 export const isUser = ({ user }: Principal): boolean => !user.startsWith("(");
 
+/** Only a job's token is both narrowed and signed with a node's local key. */
+export const isJobToken = ({ tokenKey, restrictions }: Principal): boolean =>
+  tokenKey === undefined && restrictions.length > 0 && restrictions !== GUEST.restrictions;
+
 /** Whether the principal is this user, and not a narrowed token of that user. */
 export const isWholeUser = ({ user, restrictions }: Principal, name: string | undefined): boolean =>
   user === name && restrictions.length === 0;

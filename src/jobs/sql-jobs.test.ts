@@ -208,6 +208,18 @@ test("job-sql/outlives-job-token a load and a query outlive a job's token, but n
   expect(await select("select n from slow")).toEqual([1]);
 });
 
+test("a query that reads a file outside its job's token explains why it cannot", { timeout: SLOW }, async () => {
+  const { access, keyspace, files } = node.server.node;
+  await files?.objects.createBucket("lake", { owner: "" });
+  const at = await newSnapshot(keyspace?.service ?? expect.unreachable());
+  const permissions = [{ actions: ["connect", "read"], resource: { type: "database", name: "althing" } }] as const;
+  const token = access.issueToken(NODE, { ttlMs: SLOW, permissions, isLocal: true });
+  const queries = new QueryInput({ urls: [node.endpoint], credentials: { token } });
+  const lines = queries.lines("query:select * from read_csv('s3://lake/a.csv') t(a int)", at, undefined);
+  await expect(textOf(lines)).rejects.toThrow(/lake\/a.csv.*only the job's own input and output.*--here/);
+  queries.close();
+});
+
 test("the session of a job is no login with a password, although its principal does not expire", () => {
   const { access } = node.server.node;
   const login = access.withPassword(access.principalOf("anna"), node.users.passwordVerifier("anna"));

@@ -12,8 +12,8 @@ import { AlthingError } from "../../base/errors.ts";
 import type {
   ActivityReports,
   ActivityRequest,
-  QueryPeers,
   KeyName,
+  QueryPeers,
   SessionReport,
 } from "../../sql/contract/activity.ts";
 import { sumStatements } from "../../sql/services/statement-sums.ts";

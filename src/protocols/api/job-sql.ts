@@ -9,7 +9,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as v from "valibot";
-import { isUser, type Principal } from "../../access/principal.ts";
+import { isJobToken, isUser, type Principal } from "../../access/principal.ts";
 import { toBase64 } from "../../base/base64.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import { utf8 } from "../../base/bytes.ts";
@@ -243,10 +243,9 @@ export class JobSql {
   }
 }
 
-/** job-sql/outlives-job-token. Only a job's token is both narrowed and signed with a node's local key. */
+/** job-sql/outlives-job-token */
 function withoutJobExpiry(principal: Principal): Principal {
-  const isJob = principal.tokenKey === undefined && principal.restrictions.length > 0;
-  return isJob ? { ...principal, expiresAtMs: undefined } : principal;
+  return isJobToken(principal) ? { ...principal, expiresAtMs: undefined } : principal;
 }
 
 function closeOf(response: ServerResponse): AbortSignal {

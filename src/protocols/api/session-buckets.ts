@@ -5,8 +5,12 @@
  *     restrictions of its token, and the bucket's policy with the client's address.
  */
 import type { Authorizer } from "../../access/authorizer.ts";
+import { s3Actions } from "../../access/policy/actions.ts";
+import { isJobToken } from "../../access/principal.ts";
 import { concatBytes } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
 import type { Compression } from "../../formats/compression.ts";
+import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import { StoredFiles } from "../../fs/files/stored-files.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { nodeCompression } from "../../host/node-compression.ts";
@@ -48,8 +52,16 @@ export class SessionBuckets implements SqlBuckets {
     const deny = await fileDenial(this.#access, this.#objects, principal, sender, [needed], (bucket) => {
       files = files.pinnedTo([bucket]);
     });
-    if (deny !== undefined) throw deny();
-    return files;
+    if (deny === undefined) return files;
+    const denial = deny();
+    const [action, path] = needed;
+    const { bucket: name, key: prefix } = bucketAndPrefix("use", path);
+    const resource = { type: "bucket", name, prefix } as const;
+    const isInScope = this.#access.isWithinRestrictions(principal, s3Actions[action].permission, resource);
+    if (isInScope || !isJobToken(principal) || denial.code !== "ACCESS_DENIED") throw denial;
+    const cause = "the SQL of a job on the nodes can use only the job's own input and output";
+    const next = "make the file an input, copy it into a table, or run the job with --here";
+    throw new AlthingError("ACCESS_DENIED", `Cannot use ${path}: ${cause}; ${next}`, { cause: denial });
   }
 
   async stat(path: string): Promise<BucketFile> {
