@@ -56,7 +56,7 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
     ...(name?.relpersistence === "u" ? { isUnlogged: true } : {}),
   };
   const parent = parentName && ddl.table({ ...as(parentName, "RangeVar"), location: -1 });
-  const { constraints, sequences, models, ...created } =
+  const { constraints, models, ...created } =
     parent === undefined ? await readElements(ddl, empty, elements) : inheritElements(ddl, empty, elements, parent);
   let { table } = created;
   if (partspec !== undefined) table = { ...table, partitioning: partitioningOf(ddl, table, partspec) };
@@ -68,7 +68,7 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
     : withPartitionConstraints(ddl, table, constraints, parent));
   checkPartitioned(table);
   table = withRows(table);
-  ddl.change.put(...sequences, table);
+  ddl.change.put(table);
   await checkDefaultPartition(ddl, table);
   return table;
 }
@@ -126,7 +126,6 @@ interface Elements {
   /** The table with its columns. */
   readonly table: Table;
   readonly constraints: readonly ConstraintNode[];
-  readonly sequences: readonly Sequence[];
   readonly models: readonly LikeTable[];
 }
 
@@ -144,7 +143,9 @@ async function readElements(ddl: DdlContext, empty: Table, elements: readonly No
     if (sequence !== undefined && isTaken(sequence.name))
       throw ddl.error("42P07", `relation "${sequence.name}" already exists`);
     table = { ...table, columns: [...table.columns, column], columnNumberNext: column.number + 1 };
-    if (sequence !== undefined) sequences.push(sequence);
+    if (sequence === undefined) return;
+    sequences.push(sequence);
+    ddl.change.put(sequence); // the default of a later column may name it
   };
   for (const element of elements) {
     if ("Constraint" in element) constraints.push(element.Constraint);
@@ -159,7 +160,7 @@ async function readElements(ddl: DdlContext, empty: Table, elements: readonly No
       models.push(model);
     } else throw notSupported(`${tagOf(element)} in CREATE TABLE`);
   }
-  return { table, constraints, sequences, models };
+  return { table, constraints, models };
 }
 
 /** A partition has the columns of its parent. Its own list only adds constraints and replaces defaults. */
@@ -184,7 +185,7 @@ function inheritElements(ddl: DdlContext, empty: Table, elements: readonly Node[
     columns[column.number - 1] = { ...column, ...value, isNotNull: column.isNotNull || own.isNotNull };
     constraints.push(...own.forTable);
   }
-  return { table: { ...empty, columns, columnNumberNext: columns.length + 1 }, constraints, sequences: [], models: [] };
+  return { table: { ...empty, columns, columnNumberNext: columns.length + 1 }, constraints, models: [] };
 }
 
 /** `id int PRIMARY KEY UNIQUE` creates one key. An unnamed key takes the name of its duplicate. */

@@ -149,22 +149,21 @@ export class DdlContext {
 
   /** The planning context, with the statement's catalog changes so far. */
   get plan(): PlanContext {
-    return { ...this.#plan, catalog: this.change.catalog, searchPath: this.path };
+    const { catalog } = this.change;
+    const { environment } = this.#plan;
+    // Literals, as in `nextval('s')`, also find the objects that this statement has created.
+    const names = environment.names.withCatalog?.(catalog) ?? environment.names;
+    return { ...this.#plan, catalog, searchPath: this.path, environment: { ...environment, names } };
   }
 
   get path(): readonly string[] {
     return searchPathIn(this.change.catalog, this.#plan.searchPath);
   }
 
-  /**
-   * For the next statement inside CREATE SCHEMA: the schema comes first on the path, and `user` owns what it creates.
-   * Its literals, as in `nextval('s')`, find the objects of the earlier statements.
-   */
+  /** For a statement inside CREATE SCHEMA: the schema comes first on the path, and `user` owns what it creates. */
   inSchema(name: string, user: string): DdlContext {
     const { change, text, authority, roles, rows, sequences, execution, settings } = this;
-    const { environment, searchPath } = this.#plan;
-    const names = environment.names.withCatalog?.(change.catalog) ?? environment.names;
-    const plan = { ...this.#plan, environment: { ...environment, names }, searchPath: [name, ...searchPath] };
+    const plan = { ...this.#plan, searchPath: [name, ...this.#plan.searchPath] };
     return new DdlContext({
       change,
       plan,
