@@ -159,6 +159,63 @@ whenInstalled(postgresBinDirectory !== undefined, "side effects and guards (Post
     }
   });
 
+  test("a change evaluates its source, its defaults and RETURNING for one row before the next", async () => {
+    await using pair = await ServerPair.open({ ...rowByRow, jit: "off" });
+    await pair.prepare(`
+      CREATE SEQUENCE s; SELECT nextval('s');
+      CREATE TABLE plain (a int8, id int8 DEFAULT nextval('s') PRIMARY KEY, b int8);
+      CREATE TABLE reading (a int8 DEFAULT lastval(), id int8 DEFAULT nextval('s') PRIMARY KEY, b int8 DEFAULT currval('s'));
+      CREATE FUNCTION latest() RETURNS int8 LANGUAGE plpgsql AS 'BEGIN RETURN lastval(); END';
+      CREATE TABLE calling (a int8, id int8 DEFAULT nextval('s') PRIMARY KEY, b int8 DEFAULT latest());
+      CREATE TABLE firing (LIKE plain INCLUDING ALL);
+      CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.b := lastval(); RETURN NEW; END';
+      CREATE TRIGGER fill BEFORE INSERT ON firing FOR EACH ROW EXECUTE FUNCTION fill();
+      CREATE FUNCTION total(name text) RETURNS int8 LANGUAGE plpgsql
+        AS 'DECLARE n int8; BEGIN EXECUTE ''SELECT sum(id) FROM '' || name INTO n; RETURN n; END';
+      CREATE VIEW small AS SELECT * FROM plain WHERE total('plain') < 20 WITH CHECK OPTION`);
+    const inserts = [
+      "(a) VALUES (1), (2), (3)",
+      "(id) VALUES (nextval('s')), (nextval('s')), (DEFAULT)",
+      "(id) SELECT nextval('s') FROM generate_series(1, 3)",
+      "(a) SELECT currval('s') FROM generate_series(1, 3)",
+      "(b) SELECT (SELECT lastval() + i) FROM generate_series(1, 3) i",
+      "(b) VALUES (lastval()), (lastval())",
+      "(b) VALUES (DEFAULT)",
+      "(b, a) VALUES (currval('s'), currval('s'))",
+      "(b, id) VALUES (lastval(), nextval('s'))",
+      "VALUES (lastval(), DEFAULT, (SELECT max(i) FROM generate_series(1, 2) i) + lastval())",
+      "(b) VALUES (latest())",
+    ];
+    const changes = [
+      ...inserts.flatMap((it) => [`INSERT INTO ? ${it}`, `INSERT INTO ? ${it} ON CONFLICT (id) DO UPDATE SET a = 0`]),
+      "INSERT INTO ? (id) VALUES (-1), (-2), (-3); UPDATE ? SET a = nextval('s') WHERE id < 0",
+    ];
+    const statements = ["plain", "reading", "calling", "firing"].flatMap((table) =>
+      changes.flatMap((change) =>
+        ["", "RETURNING id, lastval()", "RETURNING latest()", "RETURNING total('?')"].map((returning) =>
+          `${change} ${returning}; SELECT * FROM ? ORDER BY id`.replaceAll("?", table),
+        ),
+      ),
+    );
+    const others = [
+      "INSERT INTO small (id) VALUES (30), (-20)",
+      `WITH x AS MATERIALIZED (SELECT 7 n), i AS (INSERT INTO plain (b) VALUES (latest() + (TABLE x)) RETURNING *)
+        SELECT * FROM i, x`,
+      `WITH p AS (INSERT INTO plain (a) VALUES (1) RETURNING id),
+        c AS (INSERT INTO plain (a, b) VALUES ((TABLE p), lastval()) RETURNING *) SELECT * FROM p, c`,
+      "WITH x AS MATERIALIZED (SELECT 1), i AS (INSERT INTO plain (b) VALUES ((TABLE x) + lastval())) SELECT; TABLE plain",
+      "CREATE TABLE own (id serial, no text DEFAULT 'n' || currval('own_id_seq')); INSERT INTO own DEFAULT VALUES RETURNING *",
+      `ALTER TABLE plain ADD n int GENERATED ALWAYS AS IDENTITY, ADD m int DEFAULT nextval('plain_n_seq');
+        INSERT INTO plain (n, b) OVERRIDING USER VALUE VALUES (lastval(), lastval()) RETURNING *`,
+    ];
+    for (const sql of [...statements, ...others]) {
+      const { althing, postgres } = await pair.send(query(`SELECT setval('s', 1); BEGIN; ${sql}`));
+      await pair.prepare("ROLLBACK");
+      expect.soft(postgres.includes("ERROR"), `${sql}: ${postgres}`).toBe(sql.includes("small"));
+      expect.soft(althing, sql).toBe(postgres);
+    }
+  });
+
   test("a guarding condition protects the expressions of views, sub-queries and CTEs", async () => {
     await using pair = await ServerPair.open();
     await pair.prepare(`

@@ -34,6 +34,15 @@ export class ColumnDefaults {
     return this.#expressions.flatMap((expression) => expression?.volatileRoutines ?? []);
   }
 
+  /** Whether a default names `currval` or `lastval`, or calls a volatile function that does. */
+  readSequences({ catalog }: PlanContext): boolean {
+    const routines = this.volatileRoutines.map((oid) => catalog.objectOf(oid));
+    return [
+      ...this.#table.columns.map((column) => defaultOf(catalog, column)?.sql ?? ""),
+      ...routines.map((routine) => (routine?.kind === "routine" ? routine.source : "")),
+    ].some((text) => /\b(?:currval|lastval)\b/i.test(text));
+  }
+
   /** Null for generated columns: they are computed when the row is complete. */
   value(position: number, execution: ChangeExecution): SqlValue | Promise<SqlValue> {
     const column = this.#table.columns[position];

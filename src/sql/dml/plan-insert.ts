@@ -1,6 +1,11 @@
 /**
  * INSERT, with ON CONFLICT.
  * Source  PostgreSQL 15, transformInsertStmt() and ExecOnConflictUpdate(), for the rules and the messages.
+ *
+ * change/one-row-at-a-time. If an expression could observe the difference, a row is computed, written and returned
+ *     before the next one is computed. Examples are `currval`, and a volatile function in RETURNING.
+ * change/columns-in-order. The values and the defaults of a single row of VALUES are then evaluated in the order of the
+ *     table's columns, so `currval` in a later column returns the row's own id.
  */
 
 import type { InsertStmt } from "@pgsql/types";
@@ -34,7 +39,9 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   const table = change.table(relation);
   const isListed = (statement.cols ?? []).length > 0;
   const columns = isListed ? change.listedColumns(table, statement.cols ?? []) : change.allColumns(table);
-  const source = statement.selectStmt === undefined ? undefined : change.insert(statement, columns, isListed);
+  const defaults = new ColumnDefaults(context, table);
+  const defaultsReadSequences = defaults.readSequences(context);
+  const source = statement.selectStmt && change.insert(statement, columns, isListed, defaultsReadSequences);
   change.requireWrite(table, "a", columns.slice(0, change.suppliedCount));
   const view = change.instead;
   if (view !== undefined) {
@@ -44,14 +51,18 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
     return insertInstead(context, { view, table, columns, source, returning });
   }
   const writer = new TableWriter(context, table, assignedNames(change, table, statement.onConflictClause?.targetList));
-  const completion = rowCompletion(writer, columns, statement.override, context);
+  const completion = rowCompletion(writer, columns, statement.override, context, { defaults, cells: source?.cells });
   const conflict =
     statement.onConflictClause && planConflict(statement.onConflictClause, relation, change, writer, context);
   const returning = change.returning(statement.returningClause?.exprs, relation);
   const complete = withPolicyCheck(change.policyCheck(table, "insert"), completion);
   const isOnlyChange = !change.binding.locksRows;
   const allDefaults = columns.map(() => DEFAULT_VALUE);
-  const plan = { writer, source, allDefaults, complete, conflict, returning, isOnlyChange };
+  // A trigger sees the rows that the statement has written before it.
+  const hasReadingTriggers = writer.mayRunSql || (writer.triggers !== undefined && conflict !== undefined);
+  const isRowByRow =
+    hasReadingTriggers || defaultsReadSequences || change.binding.readsSequence || returning?.seesLaterRows === true;
+  const plan = { writer, source, allDefaults, complete, conflict, returning, isOnlyChange, isRowByRow };
   const isUpsert = statement.onConflictClause?.action === "ONCONFLICT_UPDATE";
   const run: ChangeRun = (execution, emit) => runCoroutine(insertRows(plan, changing(execution), emit));
   return {
@@ -72,10 +83,12 @@ interface InsertPlan {
   readonly returning: ReturningRows | undefined;
   /** No other part of the statement removes rows, so a duplicate is final. */
   readonly isOnlyChange: boolean;
+  /** change/one-row-at-a-time */
+  readonly isRowByRow: boolean;
 }
 
 function* insertRows(
-  { writer, source, allDefaults, complete, conflict, returning, isOnlyChange }: InsertPlan,
+  { writer, source, allDefaults, complete, conflict, returning, isOnlyChange, isRowByRow }: InsertPlan,
   execution: ChangeExecution,
   emit: Parameters<ChangeRun>[1],
 ): Coroutine<number> {
@@ -84,14 +97,12 @@ function* insertRows(
   else if (isOnlyChange) execution.statement.writes.mode = "early";
   const input = source?.run(execution);
   const { budget } = execution.environment;
-  // A trigger sees the rows that the statement has written before it.
-  const isRowByRow = writer.mayRunSql || (writer.triggers !== undefined && conflict !== undefined);
   let count = 0;
   /** The row of DEFAULT VALUES, or rows postponed because the defaults and generated columns are large. */
   let rest: readonly SqlRow[] | undefined = input === undefined ? [allDefaults] : undefined;
   try {
     for (;;) {
-      const next: MaybePromise<readonly SqlRow[] | undefined> = rest ?? input?.next();
+      const next: MaybePromise<readonly SqlRow[] | undefined> = rest ?? input?.next(isRowByRow ? 1 : undefined);
       const batch: readonly SqlRow[] | undefined = next instanceof Promise ? yield* awaited(next) : next;
       if (conflict === undefined && count === 0) {
         const locked = execution.session.lockForWrites(table);
@@ -146,13 +157,20 @@ function* insertRows(
  */
 export type RowCompletion = (input: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow | undefined>;
 
+interface CompletionOptions {
+  /** Skips the rows that do not satisfy it. */
+  readonly where?: Pick<RowExpression, "evaluate"> | undefined;
+  readonly defaults?: ColumnDefaults;
+  readonly cells?: InsertRows["cells"] | undefined;
+}
+
 /** Applies defaults, BEFORE ROW triggers, generated columns and checks. Also used by COPY. */
 export function rowCompletion(
   writer: TableWriter,
   columns: readonly Column[],
   override: InsertStmt["override"],
   context: PlanContext,
-  where?: Pick<RowExpression, "evaluate">,
+  { where, defaults = new ColumnDefaults(context, writer.table), cells }: CompletionOptions = {},
 ): RowCompletion {
   const { table } = writer;
   const finish = (row: SqlValue[], execution: ChangeExecution): ReturnType<RowCompletion> =>
@@ -161,10 +179,11 @@ export function rowCompletion(
       : andThen(where.evaluate(row, execution), (it) =>
           it === true ? writer.beforeInsert(row, execution) : undefined,
         );
-  const defaults = new ColumnDefaults(context, table);
   const positions = columns.map((column) => table.columns.indexOf(column));
   const others = table.columns.flatMap((column, position) => (columns.includes(column) ? [] : position));
   const isUserIgnored = override === "OVERRIDING_USER_VALUE";
+  const isIgnored = (column: Column | undefined): boolean => isUserIgnored && column?.identity !== undefined;
+  const cellAt = new Map(cells?.map((cell, i) => [positions[i], isIgnored(columns[i]) ? undefined : cell]));
   // session-roles/one-at-a-time
   const withDefaults = (
     row: SqlValue[],
@@ -174,7 +193,8 @@ export function rowCompletion(
   ): ReturnType<RowCompletion> => {
     for (let i = from; i < defaulted.length; i++) {
       const position = defaulted[i] as number; // in bounds
-      const value = defaults.value(position, execution);
+      const cell = cells && cellAt.get(position);
+      const value = cell === undefined ? defaults.value(position, execution) : cell.evaluate([], execution);
       if (value instanceof Promise) {
         return value.then((computed) => {
           row[position] = computed;
@@ -192,7 +212,7 @@ export function rowCompletion(
       const position = positions[i] as number; // in bounds
       const value = input[i] ?? null;
       const column = table.columns[position] as Column; // they come from this table
-      if (value === DEFAULT_VALUE || (isUserIgnored && column.identity !== undefined)) {
+      if (value === DEFAULT_VALUE || isIgnored(column)) {
         (defaulted ??= []).push(position);
         continue;
       }
@@ -200,9 +220,12 @@ export function rowCompletion(
       if (column.identity === "always" && override !== "OVERRIDING_SYSTEM_VALUE") {
         throw fixedColumn(column, "is an identity column defined as GENERATED ALWAYS");
       }
-      row[position] = value;
+      if (cells?.[i] === undefined) row[position] = value;
+      else (defaulted ??= []).push(position);
     }
-    return withDefaults(row, defaulted?.concat(others) ?? others, 0, execution);
+    if (cells !== undefined) defaulted = [...(defaulted ?? []), ...others].sort((a, b) => a - b);
+    else defaulted = defaulted?.concat(others);
+    return withDefaults(row, defaulted ?? others, 0, execution);
   };
 }
 

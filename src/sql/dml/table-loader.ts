@@ -90,7 +90,9 @@ export class TableLoader {
     this.types = this.columns.flatMap((column) => context.catalog.types.byOid(column.type) ?? []);
     const condition = where && planCondition(context, table, where);
     // COPY may write identity columns, as with OVERRIDING SYSTEM VALUE.
-    const complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context, condition);
+    const complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context, {
+      where: condition,
+    });
     this.#complete = withInputChecks(context, this.types, complete);
     this.#execution = execution;
     this.#end = finish;

@@ -55,7 +55,7 @@ export function triggerFunction(
 /**
  * False only if the function certainly reads and writes no table, and may be called twice for a row. Its source has no
  * keyword that begins a statement or a query, and names no other user-defined routine and no function with side
- * effects. `nextval` is allowed, because a sequence may have gaps.
+ * effects, nor `currval`. `nextval` is allowed, because a sequence may have gaps.
  */
 export function mayRunSql(
   { catalog, sessionFunctions }: PlanContext,
@@ -66,7 +66,7 @@ export function mayRunSql(
   const words = source.replaceAll(/'(insert|update|delete)'/g, "").match(/[\w$\u0080-\uffff]+/g) ?? [];
   const hasEffects = (word: string): boolean =>
     word === ALTHING_SCHEMA ||
-    (word !== "nextval" && sessionFunctions?.get(word)?.some(({ hasSideEffects }) => hasSideEffects) === true);
+    (word !== "nextval" && sessionFunctions?.get(word)?.some((it) => it.hasSideEffects || it.readsSequence) === true);
   return (
     source.includes('"') ||
     words.some((word) => SQL_WORDS.has(word) || catalog.routines(word).length > 0 || hasEffects(word))

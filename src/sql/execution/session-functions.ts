@@ -46,6 +46,7 @@ function define(signature: string, resultType: string, evaluate: Evaluate, isStr
     resultType: typeOf(resultType),
     isStrict,
     hasSideEffects: SIDE_EFFECTS.test(name),
+    readsSequence: name === "currval" || name === "lastval",
     evaluate: (execution, ...args) => evaluate(own(execution), ...args),
   };
 }

@@ -318,7 +318,11 @@ export class ChangeBinding {
       returning: returned,
       isByKey: operator.isByKey === true,
       mayStream:
-        !binding.locksRows && !hasVolatileQuery && operator.isByKey !== true && table.partitioning === undefined,
+        !binding.locksRows &&
+        returned?.seesLaterRows !== true &&
+        !hasVolatileQuery &&
+        operator.isByKey !== true &&
+        table.partitioning === undefined,
       types: variables.map(({ type }) => type),
       planRecheck: this.#planRecheck,
       operator,
@@ -402,8 +406,16 @@ export class ChangeBinding {
     return [...found.values()];
   }
 
-  /** Plans VALUES or a query as rows for these columns. `isListed`: the statement lists them, so each needs a value. */
-  insert({ selectStmt, cols = [] }: InsertStmt, columns: readonly Column[], isListed: boolean): InsertRows {
+  /**
+   * Plans VALUES or a query as rows for these columns. `isListed`: the statement lists them, so each needs a value.
+   * `defaultsReadSequences`: a default of the table calls `currval` or `lastval`.
+   */
+  insert(
+    { selectStmt, cols = [], withClause }: InsertStmt,
+    columns: readonly Column[],
+    isListed: boolean,
+    defaultsReadSequences = false,
+  ): InsertRows {
     this.#targets = cols;
     const select = as(selectStmt, "SelectStmt");
     if (select === undefined) throw notSupported("this source of INSERT");
@@ -414,7 +426,16 @@ export class ChangeBinding {
       select.limitOffset === undefined &&
       select.withClause === undefined;
     const node = isPlain ? this.#values(select, columns, isListed) : this.#selected(select, columns, isListed);
-    return this.planRows(node.query, node.variables);
+    const { binding } = this;
+    const { query, variables } = node;
+    const [row, ...others] = isPlain && query.type === "values" ? query.rows : [];
+    const isOrdered = defaultsReadSequences || binding.readsSequence || binding.callsVolatile;
+    if (!isOrdered || row === undefined || others.length > 0 || withClause !== undefined || this.instead !== undefined)
+      return this.planRows(query, variables);
+    // change/columns-in-order
+    const constants = row.map((e) => (e.type === "constant" ? e : constantOf(null, e.dataType)));
+    const cells = row.map((e) => (e.type === "constant" ? undefined : rowExpression(binding, e, [])));
+    return { ...this.planRows({ type: "values", variables, rows: [constants] }, variables), cells };
   }
 
   /** How many columns the source of `insert` supplies. Without a column list, the others get their defaults. */

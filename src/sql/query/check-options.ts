@@ -3,7 +3,7 @@ import { SqlError } from "../sql-error.ts";
 import { failingRowText } from "../values/sql-row.ts";
 import type { Binding } from "./bind/binding.ts";
 import type { Variable } from "./bound/bound-tree.ts";
-import { variablesInAll } from "./bound/expression.ts";
+import { dependsOnOrder, variablesInAll } from "./bound/expression.ts";
 import type { ReturningRows } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
 import { type BoundTarget, checkOptions } from "./view-targets.ts";
@@ -27,6 +27,7 @@ export function withCheckOptions(
     (authority.has(base, "r") && !(base.kind === "table" && authority.isSubjectToPolicies(base)));
   return {
     columns: returning?.columns,
+    seesLaterRows: returning?.seesLaterRows === true || levels.some(({ condition }) => dependsOnOrder(condition)),
     variables: new Set([...(returning?.variables ?? []), ...variablesInAll(levels.map(({ condition }) => condition))]),
     async evaluate(values, execution) {
       for (const { view, evaluate } of checks) {

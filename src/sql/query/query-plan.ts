@@ -118,6 +118,8 @@ export interface SessionFunction {
   readonly routine?: { readonly oid: Oid; readonly volatility: Volatility };
   /** Users can observe how often it is called, as with `nextval` and advisory locks. */
   readonly hasSideEffects?: boolean;
+  /** Its result changes with each `nextval`, also within a statement. */
+  readonly readsSequence?: boolean;
   /** Set for a function that returns a set of records. `evaluate` returns them as an array, without their types. */
   readonly fields?: readonly CompositeField[] | undefined;
   readonly evaluate: (execution: Execution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
@@ -280,6 +282,8 @@ export interface TableExpression extends RowExpression {
 export interface ReturningRows {
   /** undefined: there is no RETURNING, and `evaluate` only checks the row (`check-options.ts`). */
   readonly columns: readonly ResultColumn[] | undefined;
+  /** It can observe whether later rows have been computed or written (change/one-row-at-a-time). */
+  readonly seesLaterRows: boolean;
   readonly evaluate: (row: SqlRow, execution: Execution) => SqlRow | Promise<SqlRow>;
 }
 
@@ -323,6 +327,8 @@ export interface TargetRows {
 export interface InsertRows {
   /** The operator, for EXPLAIN. */
   readonly operator: unknown;
+  /** If set, the only row has nulls in place of these values, which the caller evaluates between the defaults. */
+  readonly cells?: readonly (RowExpression | undefined)[];
   run(execution: Execution): QueryRows;
 }
 

@@ -6,7 +6,7 @@ import { resolveUnknown } from "./bind/coercion.ts";
 import type { NameScope } from "./bind/scope.ts";
 import { bindTargets, outputVariable } from "./bind/select.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
-import { variablesInAll } from "./bound/expression.ts";
+import { dependsOnOrder, variablesInAll } from "./bound/expression.ts";
 import { checkTargetCount, expressionPlanner, resultColumn } from "./plan-query.ts";
 import type { ReturningRows, RowExpression } from "./query-plan.ts";
 import { compileAsync } from "./run/compile-expression.ts";
@@ -44,6 +44,7 @@ export function returningRows(
   const computes = targets.map(({ expression }) => rowExpression(binding, expression, variables));
   return {
     variables: variablesInAll(targets.map(({ expression }) => expression)),
+    seesLaterRows: targets.some(({ expression }) => dependsOnOrder(expression)),
     columns: targets.map(({ name, expression }) => resultColumn(outputVariable(binding, name, expression))),
     evaluate: (row, execution) => mapInOrder(computes, ({ evaluate }) => evaluate(row, execution)),
   };

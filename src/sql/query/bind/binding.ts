@@ -88,6 +88,8 @@ export class Binding {
   usesCatalogType = false;
   /** It calls a built-in function that changes the session or a sequence. */
   hasSideEffects = false;
+  /** It calls `currval` or `lastval`. */
+  readsSequence = false;
   /** The statement has a locking clause such as FOR UPDATE, or a data-modifying CTE. */
   locksRows = false;
   /** The target of each UPDATE, DELETE and ON CONFLICT DO UPDATE in the statement. */

@@ -138,6 +138,7 @@ export function findFunction(
   if (call !== undefined) {
     binding.usesSession = true;
     binding.hasSideEffects ||= call.hasSideEffects === true;
+    binding.readsSequence ||= call.readsSequence === true;
     const owner = extensions.find(({ object }) => object.name === call.extension);
     if (owner !== undefined)
       binding.context.onObject?.(owner.contents.named(name)[0]?.oid ?? owner.object.oid, binding.text);

@@ -289,6 +289,17 @@ export function hasSideEffects(e: Expression): boolean {
   });
 }
 
+/** Whether it calls `currval` or `lastval`. */
+export const readsSequence = (e: Expression): boolean =>
+  some(e, (at) =>
+    at.type === "subquery"
+      ? someExpression(at.query, readsSequence)
+      : at.type === "session-call" && at.call.readsSequence === true,
+  );
+
+/** Whether it matters in which order this and other expressions are evaluated for several rows. */
+export const dependsOnOrder = (e: Expression): boolean => hasSideEffects(e) || readsSequence(e);
+
 /** Whether users can observe that it is evaluated at all. Unlike `hasSideEffects`, this counts every subquery. */
 export const hasAnyEffects = (e: Expression): boolean =>
   hasSideEffects(e) || some(e, (at) => at.type === "subquery" && differsPerRun(at.query));

@@ -21,10 +21,12 @@ import { bindStored } from "../bind/stored-expressions.ts";
 import type { Cte, Expression, QueryNode, SetColumn, SortKey, Variable } from "../bound/bound-tree.ts";
 import {
   conjunctsOf,
+  dependsOnOrder,
   differsPerCall,
   hasAnyEffects,
   hasSideEffects,
   isVolatile,
+  readsSequence,
   variableOf,
   variablesInAll,
 } from "../bound/expression.ts";
@@ -258,7 +260,8 @@ export class Planner implements Planning {
       return plain(syncValues(variables, computes, info));
     }
     const computes = rows.map((row) => row.map((e) => compileAsync(e, layout)));
-    const hasEffects = rows.some((row) => row.some(hasAnyEffects)); // each row has its own subqueries
+    // Each row has its own subqueries.
+    const hasEffects = rows.some((row) => row.some(hasAnyEffects) || row.some(readsSequence));
     return plain(values(variables, computes, info, hasEffects));
   }
 
@@ -422,7 +425,7 @@ export class Planner implements Planning {
       return { operator: typedProjection(projection, input.operator, expressions, layout), isOrdered };
     }
     const computes = expressions.map((e) => compileAsync(e, layout));
-    const hasEffects = node.input.type !== "one-row" && expressions.some(hasSideEffects);
+    const hasEffects = node.input.type !== "one-row" && expressions.some(dependsOnOrder);
     return { operator: projectAsync(input.operator, variables, computes, info, hasEffects), isOrdered };
   }
 }
