@@ -225,6 +225,15 @@ test("backup-collection/first-marker-stays: after a replaced marker, nothing is 
   expect((await collection.list()).manifests).toHaveLength(3);
 });
 
+test("a full backup within the time of a later increment leaves no gap in the covered times", async () => {
+  const collection = await BackupCollection.create({ target: new MemoryTarget(), codec: nodeCodec }, OWNER);
+  const [first, second, third] = [timestamp(1_000), timestamp(2_000), timestamp(3_000)];
+  await add(collection, 1, [["a", 1, ""]], { from: first, to: first });
+  await add(collection, 2, [["a", 1, ""]], { from: second, to: second });
+  await add(collection, 3, [["a", 2_500, ""]], { parent: idOf(1), from: first, to: third });
+  await expect(collection.chainFor({ at: timestamp(9_000) })).rejects.toThrow(/cover \S+\.001Z to \S+\.003Z$/);
+});
+
 test("a missing increment and an uncovered time are named (backup-collection/unbroken-chain)", async () => {
   const { target, collection } = await threeBackups();
   await expect(collection.chainFor({ at: timestamp(41) })).rejects.toThrow("its backups cover 1970-01-01T");

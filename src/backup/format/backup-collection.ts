@@ -347,9 +347,9 @@ function otherFormat(what: string, format: string, found: number, supported: num
 /** The intervals that the manifests cover, as text. Only the last few are named. */
 function coverageText(manifests: readonly Manifest[]): string {
   const intervals: { from: number; to: number }[] = [];
-  for (const { from, to } of manifests) {
+  for (const { from, to } of manifests.toSorted((a, b) => a.from - b.from)) {
     const last = intervals.at(-1);
-    if (last !== undefined && from <= last.to) last.to = to;
+    if (last !== undefined && from <= last.to) last.to = Math.max(last.to, to);
     else intervals.push({ from, to });
   }
   const texts = intervals.map(({ from, to }) => (from === to ? timeText(to) : `${timeText(from)} to ${timeText(to)}`));
