@@ -23,7 +23,7 @@ import { readClusterSecret } from "../server/config/cluster-secret.ts";
 import { fakeRandom } from "../sim/testing/fake-ports.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { snapshotFileContent } from "./restore/snapshot-content.ts";
-import { createCluster, REVISIONS_SKIPPED } from "./restored-node.ts";
+import { createCluster } from "./restored-node.ts";
 
 const KEY = { id: "of-anna", user: "anna" };
 const POINT = { index: logIndex(1), term: term(1), session: sessionId(1), sequence: 1 };
@@ -132,8 +132,9 @@ test("restore/revision-bump: history has moved back, so the revisions of the old
     const { content, summary } = await snapshotFileContent(file);
     const { revision } = summary;
     expect(revision).toBe(5);
-    for (const keepRevisions of [false, true]) {
-      const restored = path.join(root, String(keepRevisions));
+    let earlier = 5 + 1_000_000_000;
+    for (const [i, keepRevisions] of [false, true, false].entries()) {
+      const restored = path.join(root, String(i));
       const member = { id: 1, name: "node-1", address: "127.0.0.1:7401", clientUrls: [], directory: restored };
       await createCluster({ content, digest: summary.digest, cluster: "restored", members: [member], keepRevisions });
       const engine = await lmdbOpener(restored).open("meta/engine");
@@ -144,7 +145,9 @@ test("restore/revision-bump: history has moved back, so the revisions of the old
         const found = (value: string, modRevision: number): unknown =>
           expect.objectContaining({ kvs: [expect.objectContaining({ value: utf8(value), modRevision })] });
         expect(read(0)).toEqual(found("new", 3)); // as it was written
-        expect(now.revision).toBe(keepRevisions ? 5 : 5 + REVISIONS_SKIPPED);
+        if (keepRevisions) expect(now.revision).toBe(5);
+        else expect(now.revision).toBeGreaterThan(earlier); // also than an earlier restore of the same backup
+        earlier = Math.max(earlier, now.revision);
         expect(now.compactRevision).toBe(keepRevisions ? -1 : now.revision); // what a watch from 6 on is informed
         if (keepRevisions) expect(read(2)).toEqual(found("old", 2));
         else expect(read(2)).toEqual(expect.objectContaining({ type: "error", error: "COMPACTED" }));

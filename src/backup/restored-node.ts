@@ -20,7 +20,8 @@
  * restore/same-state. All directories start with the same state. Random values, such as the cluster secret, are
  *     generated once.
  * restore/revision-bump. The new cluster continues at a revision that the old one never reached, and all earlier
- *     revisions count as compacted, as with etcd's `--bump-revision --mark-compacted`.
+ *     revisions count as compacted, as with etcd's `--bump-revision --mark-compacted`. The revision follows the clock,
+ *     so it also exceeds those of clusters from earlier restores (ADR 208).
  *
  * Example of restore/revision-bump: the backup is at revision 100, the old cluster reached 120, and a client resumes
  * its watch at 121. If the new cluster continued at 101, the client would miss the new revisions 101 to 120, and never
@@ -65,7 +66,9 @@ import { RestoredSubscribers, type StoppedSubscribers } from "./restored-subscri
 const META_DIRECTORY = "meta";
 
 /** restore/revision-bump. About a week of revisions in a busy cluster, as etcd's documentation advises. */
-export const REVISIONS_SKIPPED = 1_000_000_000;
+const REVISIONS_SKIPPED = 1_000_000_000;
+/** restore/revision-bump. No cluster sustains 100,000 revisions per second. */
+const MICROSECONDS_PER_REVISION = 10;
 
 const FIRST = { index: logIndex(1), term: term(1) };
 
@@ -249,7 +252,8 @@ async function restoreState(
       });
     }
   }
-  if (plan.keepRevisions !== true) store.endHistory(store.revision + REVISIONS_SKIPPED); // restore/revision-bump
+  const bumped = Math.max(store.revision + REVISIONS_SKIPPED, Math.floor(wallUs / MICROSECONDS_PER_REVISION));
+  if (plan.keepRevisions !== true) store.endHistory(bumped); // restore/revision-bump
   store.apply(command(CommandTag.timestampsRestored, TimestampsRestored, { wallUs }), point);
   await store.durable.checkpoint(firstCheckpointMeta(store, metaStart(start)));
   await disk.syncDirectory(META_DIRECTORY);
