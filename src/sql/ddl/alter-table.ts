@@ -48,6 +48,7 @@ import {
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
+import { withOwnNames } from "./stored-references.ts";
 import { changeRows, noWork, readsColumn, type TableWork } from "./table-changes.ts";
 import { checkNoTriggerUses, enableTriggers, isTriggerCommand } from "./trigger-kind.ts";
 import { needsColumn } from "./view-columns.ts";
@@ -305,7 +306,7 @@ async function withInitialValue(ddl: DdlContext, table: Table, column: Column, w
   if (column.sequence !== undefined)
     work.values.set(column.number, { sql: `nextval(${column.sequence}::regclass)`, searchPath: [] });
   if (expression === undefined || column.sequence !== undefined) return column;
-  const { plan } = ddl;
+  const plan = withOwnNames(ddl.plan);
   const clause = column.generated === undefined ? "DEFAULT expressions" : "column generation expressions";
   const bound = columnExpression(plan, table, expression, column, clause);
   // The constraints of a domain fail only if the table has rows.

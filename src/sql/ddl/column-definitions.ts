@@ -16,6 +16,7 @@ import { columnSequence } from "./sequences.ts";
 import { collationOf } from "./storage-options.ts";
 import { columnExpression, valueUse } from "./stored-expression.ts";
 import { relationText } from "./stored-names.ts";
+import { withOwnNames } from "./stored-references.ts";
 import { integers } from "./wider-types.ts";
 
 export interface ColumnResult {
@@ -238,7 +239,8 @@ export function checkDefault(
   node: Node,
   column: Pick<Column, "name" | "type" | "typmod">,
 ): void {
-  planTableExpression(ddl.plan, table, { node, text: ddl.text }, valueUse(ddl.plan, column, "DEFAULT expressions"));
+  const plan = withOwnNames(ddl.plan); // it may name the sequence of an earlier column
+  planTableExpression(plan, table, { node, text: ddl.text }, valueUse(plan, column, "DEFAULT expressions"));
 }
 
 /** Adapts a default to a new type. A literal keeps its `old` type: `numeric DEFAULT '1.5'` gives the integer 2. */

@@ -149,21 +149,22 @@ export class DdlContext {
 
   /** The planning context, with the statement's catalog changes so far. */
   get plan(): PlanContext {
-    const { catalog } = this.change;
-    const { environment } = this.#plan;
-    // Literals, as in `nextval('s')`, also find the objects that this statement has created.
-    const names = environment.names.withCatalog?.(catalog) ?? environment.names;
-    return { ...this.#plan, catalog, searchPath: this.path, environment: { ...environment, names } };
+    return { ...this.#plan, catalog: this.change.catalog, searchPath: this.path };
   }
 
   get path(): readonly string[] {
     return searchPathIn(this.change.catalog, this.#plan.searchPath);
   }
 
-  /** For a statement inside CREATE SCHEMA: the schema comes first on the path, and `user` owns what it creates. */
+  /**
+   * For the next statement inside CREATE SCHEMA: the schema comes first on the path, and `user` owns what it creates.
+   * Its literals, as in `nextval('s')`, find the objects of the earlier statements.
+   */
   inSchema(name: string, user: string): DdlContext {
     const { change, text, authority, roles, rows, sequences, execution, settings } = this;
-    const plan = { ...this.#plan, searchPath: [name, ...this.#plan.searchPath] };
+    const { environment, searchPath } = this.#plan;
+    const names = environment.names.withCatalog?.(change.catalog) ?? environment.names;
+    const plan = { ...this.#plan, environment: { ...environment, names }, searchPath: [name, ...searchPath] };
     return new DdlContext({
       change,
       plan,
