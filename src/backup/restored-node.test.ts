@@ -23,7 +23,7 @@ import { readClusterSecret } from "../server/config/cluster-secret.ts";
 import { fakeRandom } from "../sim/testing/fake-ports.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { snapshotFileContent } from "./restore/snapshot-content.ts";
-import { createCluster } from "./restored-node.ts";
+import { bumpedRevision, createCluster } from "./restored-node.ts";
 
 const KEY = { id: "of-anna", user: "anna" };
 const POINT = { index: logIndex(1), term: term(1), session: sessionId(1), sequence: 1 };
@@ -160,6 +160,14 @@ test("restore/revision-bump: history has moved back, so the revisions of the old
   } finally {
     await rm(root, { recursive: true, force: true });
   }
+});
+
+test("restore/revision-bump: each restore starts above all earlier ones, whichever of them it descends from", () => {
+  const at = (minutes: number): number => (Date.UTC(2027, 0) + minutes * 60_000) * 1_000;
+  const first = bumpedRevision(5, at(0));
+  const later = [first + 9, first + 9, 5].map((source, i) => bumpedRevision(source, at(i + 1)));
+  for (const [i, revision] of later.entries()) expect(revision).toBeGreaterThan((later[i - 1] ?? first) + 1_000_000);
+  expect([bumpedRevision(5, 100e6), bumpedRevision(first, at(-1))]).toEqual([5 + 1e9, first + 1e9]); // wrong clocks
 });
 
 test("restore/same-state: users come along; their keys work if the old secret is known, and all directories have the same state", async () => {

@@ -69,6 +69,14 @@ const META_DIRECTORY = "meta";
 const REVISIONS_SKIPPED = 1_000_000_000;
 /** restore/revision-bump. No cluster sustains 100,000 revisions per second. */
 const MICROSECONDS_PER_REVISION = 10;
+/** A clock before this time has not been set. */
+const EARLIEST_US = Date.UTC(2020, 0) * 1_000;
+
+/** restore/revision-bump. The fixed step is only for a wrong clock, because it would pass the next hours' revisions. */
+export function bumpedRevision(revision: number, wallUs: number): number {
+  const byClock = Math.floor(wallUs / MICROSECONDS_PER_REVISION);
+  return wallUs >= EARLIEST_US && byClock > revision ? byClock : revision + REVISIONS_SKIPPED;
+}
 
 const FIRST = { index: logIndex(1), term: term(1) };
 
@@ -252,8 +260,7 @@ async function restoreState(
       });
     }
   }
-  const bumped = Math.max(store.revision + REVISIONS_SKIPPED, Math.floor(wallUs / MICROSECONDS_PER_REVISION));
-  if (plan.keepRevisions !== true) store.endHistory(bumped); // restore/revision-bump
+  if (plan.keepRevisions !== true) store.endHistory(bumpedRevision(store.revision, wallUs));
   store.apply(command(CommandTag.timestampsRestored, TimestampsRestored, { wallUs }), point);
   await store.durable.checkpoint(firstCheckpointMeta(store, metaStart(start)));
   await disk.syncDirectory(META_DIRECTORY);
