@@ -215,7 +215,15 @@ function prefixComparisons(condition: Expression, pattern: Expression): readonly
 const COMBINATIONS_MIN = 10_000;
 const COMBINATIONS_MAX = 1_000_000;
 
-const combinationsMax = (rows: number): number => Math.min(COMBINATIONS_MAX, Math.max(COMBINATIONS_MIN, rows));
+/** The row count may be outdated, and then a filter reads far more than this many keys for each listed value. */
+const KEYS_PER_VALUE = 16;
+
+/** `counts`: the lengths of the lists. */
+function hasTooManyKeys(counts: readonly number[], rows: number): boolean {
+  const longest = Math.max(...counts);
+  const limit = Math.min(COMBINATIONS_MAX, Math.max(COMBINATIONS_MIN, rows, KEYS_PER_VALUE * longest));
+  return counts.reduce((product, count) => product * count, 1) > Math.max(limit, longest);
+}
 
 /** Undefined if it is known only at run time. */
 function valueCount({ operator, values }: Comparison): number | undefined {
@@ -240,11 +248,11 @@ export function fallbackOf({ equal, covered }: Span, rows: number, layout: RowLa
   const enforced = new Set(kept.map(({ condition }) => condition).filter((condition) => covered.has(condition)));
   return {
     span: { equal: kept, lower: undefined, upper: undefined, covered: enforced },
-    isNeeded: (runtime) => {
-      const [first = 0, ...others] = counts.map((count) => count(runtime));
-      const keys = others.reduce((product, count) => product * count, first);
-      return keys > Math.max(first, ...others, combinationsMax(rows));
-    },
+    isNeeded: (runtime) =>
+      hasTooManyKeys(
+        counts.map((count) => count(runtime)),
+        rows,
+      ),
   };
 }
 
@@ -274,8 +282,7 @@ export function spanOf(
   tableIds: ReadonlySet<number>,
   rows = 0,
 ): Span {
-  const keysMax = combinationsMax(rows);
-  let keys = 1;
+  const counts: number[] = [];
   const equal: Comparison[] = [];
   const covered = new Set<Expression>();
   // In `f() <> '' AND id = f()::int` the guard needs the session, so it is tested only after the scan.
@@ -287,9 +294,8 @@ export function spanOf(
     const same =
       found.find(({ operator, values }) => operator === "=" && values.length === 1) ?? found.find(isEquality);
     if (same !== undefined) {
-      const count = valueCount(same) ?? 1; // see `fallbackOf`
-      if (keys > 1 && count > 1 && keys * count > keysMax) break;
-      keys *= count;
+      counts.push(valueCount(same) ?? 1); // see `fallbackOf`
+      if (hasTooManyKeys(counts, rows)) break;
       equal.push(same);
       if (same.isLossy !== true) covered.add(same.condition);
       // n pairs of values would be n² keys

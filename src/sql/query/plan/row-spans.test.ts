@@ -64,6 +64,13 @@ describe("a row of values narrows all its index columns", () => {
     expect(many[1]).toBeLessThan(10_000);
   });
 
+  it("looks up a long array beside a short one, whatever the row count", async () => {
+    Object.assign(tables.counts, { gets: 0, scanned: 0 });
+    const where = "tenant = ANY ($1::text::int[]) AND k = 0 AND id = ANY ($2::text::int[])";
+    await runQuery(tables, `SELECT id FROM keyed WHERE ${where}`, ["{0,1}", `{${times(5_001, String).join()}}`]);
+    expect(tables.counts).toMatchObject({ gets: 10_002, scanned: 0 });
+  });
+
   it("does not evaluate a guarded array to count its values", async () => {
     const where = "$1::text <> 'x' AND tenant = ANY ($1::text::int[]) AND k IN (0, 1)";
     expect((await runQuery(tables, `SELECT id FROM keyed WHERE ${where}`, ["x"])).rows).toEqual([]);
