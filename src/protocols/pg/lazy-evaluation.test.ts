@@ -199,6 +199,13 @@ whenInstalled(postgresBinDirectory !== undefined, "side effects and guards (Post
     );
     const others = [
       "INSERT INTO small (id) VALUES (30), (-20)",
+      "WITH z AS (SELECT 1) INSERT INTO plain (b) VALUES (currval('s')) RETURNING *",
+      `INSERT INTO plain (a) VALUES (1), (2); ALTER TABLE plain ADD n serial, ADD m int DEFAULT nextval('plain_n_seq');
+        TABLE plain ORDER BY id`,
+      // A rename must still resolve stored literals by their old names.
+      `INSERT INTO plain (a) VALUES (1);
+        CREATE VIEW shadow AS WITH plain AS (TABLE plain) SELECT a, pg_table_size('plain') >= 0 AS r FROM plain;
+        ALTER TABLE plain RENAME TO renamed; CREATE TABLE plain (a int8); TABLE shadow`,
       `WITH x AS MATERIALIZED (SELECT 7 n), i AS (INSERT INTO plain (b) VALUES (latest() + (TABLE x)) RETURNING *)
         SELECT * FROM i, x`,
       `WITH p AS (INSERT INTO plain (a) VALUES (1) RETURNING id),

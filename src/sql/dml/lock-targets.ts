@@ -45,7 +45,7 @@ function* changeRows(
   let isOutdated = false;
   try {
     for (;;) {
-      const next = source.next(targets.returning?.seesLaterRows === true ? 1 : undefined); // change/one-row-at-a-time
+      const next = source.next(targets.isRowByRow ? 1 : undefined); // change/one-row-at-a-time
       const rows = next instanceof Promise ? yield* awaited(next) : next;
       if (rows === undefined && isOutdated) throw rowChanged;
       if (rows === undefined) return count;

@@ -37,6 +37,7 @@ import type { Computed, Expression, QueryNode, Variable } from "./bound/bound-tr
 import {
   conjunctsOf,
   constantOf,
+  dependsOnOrder,
   differsPerRun,
   keyOf,
   passThrough,
@@ -305,6 +306,7 @@ export class ChangeBinding {
     const operator = planNode(binding, this.#finish(node), variables);
     const listed = returning && returningRows(binding, scope, returning, row);
     const returned = this.#operation === "DELETE" ? listed : withCheckOptions(binding, target, row, listed);
+    const isRowByRow = returned?.seesLaterRows === true && someExpression(node, dependsOnOrder);
     const computed = [...shared, ...assignments].map(({ expression }) => expression);
     computed.push(...target.levels.flatMap((level) => level.condition ?? []));
     const read = variablesInAll(condition === undefined ? computed : [condition, ...computed]);
@@ -317,9 +319,10 @@ export class ChangeBinding {
       assigned: assignments.map(({ assigned }) => assigned),
       returning: returned,
       isByKey: operator.isByKey === true,
+      isRowByRow,
       mayStream:
         !binding.locksRows &&
-        returned?.seesLaterRows !== true &&
+        !isRowByRow &&
         !hasVolatileQuery &&
         operator.isByKey !== true &&
         table.partitioning === undefined,
@@ -430,7 +433,10 @@ export class ChangeBinding {
     const { query, variables } = node;
     const [row, ...others] = isPlain && query.type === "values" ? query.rows : [];
     const isOrdered = defaultsReadSequences || binding.readsSequence || binding.callsVolatile;
-    if (!isOrdered || row === undefined || others.length > 0 || withClause !== undefined || this.instead !== undefined)
+    // The statement's own CTEs can be read only within its plan.
+    const mayReadCte =
+      withClause !== undefined && row?.some((e) => some(e, ({ type }) => type === "subquery")) === true;
+    if (!isOrdered || row === undefined || others.length > 0 || mayReadCte || this.instead !== undefined)
       return this.planRows(query, variables);
     // change/columns-in-order
     const constants = row.map((e) => (e.type === "constant" ? e : constantOf(null, e.dataType)));

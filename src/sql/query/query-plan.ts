@@ -309,6 +309,8 @@ export interface TargetRows {
   readonly returning: ReturningRows | undefined;
   /** The rows are read by key in one call, and no predicate filters them. */
   readonly isByKey: boolean;
+  /** RETURNING could observe that later rows have been computed (change/one-row-at-a-time). */
+  readonly isRowByRow: boolean;
   /**
    * Nothing else in the statement locks or changes rows, and their number is not known in advance. No subquery, CTE or
    * FROM item is volatile.
