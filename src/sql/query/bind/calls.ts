@@ -6,7 +6,7 @@
 import type { FuncCall, GroupingFunc, Node } from "@pgsql/types";
 import type { CallForm } from "../../functions/function-resolution.ts";
 import type { ResolvedAggregate, ResolvedCall } from "../../functions/resolved-call.ts";
-import { notSupported } from "../../sql-error.ts";
+import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, namesOf, startOfNode } from "../../syntax/node-tag.ts";
 import { collatedType, isCollatable } from "../../values/collation.ts";
 import type { AggregateCall, Expression, SetFunction, SortKey, WindowCall } from "../bound/bound-tree.ts";
@@ -203,6 +203,22 @@ type CalledRoutine =
 const isInputOf = ({ resultType }: ResolvedCall, name: string, args: readonly Expression[]): boolean =>
   resultType.name === name && args.length === 1 && args.every(isUnknown);
 
+/** A literal fits several functions of `hstore('a=>1')`. That counts as none, so that the call can be a cast. */
+function findUnlessCast(
+  binding: Binding,
+  names: readonly string[],
+  args: readonly Expression[],
+  node: FuncCall,
+): FoundRoutine {
+  try {
+    return findFunction(binding, names, args, formOf(node));
+  } catch (error) {
+    const isLiteral = args.length === 1 && args.every((e) => e.type === "constant" && isUnknown(e));
+    if (!isLiteral || !(error instanceof SqlError) || error.sqlState !== "42725") throw error;
+    return { type: "missing", error };
+  }
+}
+
 /** date(x) is x::date if there is no function of this name. */
 function findRoutine(
   binding: Binding,
@@ -213,7 +229,7 @@ function findRoutine(
   const [first] = args;
   const name = names.at(-1) ?? "";
   return binding.at(node.location, () => {
-    const found = findFunction(binding, names, args, formOf(node));
+    const found = findUnlessCast(binding, names, args, node);
     if (found.type === "aggregate") return { ...found, call: collatedAggregate(binding, found.call, args) };
     if (
       found.type === "scalar" &&
