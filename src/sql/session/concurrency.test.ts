@@ -49,6 +49,16 @@ describe("a row that two transactions change", () => {
     expect(await server.until(waiting.result)).toEqual(["60"]);
   });
 
+  test.each(["repeatable read", "serializable"])("%s takes its snapshot at any first query", async (level) => {
+    const { a, b } = await setUp("create table t (n int)", "insert into t values (5)");
+    for (const first of ["select 1", "select set_config('a.b', '', true)", "select from t limit 0", "values (now())"]) {
+      await a.run("update t set n = 5");
+      await b.run(`begin isolation level ${level}; ${first}`);
+      await a.run("update t set n = 6");
+      expect(await b.run("select n from t; rollback"), first).toEqual(["5", "ROLLBACK"]);
+    }
+  });
+
   test("fails the second one at REPEATABLE READ", async () => {
     const { a, b } = await setUp("create table t (id int primary key, n int)", "insert into t values (1, 5)");
     await b.run("begin isolation level repeatable read");
