@@ -139,6 +139,14 @@ test("a decision fails without the permission read, because it could not identif
   await expect(approver.run("undecided").approve("paid")).rejects.toThrow("lacks the permission read");
 });
 
+test("a cancellation that is rejected for lack of the permission read changes nothing", async () => {
+  await unpaid("uncancelled");
+  const canceller = await node.addUser("canceller", "signal saga:order");
+  expect((await node.post(canceller, "saga-runs/uncancelled/cancel", {})).status).toBe(404);
+  await pay("uncancelled");
+  expect((await get("/uncancelled/result")).json).toMatchObject({ status: "completed" });
+});
+
 test("listings filter over HTTP and in the CLI, and a client without access to rows reads the stream", async () => {
   for (const id of ["list-1", "list-2", "list-3"]) await unpaid(id);
   await node.post(anna, "saga-runs/list-2/cancel", { reason: "by mistake" });

@@ -176,6 +176,7 @@ export class Run<O = unknown> {
   async cancel(reason = "it was cancelled", options: WaitOptions = {}): Promise<void> {
     checkReason(`cancel the run ${this.id}`, reason);
     await this.#call("cancel", options, async () => {
+      await this.#stored(); // a caller who may not read the run must fail before anything has changed
       await this.#send("cancel", cut(reason));
       const { status } = await this.#stored();
       if (!isSuspended(status)) return;
