@@ -262,6 +262,7 @@ const notVolatile = (what: string): SqlError =>
 function started(plan: QueryPlan, execution: SessionExecution): NestedResult {
   const { columns, reads } = plan;
   execution.work.reads = reads;
+  execution.block.checkNotFilling(reads);
   return { columns, rows: plan.run(execution), count: 0, reads };
 }
 

@@ -21,6 +21,21 @@ async function setUp(...statements: readonly string[]) {
   return { server, a, b, starts };
 }
 
+test.each(["", "concurrently"])("refresh/no-own-rows: REFRESH %s fails instead of reading no rows", async (mode) => {
+  const { a } = await setUp(
+    "create view v as select 1 as n; create materialized view m as table v; create unique index on m (n)",
+    "create function old() returns setof int language plpgsql stable as 'begin return query table m; end'",
+    "create function inlined() returns setof int language sql stable as 'table m'",
+  );
+  for (const old of ["table m", "select old()", "select * from inlined()"]) {
+    await a.run(`create or replace view v as select 2 as n union ${old}; select old()`);
+    expect(await a.run(`refresh materialized view ${mode} m`), old).toEqual([
+      expect.stringMatching(/^0A000 .*own rows/),
+    ]);
+    expect(await a.run("table m")).toEqual(["1"]);
+  }
+});
+
 test("transactions that begin at the same time have different values of txid_current()", async () => {
   const { a, b } = await setUp();
   const ids: string[] = [];

@@ -358,6 +358,7 @@ export class StatementRunner implements StatementServices {
     const { block, catalog } = execution;
     const { reads } = planned.plan;
     execution.work.reads = reads;
+    block.checkNotFilling(reads);
     if (planned.type === "query") {
       try {
         const run = yield* this.#query(planned.plan, statement, execution, isSingleStatement, options);

@@ -116,6 +116,8 @@ export class TransactionBlock {
   idleLimitMs: number | undefined;
   /** A statement has run, so the level is fixed. */
   isUsed = false;
+  /** The materialized view whose query is running (refresh/no-own-rows). */
+  filledView: { readonly oid: number; readonly name: string } | undefined;
   /** The rows that its statements have changed since it last yielded to the event loop. */
   rowsSincePause = 0;
   /** The rows that its statements have changed, even if that was rolled back. */
@@ -150,6 +152,15 @@ export class TransactionBlock {
     this.isUncommitted = options.state.settings.get("default_transaction_isolation") === "read uncommitted";
     this.state = options.state;
     this.#first = options.state;
+  }
+
+  /** refresh/no-own-rows. `reads`: the relations of a statement that is about to run. Fails with 0A000. */
+  checkNotFilling(reads: readonly number[]): void {
+    const view = this.filledView;
+    if (view === undefined || !reads.includes(view.oid)) return;
+    throw new SqlError("0A000", `the query of materialized view "${view.name}" cannot read the view's own rows`, {
+      hint: "Nothing was changed. To accumulate rows, use a table and INSERT … SELECT.",
+    });
   }
 
   /** Checks or triggers have to run before the commit. */

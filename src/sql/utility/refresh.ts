@@ -2,6 +2,8 @@
  * REFRESH MATERIALIZED VIEW. The rows are written by an INSERT of the view's owner, in the session's transaction.
  * CONCURRENTLY deletes the old rows instead of replacing the storage, so it does not lock the catalog.
  * Source  PostgreSQL 15, ExecRefreshMatView(), for the rules and the messages.
+ *
+ * refresh/no-own-rows. The old rows are gone when the query runs, so it fails if it reads the view itself.
  */
 
 import type { Node, RangeVar, RefreshMatViewStmt } from "@pgsql/types";
@@ -88,18 +90,25 @@ function checkConcurrent({ view, range }: RefreshedView, skipData: boolean): voi
 }
 
 /** Inserts the rows of the view's query, and returns the command tag. */
-export function fillView(session: SessionContext, refreshed: RefreshedView, outer: ParsedStatement): Promise<string> {
+export async function fillView(
+  session: SessionContext,
+  refreshed: RefreshedView,
+  outer: ParsedStatement,
+): Promise<string> {
   const { range: relation } = refreshed;
   const targetList = [{ ResTarget: { val: { ColumnRef: { fields: [{ A_Star: {} }] } } } }];
   const selectStmt: Node = {
     SelectStmt: { targetList, fromClause: [{ RangeVar: { ...relation, inh: true } }], op: "SETOP_NONE" },
   };
-  return runAsOwner(
-    session,
-    refreshed,
-    { InsertStmt: { relation, selectStmt, override: "OVERRIDING_NOT_SET" } },
-    outer,
-  );
+  const insert: Node = { InsertStmt: { relation, selectStmt, override: "OVERRIDING_NOT_SET" } };
+  const block = session.begin();
+  const { filledView } = block;
+  block.filledView = refreshed.view;
+  try {
+    return await runAsOwner(session, refreshed, insert, outer);
+  } finally {
+    block.filledView = filledView;
+  }
 }
 
 async function runAsOwner(

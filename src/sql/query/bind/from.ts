@@ -159,8 +159,10 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, t
     return item;
   }
   const { materialized, partitioning, ...own } = relation as Table;
-  if (materialized !== undefined && range.relpersistence === REFRESHED && range.inh === true)
+  if (materialized !== undefined && range.relpersistence === REFRESHED && range.inh === true) {
+    binding.reads.delete(relation.oid); // refresh/no-own-rows: only its query is read
     return bindView(binding, { ...own, ...materialized }, alias, schema);
+  }
   // ONLY reads the storage of a partitioned table, which is empty.
   const isOnly = partitioning !== undefined && range.inh !== true && location !== undefined;
   const node = scanOf(binding, isOnly ? own : (relation as Table), alias?.aliasname ?? relname);
