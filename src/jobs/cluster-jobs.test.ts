@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { expect, test, vi } from "vitest";
 import { start } from "../althing.ts";
 import { fromUtf8 } from "../base/bytes.ts";
+import { textValues } from "../database/value-codec.ts";
 import type { StoredFile } from "../mapreduce/job-storage.ts";
 import type { JobRunEvent } from "./job-options.ts";
 import { KeyspaceStorage } from "./keyspace-storage.ts";
@@ -42,6 +43,14 @@ test("job-storage/atomic-publish a job reads files and rows of a cluster, and wr
     const output = join(folder, "counts");
     await runJobFile(rows, { output, endpoints, executors: 1 });
     expect(await readFile(join(output, "part-00000"), "utf8")).toBe("u0\t5\nu1\t4\n");
+
+    await node.db.withValues(textValues).put(["large", 1], '{"id":9007199254740993,"float":100000000000000000000}');
+    const large = join(folder, "large.ts");
+    const exact = `import { job, jsonl } from "althing/mapreduce";
+      export default job({ input: jsonl(), map: ({ value }, emit) => emit(String(value.id), typeof value.float) });`;
+    await writeFile(large, exact);
+    await runJobFile(large, { input: 'keyspace:["large"]', output: join(folder, "exact"), endpoints, executors: 1 });
+    expect(await readFile(join(folder, "exact", "part-00000"), "utf8")).toBe("9007199254740993\tnumber\n");
 
     const asRows = { output: 'keyspace:["count"]', endpoints, executors: 1 };
     expect(await runJobFile(rows, asRows)).toMatchObject({ output: 'keyspace:["count"]' });

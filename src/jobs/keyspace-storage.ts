@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import { fromBase64, toBase64 } from "../base/base64.ts";
-import { utf8 } from "../base/bytes.ts";
+import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { timestamp } from "../base/timestamp.ts";
 import type { Credentials } from "../client/credentials.ts";
@@ -16,8 +16,8 @@ import { type HeldSnapshot, type Holding, type HoldStore, renewHold, rowsAt } fr
 import { newSessionId } from "../database/liveness.ts";
 import { keyIn, partsIn } from "../database/reserved-rows.ts";
 import { retryIdempotent } from "../database/retry-idempotent.ts";
-import { decodeValue, jsonValues, textValues } from "../database/value-codec.ts";
-import { withExponent } from "../formats/text/json-lines.ts";
+import { decodeValue, type JsonCompatible, jsonValues, textValues } from "../database/value-codec.ts";
+import { rawJSON, withExponent } from "../formats/text/json-lines.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
@@ -194,7 +194,7 @@ export class KeyspaceStorage implements JobStorage {
     return {
       ranges: [encodeSpan("scan", prefix.length === 0 ? {} : { prefix }, service.limits.keyBytesMax)],
       lineOf: (value, key) =>
-        JSON.stringify({ key: decodeKey(key), value: decodeValue("scan", jsonValues, value) }, plain),
+        JSON.stringify({ key: decodeKey(key), value: decodeValue("scan", exactValues, value) }, plain),
     };
   }
 
@@ -247,6 +247,17 @@ function partIn(version: string): { readonly snapshot: HeldSnapshot; readonly ra
   const [snapshot, from, to] = JSON.parse(version) as [HeldSnapshot, string, string | null]; // written above
   return { snapshot, range: { from: fromBase64(from), to: to === null ? undefined : fromBase64(to) } };
 }
+
+/** Keeps the digits of a large integer that JavaScript would not have written, for example one from another language. */
+const exactValues: typeof jsonValues = {
+  ...jsonValues,
+  decode(bytes) {
+    const text = fromUtf8(bytes);
+    const keep = (_: string, parsed: unknown, { source = "" }: { readonly source?: string } = {}): unknown =>
+      /^-?\d{16,}$/.test(source) && String(parsed) !== source ? rawJSON(source) : parsed;
+    return JSON.parse(text, /\d{16}/.test(text) ? keep : undefined) as JsonCompatible; // any JSON value
+  },
+};
 
 /** Encodes what JSON cannot represent: large integers as strings, bytes as base64. */
 function plain(_: string, field: unknown): unknown {
