@@ -158,3 +158,16 @@ it("abandonBucket() keeps and reports a bucket that was published", () =>
     expect([await abandonBucket(store, "1", "copy"), await abandonBucket(store, "2", "copy")]).toEqual([false, true]);
     expect(await bucketsOf(world)).toEqual(["copy", "photos"]);
   }));
+
+it.each([
+  ["ObjectWriter", true],
+  ["BucketOwnerEnforced", false],
+])("a copy without its policy warns about its ACLs if they apply: %s", (ownership, warns) =>
+  inWorld(async (world) => {
+    await world.store.changeBucket("photos", (settings) => ({ ...settings, documents: { policy: "{}", ownership } }));
+    const control = { id: "1", signal: new AbortController().signal, progress: () => {}, commit: async () => {} };
+    const names = { bucket: "photos", newName: "copy" };
+    const { warnings } = await restoreBucket(world.store, names, await backupOf(world), control);
+    expect(warnings.some((warning) => warning.startsWith("ACLs are restored"))).toBe(warns);
+  }),
+);

@@ -99,6 +99,8 @@ export async function restoreBucket(
   const settings = isCopy ? { ...unlocked, documents, lifecycle: [] } : old.settings;
   const isLessened = isCopy && (policy !== undefined || old.settings.lifecycle.length > 0);
   const warnings = isLessened ? ["The bucket policy and lifecycle rules are not restored under another name"] : [];
+  if (isCopy && policy !== undefined && documents["ownership"] !== "BucketOwnerEnforced")
+    warnings.push("ACLs are restored, and can now allow what the policy denied, including public access");
   if (isCopy && objectLock !== undefined) warnings.push("Object lock is not restored under another name");
   if (old.subscribers !== undefined) warnings.push("Notifications and the subscriptions of sagas are not restored");
   let omitted = 0;
