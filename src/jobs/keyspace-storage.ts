@@ -248,7 +248,7 @@ function partIn(version: string): { readonly snapshot: HeldSnapshot; readonly ra
   return { snapshot, range: { from: fromBase64(from), to: to === null ? undefined : fromBase64(to) } };
 }
 
-/** Keeps the digits of a large integer that JavaScript would not have written, for example one from another language. */
+/** Keeps the digits of a large integer that JavaScript would not have written, such as an id from Java. */
 const exactValues: typeof jsonValues = {
   ...jsonValues,
   decode(bytes) {
