@@ -64,14 +64,14 @@ describe("a row that two transactions change", () => {
     expect(await server.until(waiting.result)).toEqual(["60"]);
   });
 
-  test.each(["repeatable read", "serializable"])("%s takes its snapshot at any first query", async (level) => {
-    const { a, b } = await setUp("create table t (n int)", "insert into t values (5)");
-    for (const first of ["select 1", "select set_config('a.b', '', true)", "select from t limit 0", "values (now())"]) {
-      await a.run("update t set n = 5");
-      await b.run(`begin isolation level ${level}; ${first}`);
-      await a.run("update t set n = 6");
-      expect(await b.run("select n from t; rollback"), first).toEqual(["5", "ROLLBACK"]);
-    }
+  test("a migration at REPEATABLE READ sees a table that was created while it waited for its lock", async () => {
+    const { server, a, b, starts } = await setUp("create table other (n int)");
+    await b.run("table other");
+    await a.run("begin; select pg_advisory_xact_lock(1)");
+    const waiting = await starts(b, "begin isolation level repeatable read; select pg_advisory_xact_lock(1)");
+    await a.run("create table made (n int); commit");
+    await server.until(waiting.result);
+    expect(await b.run("insert into made values (1); commit")).toEqual(["INSERT 0 1", "COMMIT"]);
   });
 
   test("fails the second one at REPEATABLE READ", async () => {

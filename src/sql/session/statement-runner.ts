@@ -335,9 +335,6 @@ export class StatementRunner implements StatementServices {
       }
     }
     if (planned.type === "query") attempts.willRun(planned.plan);
-    // As in PostgreSQL, the first query fixes the snapshot even if it reads no table.
-    const mayLackSnapshot = block.isExplicit && block.level !== "read-committed" && block.catalog === undefined;
-    if (mayLackSnapshot && planned.plan.reads.length === 0) yield* this.#checkCurrent(block, catalog);
     const execution = this.setup.execution(block, catalog, parameters);
     const isPlainQuery = planned.type === "query" && !planned.plan.isWriting && block.level === "read-committed";
     const mayBeStale = isPlainQuery && (isSingleStatement || block.isReadOnly) && !block.transaction.hasWritten;
