@@ -199,6 +199,8 @@ whenInstalled(postgresBinDirectory !== undefined, "side effects and guards (Post
     );
     const others = [
       "INSERT INTO small (id) VALUES (30), (-20)",
+      `INSERT INTO plain (id) VALUES (-3), (-2), (-1); WITH c AS (SELECT i, nextval('s') n FROM generate_series(-3, -1) i)
+        UPDATE plain SET a = n FROM c WHERE i = id RETURNING a, currval('s')`,
       "WITH z AS (SELECT 1) INSERT INTO plain (b) VALUES (currval('s')) RETURNING *",
       `INSERT INTO plain (a) VALUES (1), (2); ALTER TABLE plain ADD n serial, ADD m int DEFAULT nextval('plain_n_seq');
         TABLE plain ORDER BY id`,

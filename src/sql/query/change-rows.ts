@@ -306,7 +306,8 @@ export class ChangeBinding {
     const operator = planNode(binding, this.#finish(node), variables);
     const listed = returning && returningRows(binding, scope, returning, row);
     const returned = this.#operation === "DELETE" ? listed : withCheckOptions(binding, target, row, listed);
-    const isRowByRow = returned?.seesLaterRows === true && someExpression(node, dependsOnOrder);
+    const isRowByRow =
+      returned?.seesLaterRows === true && (this.#hasVolatileCte || someExpression(node, dependsOnOrder));
     const computed = [...shared, ...assignments].map(({ expression }) => expression);
     computed.push(...target.levels.flatMap((level) => level.condition ?? []));
     const read = variablesInAll(condition === undefined ? computed : [condition, ...computed]);
