@@ -226,6 +226,7 @@ export async function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStm
     if (ddl.isTaken(schema, name))
       throw ddl.error("42P07", `relation "${name}" already exists in schema "${schema.name}"`);
   if (found.kind !== "sequence") checkNoTypeIn(ddl, schema.name, found.name);
+  if (found.kind === "table") await ddl.change.blockWriters(found.rows);
   ddl.change.put({ ...found, schema: schema.oid }, ...owned.map((it) => ({ ...it, schema: schema.oid })));
   propagateRenames(ddl, before);
   return alterTag(objectType);

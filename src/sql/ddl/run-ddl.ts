@@ -42,6 +42,7 @@ import { checkNoTemporaryNames } from "./temporary-names.ts";
 import { alterConfiguration, alterDictionary, createConfiguration, createDictionary } from "./text-search.ts";
 import { truncate } from "./truncate.ts";
 import { alterEnum, createComposite, createEnum } from "./types.ts";
+import { withViewLocks } from "./view-locks.ts";
 import { createView } from "./views.ts";
 
 /** The name of a statement in error messages, with `%` for the kind of object, and a function for its tag. */
@@ -133,7 +134,7 @@ export function nameOfDdl(node: Node): string {
 /** Runs DDL with its privilege checks, then rewrites stored SQL definitions so that they keep their meaning. */
 export async function preservingReferences<T>(ddl: DdlContext, node: Node, work: () => Promise<T>): Promise<T> {
   const before = ddl.change.catalog;
-  const result = await withPrivileges(ddl, node, work);
+  const result = await withViewLocks(ddl, node, () => withPrivileges(ddl, node, work));
   // Each element has done this for itself. Its names mean what they did after the earlier elements, not in `before`.
   if ("CreateSchemaStmt" in node) return result;
   checkNoTemporaryNames(ddl);

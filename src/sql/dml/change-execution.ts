@@ -1,7 +1,7 @@
 /** The execution context of INSERT, UPDATE or DELETE, which extends that of a query. */
 
 import type { TableCapture } from "../catalog/publications.ts";
-import type { Sequence, Table } from "../catalog/relation.ts";
+import type { Sequence, Table, View } from "../catalog/relation.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { Execution, TableLocks } from "../query/query-plan.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
@@ -42,6 +42,8 @@ export interface ChangeSession extends TableLocks {
   nextValue(sequence: number): bigint | Promise<bigint>;
   /** sequence/current-storage. Call it before advancing or setting the sequence. Fails with 40001. */
   lockSequence(sequence: Sequence): MaybePromise<void>;
+  /** catalog/view-lock. Call it before a write through the view. */
+  lockView(view: View): MaybePromise<void>;
   /** Accounts for a batch of changed rows. Returns a promise if the statement should yield to the event loop. */
   spend(rows: number): Promise<void> | undefined;
   /** Counts the rows that a statement has changed, and by how many the table has grown, for automatic ANALYZE. */

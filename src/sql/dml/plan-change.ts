@@ -80,7 +80,17 @@ const statementOf = (node: Node): InsertStmt | UpdateStmt | DeleteStmt =>
 function planNode(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {
   const planned = planWithoutCtes(node, change, context);
   const growth = "InsertStmt" in node ? 1 : "DeleteStmt" in node ? -1 : 0;
-  return { ...planned, run: change.within(counted(planned, growth)) };
+  const run = change.within(counted(planned, growth));
+  const { views } = change;
+  if (views.length === 0) return { ...planned, run };
+  return {
+    ...planned,
+    byKey: undefined,
+    run: async (execution, emit) => {
+      for (const view of views) await changing(execution).session.lockView(view);
+      return await run(execution, emit);
+    },
+  };
 }
 
 /** WITH CHECK OPTION produces empty rows if there is no RETURNING. */

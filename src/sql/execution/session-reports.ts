@@ -5,7 +5,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import type { KeyName, LockReport, SessionCounts, SessionReport } from "../contract/activity.ts";
 import type { AdvisoryLock } from "../services/advisory-locks.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
-import { CATALOG_STORAGE, PREFIX_BYTES, storageOfKey } from "../storage/row-keys.ts";
+import { CATALOG_STORAGE, PREFIX_BYTES, storageOfKey, viewLockId } from "../storage/row-keys.ts";
 import { startWithoutPasswords } from "../syntax/statement-text.ts";
 import { nameOfKey } from "./key-reports.ts";
 import { QUERY_LENGTH_MAX } from "./session-activity.ts";
@@ -37,10 +37,13 @@ const advisoryLock = ({ key, isShared }: AdvisoryLock, isGranted: boolean): Lock
   isGranted,
 });
 
-/** The table with this storage, or the sequence (sequence/current-storage). */
+/** The table with this storage, the sequence (sequence/current-storage), or the view (catalog/view-lock). */
 const tableOf = (catalog: Catalog | undefined, storage: number): number | undefined =>
   catalog?.tables().find(({ rows }) => rows.storage === storage)?.oid ??
-  [...(catalog?.objects() ?? [])].find((it) => it.kind === "sequence" && it.storage === storage)?.oid;
+  [...(catalog?.objects() ?? [])].find(
+    (it) =>
+      (it.kind === "sequence" && it.storage === storage) || (it.kind === "view" && viewLockId(it.oid) === storage),
+  )?.oid;
 
 function awaitedLock(session: SessionContext, wait: LockStatus["waits"][number] | undefined): LockReport | undefined {
   const { awaited } = session.advisoryLocks;

@@ -5,13 +5,13 @@ import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { descendantsOf, partitionOfStorage } from "../catalog/partitions.ts";
-import { isTemporary, type Sequence, type Table } from "../catalog/relation.ts";
+import { isTemporary, type Sequence, type Table, type View } from "../catalog/relation.ts";
 import type { ChangeExecution, ChangeSession } from "../dml/change-execution.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { mapInOrder } from "../query/run/operator.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type BatchSizes, defaultBatchSizes } from "../storage/batch-sizes.ts";
-import { storageOfKey } from "../storage/row-keys.ts";
+import { storageOfKey, viewLockId } from "../storage/row-keys.ts";
 import type { LockWait } from "../storage/statement-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -117,6 +117,13 @@ export class StatementChanges implements ChangeSession {
     if (block.level === "read-committed" || block.state.draft !== undefined || isTemporary(sequence)) return;
     const lockable = { rows: sequence };
     if (this.#needsLock(lockable)) return andThen(checked.lockForWrites(lockable), () => this.#locked(lockable));
+  }
+
+  /** catalog/view-lock */
+  lockView(view: View): MaybePromise<void> {
+    const lockable = { rows: { storage: viewLockId(view.oid) } };
+    if (!isTemporary(view) && this.#needsLock(lockable))
+      return andThen(this.#scope.checked.lockForWrites(lockable), () => this.#locked(lockable));
   }
 
   lockForWrites(table: Table, keys?: readonly Uint8Array[]): MaybePromise<void> {

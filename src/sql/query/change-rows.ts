@@ -164,6 +164,12 @@ export class ChangeBinding {
     return this.#view?.base.kind === "view" ? this.#view.base : undefined;
   }
 
+  /** The views through which the statement writes, outermost first. */
+  get views(): readonly View[] {
+    const levels = this.#view?.levels.map(({ view }) => view).toReversed() ?? [];
+    return this.instead === undefined ? levels : [...levels, this.instead];
+  }
+
   /** Resolves the name of an assigned column to a column of the result of `table`. */
   column(table: Table, name: string, location: number | undefined): Column {
     const view = this.#view;

@@ -36,6 +36,47 @@ test.each(["", "concurrently"])("refresh/no-own-rows: REFRESH %s fails instead o
   }
 });
 
+describe("catalog/view-lock, catalog/table-lock: a swap and a copy lose no concurrent write", () => {
+  const trigger = (table: string): string =>
+    `create or replace trigger x instead of insert on v for each row execute function into_${table}()`;
+  const tables = [
+    "create schema old; create table t (id int primary key); insert into t values (1); create table n (like t)",
+    "create view v as table t; create view outer_view as table v",
+    ...["t", "n"].map(
+      (table) => `create function into_${table}() returns trigger language plpgsql
+        as 'begin insert into ${table} values (new.id); return new; end'`,
+    ),
+  ];
+  const copy = "insert into n table t";
+  const swaps = [
+    ["t", "alter table t set schema old; create table t as table old.t", "t"],
+    ["v", `create or replace view v as table n; ${copy}`, "n"],
+    ["outer_view", `create or replace view v as table n; ${copy}`, "n"],
+    ["v", `drop view v cascade; create view v as table n; ${copy}`, "n"],
+    ["v", `alter view v rename to o; create view v as table n; ${copy}`, "n"],
+    ["v", `alter view v set schema old; create view v as table n; ${copy}`, "n"],
+    ["v", `${trigger("n")}; ${copy}`, "n"],
+    ["v", `${trigger("n")}; ${copy}`, "n", trigger("t")],
+  ];
+  for (const isWriterFirst of [true, false])
+    test.each(swaps)(`writer first: ${isWriterFirst}, into %s, with %s`, async (target, swap, result, ...more) => {
+      const { server, a, b, starts } = await setUp(...tables, ...more);
+      const write = `insert into ${target} values (2)`;
+      await a.run(`begin; ${isWriterFirst ? write : swap}`);
+      const second = await starts(b, isWriterFirst ? swap : write);
+      expect(second.state.isDone).toBe(false);
+      await a.run("commit");
+      await server.until(second.result);
+      expect(await a.run(`table ${result} order by 1`)).toEqual(["1\n2"]);
+    });
+
+  test("DDL on a view does not wait for the writers of its table", async () => {
+    const { a, b } = await setUp(...tables);
+    await a.run("begin; insert into t values (2)");
+    expect(await b.run("create or replace view v as table n")).toEqual(["CREATE VIEW"]);
+  });
+});
+
 test("transactions that begin at the same time have different values of txid_current()", async () => {
   const { a, b } = await setUp();
   const ids: string[] = [];
