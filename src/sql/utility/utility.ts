@@ -230,7 +230,8 @@ function setModes(session: SessionContext, options: readonly Node[], prefix = ""
 
 /** AND CHAIN: the next transaction begins immediately, with the same modes. */
 async function endAndChain(session: SessionContext, isCommit: boolean): Promise<StatementRun> {
-  explicitBlock(session, `${isCommit ? "COMMIT" : "ROLLBACK"} AND CHAIN`);
+  const { past } = explicitBlock(session, `${isCommit ? "COMMIT" : "ROLLBACK"} AND CHAIN`);
+  if (past !== undefined) throw notSupported("AND CHAIN with AS OF SYSTEM TIME");
   const modes = ["isolation", "read_only", "deferrable"].map((mode) => `transaction_${mode}`);
   const values = modes.map((name) => formatSetting(session, name));
   const isCommitted = isCommit && (await session.commit()) === "committed";
