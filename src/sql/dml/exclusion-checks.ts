@@ -30,9 +30,19 @@ import type { KeyCheck } from "./constraint-check.ts";
 export interface ExclusionContext {
   readonly plan: Pick<PlanContext, "catalog" | "environment">;
   readonly work: ChangeWork;
+  readonly isSerializable?: boolean;
   /** Starts a statement. `isLatest`: it also sees commits after the transaction's snapshot. */
   statement(isLatest: boolean): SqlStatement;
   pause(): Promise<void>;
+}
+
+/**
+ * Call it before reporting a violation. A serializable transaction that caught the error would have seen both its
+ * snapshot and a later commit, so this fails with 40001 if an entry is from such a commit.
+ */
+export async function checkVisible(context: ExclusionContext, keys: readonly Uint8Array[]): Promise<void> {
+  if (context.isSerializable === true && (await context.statement(false).get(keys)).includes(undefined))
+    throw concurrentUpdate();
 }
 
 /** The entries whose neighbors are read with one request. */
@@ -171,6 +181,7 @@ async function checkIndex(checks: readonly [KeyCheck, ...KeyCheck[]], context: E
     for (let at = 0; at < entries.length; at += BATCH_ENTRIES) {
       const found = await findConflict(search, entries.slice(at, at + BATCH_ENTRIES), true);
       const other = found && layout.decode(...found.other).values;
+      if (found !== undefined && isShared) await checkVisible(context, [found.other[0]]);
       if (found !== undefined)
         throw context.work.exclusion({ table, index, values: found.own.values }, other ?? [], first.isNew === true);
       await context.pause();

@@ -77,6 +77,30 @@ describe("catalog/view-lock, catalog/table-lock: a swap and a copy lose no concu
   });
 });
 
+test.each([
+  ["exclude using gist (r with &&)", "23P01"],
+  ["unique (r) deferrable", "23505"],
+])("at SERIALIZABLE, a violation of %s by an invisible row fails with 40001", async (constraint, state) => {
+  const { a, b } = await setUp(`create table t (r int4range, ${constraint})`);
+  const insert = "insert into t values ('[1,3)')";
+  const stateOf = async (text: string): Promise<string | undefined> => (await b.run(text)).at(-1)?.slice(0, 5);
+  await b.run("begin isolation level serializable; table t");
+  await a.run(insert);
+  expect(await stateOf(insert)).toBe("40001");
+  expect(await stateOf(`rollback; begin isolation level serializable; table t; ${insert}`)).toBe(state);
+  expect(await stateOf(`rollback; begin isolation level serializable; delete from t; ${insert}; ${insert}`)).toBe(
+    state,
+  );
+});
+
+test("a transaction at a past time cannot be chained, because the next one would read the present", async () => {
+  const { server, a } = await setUp("create table t (n int)");
+  await server.cluster.pass(2_000);
+  expect(await a.run("begin as of system time '-1s'")).toEqual(["BEGIN"]);
+  expect(await a.run("commit and chain")).toEqual([expect.stringMatching(/^0A000 AND CHAIN/)]);
+  expect(await a.run("rollback")).toEqual(["ROLLBACK"]);
+});
+
 test("transactions that begin at the same time have different values of txid_current()", async () => {
   const { a, b } = await setUp();
   const ids: string[] = [];
