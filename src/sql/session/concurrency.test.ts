@@ -95,6 +95,7 @@ test.each([
 
 test("a transaction at a past time cannot be chained, because the next one would read the present", async () => {
   const { server, a } = await setUp("create table t (n int)");
+  server.cluster.link.clock.wallOffsetMs = 0;
   await server.cluster.pass(2_000);
   expect(await a.run("begin as of system time '-1s'")).toEqual(["BEGIN"]);
   expect(await a.run("commit and chain")).toEqual([expect.stringMatching(/^0A000 AND CHAIN/)]);
