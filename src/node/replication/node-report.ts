@@ -23,6 +23,8 @@ export interface NodeReport {
   readonly blobs: SlotCopies;
   /** The data directory first. Empty if the node has no further disks. */
   readonly disks: readonly DiskStatus[];
+  /** The peers that it reaches only through a third node. Absent if there are none. */
+  readonly relayed?: readonly NodeId[];
 }
 
 /** A tablet as its leader sees it. */
@@ -90,6 +92,7 @@ export function encodeNodeReport(report: NodeReport): Uint8Array {
     out.varint(disk.blobs).varint(disk.blobBytes).varint(disk.garbageBytes);
     out.varint(Math.min(Math.floor(disk.freeBytes), Number.MAX_SAFE_INTEGER));
   }
+  for (const peer of report.relayed ?? []) out.varint(peer);
   return out.finish();
 }
 
@@ -118,7 +121,7 @@ export function decodeNodeReport(bytes: Uint8Array): NodeReport {
   };
   const condition = conditions[input.u8()];
   if (condition === undefined) throw new BytesError("an unknown condition of a node");
-  return {
+  const report: NodeReport = {
     condition,
     blobBytes: input.varint(),
     garbageBytes: input.varint(),
@@ -141,4 +144,7 @@ export function decodeNodeReport(bytes: Uint8Array): NodeReport {
     },
     disks: list(disk),
   };
+  const relayed: NodeId[] = [];
+  while (input.remaining > 0) relayed.push(readNodeId(input));
+  return relayed.length === 0 ? report : { ...report, relayed };
 }

@@ -7,6 +7,7 @@
  *     is shutting down counts as stopped with them. An erasure-coded blob must retain k shards.
  * ok-to-stop/silent-is-not-down. A node that is connected but has missed the survey may not be stopped. The survey
  *     shows none of its copies, although a quorum may depend on them.
+ * ok-to-stop/relay-remains. The last node through which two others can reach each other may not be stopped.
  */
 import type { NodeId } from "../../base/ids.ts";
 import type { Configuration } from "../../consensus/contract/configuration.ts";
@@ -41,6 +42,18 @@ export function reasonsNotToStop(survey: Survey, meta: MetaVoters, nodes: readon
   const remaining = reachable.filter(stays);
   if (remaining.length < reachable.length && !hasQuorum(meta.configuration, (id) => remaining.includes(id), false))
     reasons.push(`the meta group would have no quorum, with ${remaining.length} of ${voters.length} voters`);
+
+  // ok-to-stop/relay-remains
+  const broken = survey.nodes.flatMap(({ id, relayed = [] }) => relayed.map((peer) => [id, peer] as const));
+  const isDirect = (a: NodeId, b: NodeId): boolean =>
+    a !== b && !broken.some((link) => link.includes(a) && link.includes(b));
+  const members = meta.configuration.members.map(({ id }) => id).filter(isReachable);
+  const cut = broken.find(([a, b]) => {
+    const relays = members.filter((node) => isDirect(node, a) && isDirect(node, b));
+    return stays(a) && stays(b) && relays.length > 0 && !relays.some(stays);
+  });
+  if (cut !== undefined)
+    reasons.push(`nodes ${cut[0]} and ${cut[1]} have no direct connection, and would lose their relay`);
 
   const losesQuorum = (tablet: SurveyedTablet): boolean => {
     const left = tablet.copies.filter(stays).length;

@@ -178,12 +178,14 @@ export class Replication {
     ]);
     const { intact, led, dataBytes } = reportReplicas(keyspace.services, runtime.identity.incarnation);
     const { disks } = files.local;
+    const { relayed } = runtime.peers;
     return {
       freeBytes: Math.min(Math.floor(diskBytes + keyspace.reusableBytes), Number.MAX_SAFE_INTEGER),
       dataBytes: dataBytes + (disks[0]?.blobBytes ?? bytes),
       reserveBytes: runtime.config.limits.diskReserveBytes,
       ...{ condition: this.#condition, blobBytes: bytes, garbageBytes },
       ...{ intact, led, blobs, disks },
+      ...(relayed.length > 0 && { relayed }),
     };
   }
 }

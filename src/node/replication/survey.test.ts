@@ -68,6 +68,12 @@ describe("tablets", () => {
     expect(stop(3, 4, 5)).toEqual(["the meta group would have no quorum, with 2 of 5 voters"]);
   });
 
+  test("ok-to-stop/relay-remains: the last node between two others may not stop", () => {
+    const { stop } = judge({ 4: { relayed: [2, 3, 5].map(nodeId) } });
+    expect(stop(1)).toEqual(["nodes 4 and 2 have no direct connection, and would lose their relay"]);
+    expect([stop(2), stop(4), judge({ 4: { relayed: [nodeId(5)] } }).stop(1)]).toEqual([[], [], []]);
+  });
+
   test.each(["stopping", "no-vote"] as const)("ok-to-stop/quorums-remain: a voter in condition %s", (condition) => {
     expect(judge({ 5: { condition } }).stop(3, 4)).toEqual(["the meta group would have no quorum, with 2 of 5 voters"]);
   });

@@ -36,6 +36,8 @@ export interface SurveyedNode extends NodeRecord {
   readonly condition: NodeReport["condition"] | undefined;
   /** Undefined unless it is live. Here `blobBytes` includes the garbage that compaction is about to free. */
   readonly disk: Pick<NodeReport, "freeBytes" | "dataBytes" | "reserveBytes" | "blobBytes" | "disks"> | undefined;
+  /** As in its report. */
+  readonly relayed?: readonly NodeId[];
 }
 
 export interface SurveyedTablet {
@@ -111,7 +113,8 @@ export function combineReports(input: SurveyInput): Survey {
     const condition = input.reports.get(id)?.condition;
     const down = disk === undefined ? downRecord(directory, id) : undefined;
     const state = disk !== undefined ? "live" : down?.isDead === true ? "dead" : "down";
-    return { ...nodeRecord(directory, id), id, name, state, downMs: down?.downMs ?? 0, condition, disk };
+    const links = report?.relayed && { relayed: report.relayed };
+    return { ...nodeRecord(directory, id), id, name, state, downMs: down?.downMs ?? 0, condition, disk, ...links };
   });
   const blobs = [...reports.values()].map((report) => report.blobs);
   const slots = surveySlots({ ...input, reports });
