@@ -280,6 +280,18 @@ describe("tablet", () => {
     expect(keyspace.admin.changes).toEqual([["split", 4, Buffer.of(2, 0x67)]]);
   });
 
+  test("is not merged with a neighbor that would lose replicas", async () => {
+    keyspace.admin.tabletViews = [
+      tabletView(4, undefined, ["m"], { replicas: [nodeId(3)] }),
+      tabletView(2, ["m"], undefined, { replicas: [1, 2, 3].map(nodeId) }),
+    ];
+    expect(await run("tablet", "merge", "4")).toMatchObject({
+      code: 5,
+      stderr: expect.stringContaining("tablet 2 would keep 1 of their 3 replicas; nothing was changed"),
+    });
+    expect(keyspace.admin.changes).toEqual([]);
+  });
+
   test("is moved to fewer nodes than hold it only with --force", async () => {
     keyspace.admin.tabletViews = [tabletView(4, undefined, undefined, { replicas: [1, 2, 3].map(nodeId) })];
     expect(await run("tablet", "move", "4", "3")).toMatchObject({
