@@ -19,10 +19,11 @@ export function keyOnLine(file: string, line: string, index: number): Uint8Array
   throw fileError(WHAT, file, `line ${index + 1} is not 64 hexadecimal digits`, "restore the file from a copy");
 }
 
+const REPLACE_OR_CREATE = "copy it from another node, or create the first one with `althing encryption add-key`";
+
 /** Fails with CONFIG_INVALID. */
 export async function readMasterKeyLines(file: string): Promise<readonly string[]> {
-  const next = "copy it from another node, or create the first one with `althing encryption add-key`";
-  return (await loadPrivateFile(WHAT, file, next)).trimEnd().split("\n");
+  return (await loadPrivateFile(WHAT, file, REPLACE_OR_CREATE)).trimEnd().split("\n");
 }
 
 /** Checks the file, and returns its reader. Undefined: there is no file. Fails with CONFIG_INVALID. */
@@ -35,7 +36,7 @@ export async function openMasterKeyFile(
   const read: MasterKeys = async () => {
     const keys = (await readMasterKeyLines(file)).flatMap((line, i) => keyOnLine(file, line, i) ?? []);
     if (keys.length > 0) return keys;
-    throw fileError(WHAT, file, "it has no key", `althing encryption add-key ${file}`);
+    throw fileError(WHAT, file, "it has no key", REPLACE_OR_CREATE);
   };
   await read();
   for (const directory of dataDirectories) {
