@@ -13,7 +13,7 @@ import { openRemoteTransactions } from "../client/remote-database.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { decodeKey, encodeSpan } from "../database/database-key.ts";
 import { type HeldSnapshot, type Holding, type HoldStore, renewHold, rowsAt } from "../database/held-snapshot.ts";
-import { newSessionId } from "../database/liveness.ts";
+import { ignoreOperatingError, newSessionId } from "../database/liveness.ts";
 import { keyIn, partsIn } from "../database/reserved-rows.ts";
 import { retryIdempotent } from "../database/retry-idempotent.ts";
 import { decodeValue, type JsonCompatible, jsonValues, textValues } from "../database/value-codec.ts";
@@ -62,7 +62,18 @@ export class KeyspaceStorage implements JobStorage {
 
   /** `path`: a key prefix as JSON, such as `["user"]`, or `table:orders`. Each tablet is one file; one snapshot. */
   async list(path: string, like?: StoredFile): Promise<readonly StoredFile[]> {
-    const snapshot = like === undefined ? await this.#newHold(path) : partIn(like.version).snapshot;
+    if (like !== undefined) return await this.#listAt(path, partIn(like.version).snapshot);
+    const snapshot = await this.#newHold(path);
+    try {
+      return await this.#listAt(path, snapshot);
+    } catch (error) {
+      // Nobody else knows this hold. Until it expires, it counts towards the user's limit.
+      await this.#holds(path).end(snapshot.id).catch(ignoreOperatingError);
+      throw error;
+    }
+  }
+
+  async #listAt(path: string, snapshot: HeldSnapshot): Promise<readonly StoredFile[]> {
     const source = await this.#sourceOf(path, snapshot);
     const ranges = source?.ranges ?? (await this.#queries.ranges(path, snapshot.at));
     const whole = [{ path, size: 0, version: versionOf(snapshot, WHOLE) }];

@@ -220,6 +220,15 @@ test("a query that reads a file outside its job's token explains why it cannot",
   queries.close();
 });
 
+test("an input that cannot be listed leaves no snapshot held", { timeout: SLOW }, async () => {
+  const user = await node.addUser("mistyper", "connect,read database:althing");
+  const storage = new KeyspaceStorage([node.endpoint], { token: user.token });
+  for (const input of ["query:select nosuch", "table:nosuch"])
+    await expect(storage.list(input)).rejects.toThrow("nosuch");
+  storage.close();
+  expect(await (await node.fetch(node.root, "snapshots")).text()).not.toContain("mistyper");
+});
+
 test("the session of a job is no login with a password, although its principal does not expire", () => {
   const { access } = node.server.node;
   const login = access.withPassword(access.principalOf("anna"), node.users.passwordVerifier("anna"));

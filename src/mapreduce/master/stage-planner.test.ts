@@ -176,5 +176,8 @@ test("a node lists nothing for a pattern with too many stars, and stops listing 
   await expect(starred.plan({ isShared: true })).rejects.toThrow("at most 16 stars");
   const cancelled = listing(["b/"], 10);
   await expect(cancelled.plan({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: "ABORTED" });
-  expect([starred.listed.files, cancelled.listed.files]).toEqual([0, 1]);
+  const midway = listing(["b/"], 10);
+  const signal = Object.defineProperty(new AbortController().signal, "aborted", { get: () => midway.listed.files > 0 });
+  await expect(midway.plan({ signal })).rejects.toMatchObject({ code: "ABORTED" });
+  expect([starred.listed.files, cancelled.listed.files, midway.listed.files]).toEqual([0, 0, 1]);
 });

@@ -146,6 +146,7 @@ async function inputFiles(
   const count = counter(total);
   for (const [input, named] of locations.entries()) {
     for (const { type, path } of named) {
+      if (signal?.aborted === true) throw cancelled(); // a listing that keeps failing reports no file
       if (isShared && type !== "keyspace") checkPattern(path);
       // A storage may report only some files while it lists, so these count in a copy, and all count below.
       const files = await hold.list({ type, path }, counter({ ...total }));
