@@ -67,7 +67,7 @@ export class KeyspaceStorage implements JobStorage {
     try {
       return await this.#listAt(path, snapshot);
     } catch (error) {
-      // Nobody else knows this hold. Until it expires, it counts towards the user's limit.
+      // The caller does not learn of this hold. Until it expires, it counts towards the user's limit.
       await this.#holds(path).end(snapshot.id).catch(ignoreOperatingError);
       throw error;
     }
