@@ -67,7 +67,7 @@ async function checkChunk(checks: readonly KeyCheck[], context: KeyContext): Pro
       const keys = entries.map(([key]) => key);
       const [, second] = (await statement.getLocked(keys, "share")).filter((value) => value !== undefined);
       if (second === undefined) continue;
-      await checkVisible(context, keys);
+      await checkVisible(context, entries);
       error = await duplicateOf(check, second, context);
     }
     if (error !== undefined) throw error;

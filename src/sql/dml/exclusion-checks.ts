@@ -40,9 +40,15 @@ export interface ExclusionContext {
  * Call it before reporting a violation. A serializable transaction that caught the error would have seen both its
  * snapshot and a later commit, so this fails with 40001 if an entry is from such a commit.
  */
-export async function checkVisible(context: ExclusionContext, keys: readonly Uint8Array[]): Promise<void> {
-  if (context.isSerializable === true && (await context.statement(false).get(keys)).includes(undefined))
+export async function checkVisible(context: ExclusionContext, entries: readonly StoredRow[]): Promise<void> {
+  if (context.isSerializable === true && !(await areVisible(context.statement(false), entries)))
     throw concurrentUpdate();
+}
+
+/** An update may change the value of an entry, and keep its key. */
+async function areVisible(reads: SqlStatement, entries: readonly StoredRow[]): Promise<boolean> {
+  const visible = await reads.get(entries.map(([key]) => key));
+  return entries.every(([, value], i) => visible[i] !== undefined && equalBytes(visible[i], value));
 }
 
 /** The entries whose neighbors are read with one request. */
@@ -181,7 +187,7 @@ async function checkIndex(checks: readonly [KeyCheck, ...KeyCheck[]], context: E
     for (let at = 0; at < entries.length; at += BATCH_ENTRIES) {
       const found = await findConflict(search, entries.slice(at, at + BATCH_ENTRIES), true);
       const other = found && layout.decode(...found.other).values;
-      if (found !== undefined && isShared) await checkVisible(context, [found.other[0]]);
+      if (found !== undefined && isShared) await checkVisible(context, [found.other]);
       if (found !== undefined)
         throw context.work.exclusion({ table, index, values: found.own.values }, other ?? [], first.isNew === true);
       await context.pause();
@@ -244,7 +250,6 @@ export async function wouldConflict(index: Index, entry: ExclusionEntry, executi
   const found = await findConflict(search, [entry], false);
   if (found === undefined) return false;
   // A transaction with a fixed snapshot must not skip a row because of one that it cannot see.
-  const [visible] = await session.newStatement(false).get([found.other[0]]);
-  if (visible === undefined) throw concurrentUpdate();
+  if (!(await areVisible(session.newStatement(false), [found.other]))) throw concurrentUpdate();
   return true;
 }
