@@ -38,11 +38,12 @@ const advisoryLock = ({ key, isShared }: AdvisoryLock, isGranted: boolean): Lock
 });
 
 /** The table with this storage, the sequence (sequence/current-storage), or the view (catalog/view-lock). */
-const tableOf = (catalog: Catalog | undefined, storage: number): number | undefined =>
+const tableOf = (database: number, catalog: Catalog | undefined, storage: number): number | undefined =>
   catalog?.tables().find(({ rows }) => rows.storage === storage)?.oid ??
   [...(catalog?.objects() ?? [])].find(
     (it) =>
-      (it.kind === "sequence" && it.storage === storage) || (it.kind === "view" && viewLockId(it.oid) === storage),
+      (it.kind === "sequence" && it.storage === storage) ||
+      (it.kind === "view" && viewLockId(database, it.oid) === storage),
   )?.oid;
 
 function awaitedLock(session: SessionContext, wait: LockStatus["waits"][number] | undefined): LockReport | undefined {
@@ -50,8 +51,9 @@ function awaitedLock(session: SessionContext, wait: LockStatus["waits"][number] 
   if (awaited !== undefined) return advisoryLock(awaited, false);
   if (wait === undefined) return undefined;
   const storage = storageOfKey(wait.key);
+  const { oid } = session.database;
   if (wait.key.length === PREFIX_BYTES && storage !== CATALOG_STORAGE)
-    return tableLock(tableOf(session.services.store.newest(session.database.oid), storage), wait.strength, false);
+    return tableLock(tableOf(oid, session.services.store.newest(oid), storage), wait.strength, false);
   return { type: "transactionid", transaction: wait.holders[0] ?? "", mode: "ShareLock", isGranted: false };
 }
 
@@ -61,7 +63,9 @@ function tableLocks({ services, database }: SessionContext, { state }: Transacti
   const draft = state.draft?.catalog;
   const altered = committed?.tables().filter((table) => draft !== undefined && draft.tableOf(table.oid) !== table);
   return [
-    ...Array.from(state.lockedTables, (storage) => tableLock(tableOf(draft ?? committed, storage), "key-share", true)),
+    ...Array.from(state.lockedTables, (storage) =>
+      tableLock(tableOf(database.oid, draft ?? committed, storage), "key-share", true),
+    ),
     ...(state.explicitLocks ?? []).map(({ table, strength }) => tableLock(table, strength, true)),
     ...(altered ?? []).map(({ oid }) => tableLock(oid, "update", true)),
   ];

@@ -46,7 +46,7 @@ export interface OuterStatement {
 }
 
 export interface StatementScope {
-  readonly session: Pick<SessionContext, "sequenceValues" | "roles">;
+  readonly session: Pick<SessionContext, "sequenceValues" | "roles" | "database">;
   readonly block: TransactionBlock;
   readonly catalog: CatalogVersion;
   readonly checked: CheckedStatement;
@@ -121,7 +121,7 @@ export class StatementChanges implements ChangeSession {
 
   /** catalog/view-lock */
   lockView(view: View): MaybePromise<void> {
-    const lockable = { rows: { storage: viewLockId(view.oid) } };
+    const lockable = { rows: { storage: viewLockId(this.#scope.session.database.oid, view.oid) } };
     if (!isTemporary(view) && this.#needsLock(lockable))
       return andThen(this.#scope.checked.lockForWrites(lockable), () => this.#locked(lockable));
   }

@@ -56,6 +56,7 @@ describe("catalog/view-lock, catalog/table-lock: a swap and a copy lose no concu
     ["v", `alter view v rename to o; create view v as table n; ${copy}`, "n"],
     ["v", `alter view v set schema old; create view v as table n; ${copy}`, "n"],
     ["v", `${trigger("n")}; ${copy}`, "n"],
+    ["v", `drop trigger x on v; ${copy}`, "n", trigger("t"), "create or replace view v as table n"],
     ["v", `${trigger("n")}; ${copy}`, "n", trigger("t")],
   ];
   for (const isWriterFirst of [true, false])
@@ -69,6 +70,25 @@ describe("catalog/view-lock, catalog/table-lock: a swap and a copy lose no concu
       await server.until(second.result);
       expect(await a.run(`table ${result} order by 1`)).toEqual(["1\n2"]);
     });
+
+  test("COPY into a view locks it", async () => {
+    const { server, a, b, starts } = await setUp(...tables, trigger("t"));
+    await a.run("begin");
+    const copyIn = async (): Promise<void> => {
+      for await (const result of a.session.query("copy v from stdin"))
+        if (result.type === "copy-in") await result.finish();
+    };
+    await server.until(copyIn());
+    expect((await starts(b, trigger("n"))).state.isDone).toBe(false);
+  });
+
+  test("views of different databases have different locks, although they have the same OID", async () => {
+    const { server } = await setUp("create database one", "create database two");
+    const [one, two] = [await server.connect(undefined, "one"), await server.connect(undefined, "two")];
+    for (const session of [one, two]) await session.run("create table t (n int); create view v as table t");
+    await one.run("begin; insert into v values (1)");
+    expect(await two.run("set lock_timeout = 100; drop view v")).toEqual(["SET", "DROP VIEW"]);
+  });
 
   test("DDL on a view does not wait for the writers of its table", async () => {
     const { a, b } = await setUp(...tables);
@@ -101,6 +121,19 @@ test("a transaction at a past time cannot be chained, because the next one would
   expect(await a.run("commit and chain")).toEqual([expect.stringMatching(/^0A000 AND CHAIN/)]);
   expect(await a.run("rollback")).toEqual(["ROLLBACK"]);
 });
+
+test.each(["", "on conflict do nothing"])(
+  "an update that keeps the key of an EXCLUDE entry is invisible too %s",
+  async (end) => {
+    const { a, b } = await setUp(
+      "create table t (r int4range, s int4range, exclude using gist (r with &&, s with &&))",
+      "insert into t values ('[7,9)', '[7,9)')",
+    );
+    await b.run("begin isolation level serializable; table t");
+    await a.run("update t set r = '[1,3)', s = '[1,3)'");
+    expect(await b.run(`insert into t values ('[1,3)', '[1,3)') ${end}`)).toEqual([expect.stringMatching(/^40001/)]);
+  },
+);
 
 test("transactions that begin at the same time have different values of txid_current()", async () => {
   const { a, b } = await setUp();

@@ -5,7 +5,7 @@
  *     60  00 00 00 2a  …     the entries of the index with storage id 42, ordered by its columns
  *     60  40 00 00 2a  …     the chunks of the large values in the rows of storage 42, by value and position
  *     60  80 00 00 2a  …     no values: deletions that record which rows of storage 42 have moved to another key
- *     60  c0 00 40 07        no value: the lock of the view with the OID 16391 (catalog/view-lock)
+ *     60  c0 00 40 07        no value: the lock of a view (catalog/view-lock)
  *
  * The rows of a table are the entries of its primary key, or of a hidden row number. No other layer uses keys that
  * begin with 60: the keys of the application database end at 58 (`database/database-key.ts`).
@@ -21,8 +21,12 @@ export const CATALOG_STORAGE = 0;
 /** Above all storage ids. */
 const MOVE_MARKERS = 2 ** 31;
 
-/** Takes the place of a storage id in the lock of a view. Two views that share it only wait more often. */
-export const viewLockId = (oid: number): number => 0xc000_0000 + (oid % 0x3fff_ffff);
+/** Takes the place of a storage id in the lock of a view. */
+export function viewLockId(database: number, view: number): number {
+  // All databases have the same OIDs. Multiples of the golden ratio keep their ranges far apart. Two views that share
+  // an id nevertheless cause each other waits and serialization failures.
+  return 0xc000_0000 + (((Math.imul(database, 0x9e37_79b1) >>> 2) + view) % 0x3fff_ffff);
+}
 
 /** Returns the five-byte key prefix of a storage id. */
 export function storagePrefix(storage: number): Uint8Array {

@@ -295,7 +295,8 @@ async function openLoader(
         hint: "Use INSERT statements instead.",
       });
     const execution = setup.execution(block, catalog, []);
-    await (isView ? execution.checked.check() : execution.session.lockForWrites(table));
+    if (isView) await execution.checked.check();
+    await (isView ? execution.session.lockView(table) : execution.session.lockForWrites(table));
     return await new TableLoader({
       table: target,
       isView,
