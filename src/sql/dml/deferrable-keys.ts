@@ -23,7 +23,7 @@ import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { StoredRow } from "../storage/statement-reads.ts";
 import { type ChangeWork, columnValues, couldNotCreate } from "./change-work.ts";
 import { chunksOf, type KeyCheck } from "./constraint-check.ts";
-import { checkExclusions, checkVisible, isExclusion } from "./exclusion-checks.ts";
+import { checkExclusions, checkVisible, type ExclusionContext, isExclusion } from "./exclusion-checks.ts";
 import { TableWriter } from "./table-writer.ts";
 
 export interface KeyContext {
@@ -31,7 +31,7 @@ export interface KeyContext {
   readonly work: ChangeWork;
   /** The maximum number of checks that one scan serves. The scan reads up to twice as many entries. */
   readonly checksMax: number;
-  readonly isSerializable?: boolean;
+  readonly readRanges?: ExclusionContext["readRanges"];
   /** Starts a statement. `isLatest`: it also sees commits after the transaction's snapshot. */
   statement(isLatest: boolean): SqlStatement;
   /** Yields during long work. Fails if the client has cancelled. */
@@ -67,7 +67,8 @@ async function checkChunk(checks: readonly KeyCheck[], context: KeyContext): Pro
       const keys = entries.map(([key]) => key);
       const [, second] = (await statement.getLocked(keys, "share")).filter((value) => value !== undefined);
       if (second === undefined) continue;
-      await checkVisible(context, entries);
+      // The error of a deferred key normally comes from COMMIT, where it cannot be caught.
+      if (!check.constraint.isInitiallyDeferred) await checkVisible(context, check.table, entries);
       error = await duplicateOf(check, second, context);
     }
     if (error !== undefined) throw error;

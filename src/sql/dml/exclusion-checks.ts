@@ -12,10 +12,10 @@
  * deferred check is never done early.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
-import { type KeyRange, successor } from "../../keyspace/key-range.ts";
+import { intersectRanges, type KeyRange, successor } from "../../keyspace/key-range.ts";
 import { keyName } from "../../txn/key-name.ts";
 import { type ExclusionEntry, ExclusionLayout } from "../catalog/exclusion-entries.ts";
-import type { Index } from "../catalog/relation.ts";
+import type { Index, Table } from "../catalog/relation.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { concurrentUpdate } from "../sql-error.ts";
 import { tableRange } from "../storage/row-keys.ts";
@@ -30,19 +30,25 @@ import type { KeyCheck } from "./constraint-check.ts";
 export interface ExclusionContext {
   readonly plan: Pick<PlanContext, "catalog" | "environment">;
   readonly work: ChangeWork;
-  readonly isSerializable?: boolean;
+  /** What a serializable transaction had read before the checks began. */
+  readonly readRanges?: readonly KeyRange[] | undefined;
   /** Starts a statement. `isLatest`: it also sees commits after the transaction's snapshot. */
   statement(isLatest: boolean): SqlStatement;
   pause(): Promise<void>;
 }
 
 /**
- * Call it before reporting a violation. A serializable transaction that caught the error would have seen both its
- * snapshot and a later commit, so this fails with 40001 if an entry is from such a commit.
+ * Call it before reporting a violation. A serializable transaction that has read the table, and catches the error,
+ * would have seen both its snapshot and a later commit. So this fails with 40001 if an entry is from such a commit.
  */
-export async function checkVisible(context: ExclusionContext, entries: readonly StoredRow[]): Promise<void> {
-  if (context.isSerializable === true && !(await areVisible(context.statement(false), entries)))
-    throw concurrentUpdate();
+export async function checkVisible(
+  context: ExclusionContext,
+  table: Table,
+  entries: readonly StoredRow[],
+): Promise<void> {
+  const stored = [table.rows, ...table.indexes].map(({ storage }) => tableRange(storage));
+  const hasRead = context.readRanges?.some((read) => stored.some((one) => intersectRanges(read, one) !== undefined));
+  if (hasRead === true && !(await areVisible(context.statement(false), entries))) throw concurrentUpdate();
 }
 
 /** An update may change the value of an entry, and keep its key. */
@@ -187,7 +193,7 @@ async function checkIndex(checks: readonly [KeyCheck, ...KeyCheck[]], context: E
     for (let at = 0; at < entries.length; at += BATCH_ENTRIES) {
       const found = await findConflict(search, entries.slice(at, at + BATCH_ENTRIES), true);
       const other = found && layout.decode(...found.other).values;
-      if (found !== undefined && isShared) await checkVisible(context, [found.other]);
+      if (found !== undefined && isShared) await checkVisible(context, table, [found.other]);
       if (found !== undefined)
         throw context.work.exclusion({ table, index, values: found.own.values }, other ?? [], first.isNew === true);
       await context.pause();

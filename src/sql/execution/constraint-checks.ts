@@ -264,7 +264,7 @@ export class ConstraintChecks {
       plan: this.#setup.context(block, catalog, []),
       work,
       checksMax: session.batchSizes.keyChecks,
-      isSerializable: block.level === "serializable",
+      readRanges: [...block.transaction.readRanges],
       statement: (isLatest) => block.transaction.statement(isLatest && block.level !== "read-committed"),
       pause: async () => {
         check?.();
