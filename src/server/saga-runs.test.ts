@@ -139,12 +139,11 @@ test("a decision fails without the permission read, because it could not identif
   await expect(approver.run("undecided").approve("paid")).rejects.toThrow("lacks the permission read");
 });
 
-test("a cancellation that is rejected for lack of the permission read changes nothing", async () => {
-  await unpaid("uncancelled");
+test("a cancellation without the permission read reports that it has taken effect", async () => {
+  await unpaid("unseen");
   const canceller = await node.addUser("canceller", "signal saga:order");
-  expect((await node.post(canceller, "saga-runs/uncancelled/cancel", {})).status).toBe(404);
-  await pay("uncancelled");
-  expect((await get("/uncancelled/result")).json).toMatchObject({ status: "completed" });
+  expect((await node.post(canceller, "saga-runs/unseen/cancel", {})).status).toBe(200);
+  expect((await get("/unseen/result")).json).toMatchObject({ status: "aborted" });
 });
 
 test("listings filter over HTTP and in the CLI, and a client without access to rows reads the stream", async () => {

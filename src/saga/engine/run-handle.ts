@@ -176,10 +176,10 @@ export class Run<O = unknown> {
   async cancel(reason = "it was cancelled", options: WaitOptions = {}): Promise<void> {
     checkReason(`cancel the run ${this.id}`, reason);
     await this.#call("cancel", options, async () => {
-      await this.#stored(); // a caller who may not read the run must fail before anything has changed
       await this.#send("cancel", cut(reason));
-      const { status } = await this.#stored();
-      if (!isSuspended(status)) return;
+      // The cancellation has been recorded, so a caller who may not read the run gets no error.
+      const [view] = await this.#access.journal.views([this.id]);
+      if (view === undefined || !isSuspended(view.status)) return;
       await resumeToUndo(this.#access.journal, this.id);
       this.#access.changed(this.id);
     });
