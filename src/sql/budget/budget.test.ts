@@ -130,7 +130,7 @@ describe("the size of values", async () => {
     "SELECT json_agg(repeat('x', 1000000)) OVER () FROM generate_series(1, 10000)",
     "SELECT ARRAY(SELECT repeat('x', 1000000) FROM generate_series(1, 10000))",
     "SELECT DISTINCT array_fill(g, ARRAY[2000000]) FROM generate_series(1, 2) g",
-    "SELECT 1 FROM pairs WHERE a = ANY (array_fill(1, ARRAY[9000])) AND b = ANY (array_fill(1, ARRAY[9000]))",
+    "SELECT 1 FROM pairs WHERE a = ANY ((SELECT array_fill(1, ARRAY[9000]))::int[]) AND b = ANY ((SELECT array_fill(1, ARRAY[9000]))::int[])",
     "SELECT set_config('app.v' || g, repeat('x', 1000000), false) FROM generate_series(1, 100) g",
     "SELECT set_config('app.v' || g, '', false) FROM generate_series(1, 2000) g",
     "SELECT ('[' || repeat('1e131071,', 5000) || '1]')::jsonb",
