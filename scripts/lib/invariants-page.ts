@@ -189,6 +189,8 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "protocols/api/cluster-sessions.ts": ["src/cli/commands/session.test.ts", "test/e2e/sql/sql-activity.test.ts"],
   "server/monitoring/census.ts": ["src/server/monitoring/monitoring.test.ts"],
   "sql/services/statement-statistics.ts": ["src/sql/session/activity.test.ts"],
+  "sql/ddl/view-locks.ts": ["src/sql/session/concurrency.test.ts"],
+  "sql/utility/refresh.ts": ["src/sql/session/concurrency.test.ts"],
   "sql/ddl/domains.ts": ["src/sql/session/domains.test.ts"],
   "sql/ddl/drop-objects.ts": ["src/sql/session/domains.test.ts", "src/sql/session/statements.test.ts"],
   "sql/ddl/partitions": ["src/sql/session/partitions.test.ts"],
