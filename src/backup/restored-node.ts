@@ -67,12 +67,12 @@ const META_DIRECTORY = "meta";
 
 /** restore/revision-bump. About a week of revisions in a busy cluster, as etcd's documentation advises. */
 const REVISIONS_SKIPPED = 1_000_000_000;
-/** restore/revision-bump. No cluster sustains 100,000 revisions per second. */
+/** restore/revision-bump. It assumes an average below 100,000 revisions per second. */
 const MICROSECONDS_PER_REVISION = 10;
 /** A clock before this time has not been set. */
 const EARLIEST_US = Date.UTC(2020, 0) * 1_000;
 
-/** restore/revision-bump. The fixed step is only for a wrong clock, because it would pass the next hours' revisions. */
+/** restore/revision-bump. The fixed step is only for a wrong clock: a later restore could start below it. */
 export function bumpedRevision(revision: number, wallUs: number): number {
   const byClock = Math.floor(wallUs / MICROSECONDS_PER_REVISION);
   return wallUs >= EARLIEST_US && byClock > revision ? byClock : revision + REVISIONS_SKIPPED;

@@ -259,7 +259,7 @@ function partIn(version: string): { readonly snapshot: HeldSnapshot; readonly ra
   return { snapshot, range: { from: fromBase64(from), to: to === null ? undefined : fromBase64(to) } };
 }
 
-/** Keeps the digits of a large integer that JavaScript would not have written, such as an id from Java. */
+/** Keeps the digits of a large integer if they would change in a JavaScript number, as those of a 64-bit id do. */
 const exactValues: typeof jsonValues = {
   ...jsonValues,
   decode(bytes) {

@@ -108,13 +108,9 @@ export async function split(
 export async function merge(context: CommandContext, tablet: number, options: ClientOptions): Promise<void> {
   const client = await apiClient(context, options, CHANGE_MS);
   const { tablets } = await client.get("tablets", tabletsResponse);
-  const [left, right] = tablets.slice(
-    Math.max(
-      0,
-      tablets.findIndex((each) => each.tablet === tablet),
-    ),
-  );
-  if (left?.tablet === tablet && right !== undefined && left.replicas.length < right.replicas.length) {
+  const at = tablets.findIndex((each) => each.tablet === tablet);
+  const [left, right] = [tablets[at], tablets[at + 1]];
+  if (left !== undefined && right !== undefined && left.replicas.length < right.replicas.length) {
     const what = `the rows of tablet ${right.tablet} would keep ${left.replicas.length} of their ${right.replicas.length} replicas`;
     throw new CliFailure("conflict", `Cannot merge tablet ${tablet}: ${what}; nothing was changed`, {
       next: "first move one of the two tablets to the nodes of the other",

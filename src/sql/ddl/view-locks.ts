@@ -12,7 +12,7 @@ import { viewLockId } from "../storage/row-keys.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
-/** Not the views that only follow a change of their tables: those are locked already, and in the other order. */
+/** Omits the views that ALTER TABLE adapts. It has locked their table, and writers lock a view before its table. */
 function candidates(node: Node, catalog: Catalog, path: readonly string[]): readonly CatalogObject[] {
   if ("DropStmt" in node || "DropOwnedStmt" in node) return [...catalog.objects()]; // with CASCADE, or a trigger
   const statement =

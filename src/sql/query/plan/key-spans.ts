@@ -215,7 +215,7 @@ function prefixComparisons(condition: Expression, pattern: Expression): readonly
 const COMBINATIONS_MIN = 10_000;
 const COMBINATIONS_MAX = 1_000_000;
 
-/** The row count may be outdated, and then a filter reads far more than this many keys for each listed value. */
+/** Lookups per value of the longest list that are allowed regardless of the row count, which may be outdated. */
 const KEYS_PER_VALUE = 16;
 
 /** `counts`: the lengths of the lists. */
@@ -256,7 +256,7 @@ export function fallbackOf({ equal, covered }: Span, rows: number, layout: RowLa
   };
 }
 
-/** An array that has to be waited for counts as 1. */
+/** An array that is computed asynchronously counts as 1. */
 function runtimeCount(list: Comparison, layout: RowLayout): (runtime: Runtime) => number {
   const [known, [array]] = [valueCount(list), list.values];
   if (known !== undefined || array === undefined || isAsync(array)) return () => known ?? 1;
