@@ -121,6 +121,17 @@ test("row-lock/lost-lock: SERIALIZABLE commits without its locks if it validates
   expect(await first.run("COMMIT")).toEqual(["COMMIT"]);
 });
 
+test.each([
+  ["READ COMMITTED", /^40001 /],
+  ["REPEATABLE READ", /^40001 /],
+  ["SERIALIZABLE", /^COMMIT$/], // it is ordered at its snapshot, before the TRUNCATE
+])("row-lock/lost-lock: the commit of a transaction at %s that has only locked a row", async (level, result) => {
+  const { server, first, second } = await withParents();
+  await runAndLoseLocks(server, first, `BEGIN ISOLATION LEVEL ${level}; SELECT * FROM c FOR KEY SHARE`);
+  expect(await second.run("TRUNCATE c")).toEqual(["TRUNCATE TABLE"]);
+  expect(await first.run("COMMIT")).toEqual([expect.stringMatching(result)]);
+});
+
 test.each(["SELECT * FROM t", "SELECT * FROM t WHERE id = 1", "INSERT INTO t VALUES (2)", "CREATE TABLE v ()"])(
   "catalog/serialized-ddl: %s fails once the node knows that the catalog's lock was lost",
   async (sql) => {

@@ -7,7 +7,8 @@
  *
  * What must hold:
  * - A statement shows at least the generation that was acknowledged before it began, even if it never commits.
- * - A transaction that has locked rows of a table does not commit after DDL on that table was acknowledged.
+ * - A transaction that has locked rows of a table does not commit after DDL on that table was acknowledged. The
+ *   exception is SERIALIZABLE without writes, which commits at its snapshot: it has seen one generation of each kind.
  * - An index has one entry for each row. A writer with a stale catalog would leave it incomplete.
  * - No row appears in a table while a transaction that commits has it locked in SHARE mode.
  */
@@ -126,6 +127,8 @@ export function catalogLoad(isCalm = false): Load & { readonly tally: CatalogTal
     const began = { ...acknowledged };
     /** The generations of the tables that the transaction has locked. */
     const locked = new Map<Carrier, number>();
+    const seen = new Map<Carrier, Set<number>>();
+    let hasWritten = false;
     await rowsOf(session, `begin isolation level ${level}`);
     for (let left = random.between(1, 4); left > 0; left--) {
       const n = random.below(1_000);
@@ -133,6 +136,7 @@ export function catalogLoad(isCalm = false): Load & { readonly tally: CatalogTal
         const event = `insert into events values (${n})`;
         const writes = [event, event, `update items set n = ${n} where id = ${id}`];
         await rowsOf(session, random.pick(writes));
+        hasWritten = true;
       } else {
         const carrier = random.pick(carriers);
         const least = (level === "read committed" ? acknowledged : began)[carrier];
@@ -141,12 +145,19 @@ export function catalogLoad(isCalm = false): Load & { readonly tally: CatalogTal
         const isCurrent = typeof shown === "number" && shown >= least;
         assert(isCurrent, "catalog-lease/covers-timestamp: acknowledged DDL is seen", { text, level, shown, least });
         if (/update|share/.test(text)) locked.set(carrier, shown);
+        seen.set(carrier, (seen.get(carrier) ?? new Set<number>()).add(shown));
+        hasWritten ||= text.startsWith("update");
         tally.generationsShown++;
       }
       if (random.chance(0.5)) await client.sleep(random.below(100));
     }
     const passed = [...locked].filter(([carrier, shown]) => acknowledged[carrier] > shown);
     await rowsOf(session, "commit");
+    if (level === "serializable" && !hasWritten) {
+      const changed = [...seen].filter(([, shown]) => shown.size > 1).map(([carrier]) => carrier);
+      assert(changed.length === 0, "isolation/one-timestamp: a snapshot has one schema", { changed });
+      return;
+    }
     assert(passed.length === 0, "catalog/table-lock: DDL waits for a writer, or the writer fails", { level, passed });
   };
 
