@@ -296,7 +296,7 @@ describe("tablet", () => {
     keyspace.admin.tabletViews = [tabletView(4, undefined, undefined, { replicas: [1, 2, 3].map(nodeId) })];
     expect(await run("tablet", "move", "4", "3")).toMatchObject({
       code: 5,
-      stderr: expect.stringContaining("one replica would remain of 3; nothing was changed"),
+      stderr: expect.stringMatching(/one replica would remain of 3; nothing was changed.*--force/s),
     });
     expect(keyspace.admin.changes).toEqual([]);
     expect((await run("tablet", "move", "4", "3", "--force")).code).toBe(0);

@@ -1,7 +1,6 @@
 /** `althing tablet list | split | merge | move | unpin`: the ranges of the transactional keyspace. */
 
 import { formatMemberId } from "../../client/etcd/format-id.ts";
-import type { ApiClient } from "../../client/http/api-client.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
@@ -107,15 +106,6 @@ export async function split(
 
 export async function merge(context: CommandContext, tablet: number, options: ClientOptions): Promise<void> {
   const client = await apiClient(context, options, CHANGE_MS);
-  const { tablets } = await client.get("tablets", tabletsResponse);
-  const at = tablets.findIndex((each) => each.tablet === tablet);
-  const [left, right] = [tablets[at], tablets[at + 1]];
-  if (left !== undefined && right !== undefined && left.replicas.length < right.replicas.length) {
-    const what = `the rows of tablet ${right.tablet} would keep ${left.replicas.length} of their ${right.replicas.length} replicas`;
-    throw new CliFailure("conflict", `Cannot merge tablet ${tablet}: ${what}; nothing was changed`, {
-      next: "first move one of the two tablets to the nodes of the other",
-    });
-  }
   await client.post(`tablets/${tablet}/merge`, {}, anyResponse);
   context.output.record({ tablet, merged: true });
   context.output.line(`merged ${tablet} with the next tablet`);
@@ -131,21 +121,9 @@ export async function move(
   const to = nodes.map(Number);
   if (new Set(to).size < to.length) throw new CliFailure("usage", "Cannot move the tablet: a node is given twice");
   const client = await apiClient(context, options);
-  if (options.force !== true) await requireReplicaCount(client, tablet, to.length);
-  await client.post(`tablets/${tablet}/move`, { to }, anyResponse, { idempotent: true });
+  await client.post(`tablets/${tablet}/move`, { to, force: options.force === true }, anyResponse, { idempotent: true });
   context.output.record({ tablet, to });
   context.output.line(`tablet ${tablet} moves to ${nodes.map(formatMemberId).join(", ")} and is pinned there`);
-}
-
-/** Each given node holds one replica, so fewer nodes than now would tolerate fewer disk failures. */
-async function requireReplicaCount(client: ApiClient, tablet: number, replicaCount: number): Promise<void> {
-  const { tablets } = await client.get("tablets", tabletsResponse);
-  const now = tablets.find((each) => each.tablet === tablet)?.replicas.length ?? 0;
-  if (replicaCount >= now) return;
-  const what = `${replicaCount === 1 ? "one replica" : `${replicaCount} replicas`} would remain of ${now}; nothing was changed`;
-  throw new CliFailure("conflict", `Cannot move tablet ${tablet}: ${what}`, {
-    next: `give ${now} nodes, or add --force`,
-  });
 }
 
 export async function unpin(context: CommandContext, tablet: number, options: ClientOptions): Promise<void> {

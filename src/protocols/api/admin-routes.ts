@@ -1,7 +1,8 @@
 /**
  * The administration of tablets, nodes and stuck transactions in the JSON API: the methods of `KeyspaceAdmin` as
  * routes.
- * Leaves  the decision whether a change is allowed to the keyspace. Here only the form of a request is checked.
+ * Leaves  the decision whether a change is allowed to the keyspace. Here only the form of a request is checked,
+ *         and that an operator does not reduce the replicas of a tablet by accident.
  */
 
 import * as v from "valibot";
@@ -21,6 +22,7 @@ import { transactionsJson } from "./transaction-json.ts";
 const splitFields = fields({ at: v.exactOptional(boundary) });
 const moveFields = fields({
   to: v.pipe(v.array(integer(1), "must be a list of node ids"), v.minLength(1, "must not be empty")),
+  force: v.optional(flag, false),
 });
 const drainFields = fields({ drained: flag, force: v.optional(flag, false) });
 const WEIGHT = "must be a number from 0.001 to 1000";
@@ -32,6 +34,27 @@ const placementFields = fields({
 const DEFAULT_WEIGHT = 1_000;
 const pageFields = fields({ offset: v.exactOptional(integerText(0)), limit: v.exactOptional(integerText(1)) });
 const listFields = fields({ limit: v.exactOptional(integerText(1)) });
+
+/** The merged tablet has the replicas of the left one. */
+function checkMergeKeepsReplicas(tablets: readonly TabletInfo[], tablet: number): void {
+  const at = tablets.findIndex((each) => each.tablet === tablet);
+  const [left, right] = [tablets[at], tablets[at + 1]];
+  if (left === undefined || right === undefined || left.replicas.length >= right.replicas.length) return;
+  const kept = `${left.replicas.length} of their ${right.replicas.length} replicas`;
+  const message = `Cannot merge tablet ${tablet}: the rows of tablet ${right.tablet} would keep ${kept}`;
+  throw new AlthingError("CONFLICT", `${message}; nothing was changed`, {
+    details: { next: "first move one of the two tablets to the nodes of the other" },
+  });
+}
+
+function checkMoveKeepsReplicas(tablets: readonly TabletInfo[], tablet: number, count: number): void {
+  const now = tablets.find((each) => each.tablet === tablet)?.replicas.length ?? 0;
+  if (count >= now) return;
+  const what = `${count === 1 ? "one replica" : `${count} replicas`} would remain of ${now}`;
+  throw new AlthingError("CONFLICT", `Cannot move tablet ${tablet}: ${what}; nothing was changed`, {
+    details: { next: `give ${now} nodes, or use --force` },
+  });
+}
 
 export function adminRoutes(admin: KeyspaceAdmin, sessions?: ClusterSessions): readonly ApiRoute[] {
   return [
@@ -63,6 +86,7 @@ export function adminRoutes(admin: KeyspaceAdmin, sessions?: ClusterSessions): r
       handle: async (call) => {
         const tablet = groupId(idOf(call, "tablet"));
         parseRequest(none, call.input, `merge tablet ${tablet}`);
+        checkMergeKeepsReplicas(await admin.tablets(), tablet);
         await admin.merge(tablet);
         return { tablet };
       },
@@ -73,10 +97,11 @@ export function adminRoutes(admin: KeyspaceAdmin, sessions?: ClusterSessions): r
       rule: OPERATE,
       handle: async (call) => {
         const tablet = groupId(idOf(call, "tablet"));
-        const { to } = parseRequest(moveFields, call.input, `move tablet ${tablet}`);
+        const { to, force } = parseRequest(moveFields, call.input, `move tablet ${tablet}`);
         if (new Set(to).size < to.length) {
           throw new AlthingError("REQUEST_INVALID", `Cannot move tablet ${tablet}: to contains a node twice`);
         }
+        if (!force) checkMoveKeepsReplicas(await admin.tablets(), tablet, to.length);
         await admin.move(tablet, to.map(nodeId));
         return { tablet, to };
       },
