@@ -58,10 +58,10 @@ class Bundle {
   async addNode({ member, status, unreachableReason = "unreachable" }: MemberReport): Promise<void> {
     const directory = `node-${formatMemberId(member.id)}`;
     if (status === undefined) return void this.missing.push({ part: directory, reason: unreachableReason });
-    const paths = member.isAcceptor ? ["node"] : ["node", "tasks"];
+    if (member.isAcceptor) return; // users have no permissions there, and its status is in the list of members
     const [debug] = await Promise.all([
-      member.isAcceptor ? undefined : this.#get(member.clientUrls, directory, "debug", debugResponse),
-      this.addPaths(member.clientUrls, directory, paths),
+      this.#get(member.clientUrls, directory, "debug", debugResponse),
+      this.addPaths(member.clientUrls, directory, ["node", "tasks"]),
     ]);
     if (debug === undefined) return;
     this.addJson(`${directory}/process`, debug.process);

@@ -98,6 +98,16 @@ describe("a cluster of two full members and one acceptor", () => {
     expect(names.sort()).toEqual(["admin.token", "identity", "lock", "lock.owner", "wal"]);
   });
 
+  it("has a complete debug bundle, although users have no permissions on the acceptor", async () => {
+    await using cluster = await Cluster.start(withAcceptor(), { ports: await freePorts(6) });
+    const endpoints = { ALTHING_ENDPOINTS: (await cluster.ready()).endpoint };
+    const run = async (env: Record<string, string>, ...args: readonly string[]) =>
+      jsonLines((await runCli([...args, "--json"], { env, cwd: cluster.folder })).stdout)[0];
+    await run(endpoints, "user", "create", "anna", "--admin");
+    const token = String((await run(endpoints, "token", "create", "anna"))?.["token"]);
+    expect(await run({ ...endpoints, ALTHING_TOKEN: token }, "debug", "bundle")).toMatchObject({ missing: [] });
+  });
+
   it("lets another acceptor join, and rejects a node that is configured as the other kind", async () => {
     await using cluster = await Cluster.start(althingSpec({ flags: ["--consensus", "paxos"] }), {
       ports: await freePorts(6),
