@@ -425,6 +425,15 @@ describe("Keyring", () => {
     await expect(world.read("before", world.node(A))).rejects.toThrow(`needs the master key ${idOf(B)}`);
   });
 
+  test("keyring/no-return: a rotation to an earlier master key is rejected", async () => {
+    const world = await World.with([B, A]);
+    await world.putEncrypted("a");
+    const { keyring } = world.store.encryption;
+    await world.until(keyring.rotate(idOf(B)));
+    await expect(world.until(keyring.rotate(idOf(A)))).rejects.toThrow("was the master key before");
+    expect(await world.until(keyring.status())).toMatchObject({ masterKey: idOf(B), dataKeys: 2 });
+  });
+
   test("a node with another key or none names the key, and can still list and delete", async () => {
     const world = await World.with([A]);
     await world.putEncrypted("a");

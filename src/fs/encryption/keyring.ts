@@ -8,6 +8,7 @@
  *
  * keyring/wrapped-only. The database has data keys only in encrypted form, and of a master key only its id.
  * keyring/keys-stay. A data key is never removed or changed, so a rotation rewrites no object, and nodes cache it.
+ * keyring/no-return. A rotation does not return to an earlier master key, which may have been replaced after a leak.
  */
 import { assert } from "../../base/assert.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
@@ -35,6 +36,8 @@ export interface KeyringStatus {
 
 interface KeyringRow {
   readonly master: string;
+  /** The ids of earlier master keys, oldest first. */
+  readonly former?: readonly string[];
   readonly rotatedMs: number;
   /** The id of the data key for new bytes. */
   readonly current: string;
@@ -55,6 +58,7 @@ const ID_BYTES = 6;
 const FRESH_MS = 1_000;
 /** Keeps the row below 100 kB. Later rotations only replace the master key. */
 const DATA_KEYS_MAX = 1_000;
+const FORMER_KEYS_MAX = 100;
 
 /** Identifies a master key in messages, and reveals nothing about it. */
 export const masterKeyId = (kernels: Pick<Kernels, "hmacSha256">, key: Uint8Array): string =>
@@ -124,7 +128,14 @@ export class Keyring {
 
   /** Wraps all data keys with this master key, and adds one. Idempotent. Fails with CONFIG_INVALID. */
   async rotate(master: string): Promise<KeyringStatus> {
-    const row = await this.#change(async (old) => (old?.master === master ? old : await this.#rotated(old, master)));
+    const row = await this.#change(async (old) => {
+      if (old?.master === master) return old;
+      if (old?.former?.includes(master) !== true) return await this.#rotated(old, master);
+      // keyring/no-return
+      const why = `${master}, the last key in the file, was the master key before`;
+      const next = "add a new key with `althing encryption add-key FILE`";
+      throw new EncryptionError("CONFIG_INVALID", `Cannot rotate the master key: ${why}; nothing was changed; ${next}`);
+    });
     this.#current = undefined;
     return statusOf(row);
   }
@@ -156,6 +167,7 @@ export class Keyring {
     const isFull = old !== undefined && keys.length >= DATA_KEYS_MAX;
     return {
       master: masterKeyId(kernels, master),
+      ...(old && { former: [...(old.former ?? []), old.master].slice(-FORMER_KEYS_MAX) }),
       rotatedMs: clock.wallMs(),
       current: isFull ? old.current : added.id,
       keys: (isFull ? keys : [...keys, added]).map((key) => this.#wrap(key, master)),
