@@ -419,6 +419,9 @@ test.each(["corrected", "deleted"])("a running backup removes no chain if its sc
     };
     await world.call(client, (backups) => backups.prepareTarget(TARGET, SECRETS));
     await put(DAY_MS, false);
+    const plain = { name: "rare", target: TARGET, cron: "@yearly" };
+    const replaced = await world.call(client, ({ jobs }) => jobs.putSchedule(plain, {}, true).catch(String));
+    expect(replaced).toContain("its backups would no longer be encrypted");
     await client.sleep(5_000);
     const { manifests } = await (await world.open()).list();
     world.fault = () => {

@@ -161,6 +161,10 @@ export class BackupJobs {
         const message = `Cannot create the schedule ${name}: it exists; nothing was changed`;
         throw backupError("ALREADY_EXISTS", message, "change it with --replace");
       }
+      if (old?.isEncrypted === true && !settings.isEncrypted) {
+        const message = `Cannot replace the schedule ${name}: its backups would no longer be encrypted; nothing was changed`;
+        throw backupError("REQUEST_INVALID", message, "give --encryption-key-file, or delete the schedule first");
+      }
       if (old === undefined && all.length >= SCHEDULES_MAX)
         throw new AlthingError("REQUEST_INVALID", `Cannot create the schedule ${name}: the limit is ${SCHEDULES_MAX}`);
       const first = { ...SCHEDULE_DEFAULTS, createdAtMs: nowMs, lastSuccessAtMs: null, failures: 0, error: null };
