@@ -181,6 +181,14 @@ test("add-key names a missing directory", async () => {
   expect(result).toMatch(/^exit 2: .*its directory does not exist.*mkdir -p .*nowhere\n/s);
 });
 
+test("add-key does not change a file that another command has locked, because one key would be lost", async () => {
+  await addKey("raced");
+  const before = await readFile(at("raced"), "utf8");
+  await appendFile(at("raced.lock"), "", { flag: "wx" }); // the first command has removed its lock
+  expect(await cli(undefined, "encryption", "add-key", at("raced"))).toMatch(/^exit 5: .*another command.*raced.lock/s);
+  expect(await readFile(at("raced"), "utf8")).toBe(before);
+});
+
 test("the master key is rotated without a restart, and the old one is retired", async () => {
   const second = await addKey("keys");
   expect(await cli(node, "encryption", "retire-keys", at("keys"))).toContain("has no older key");

@@ -2,7 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { chown, open, realpath, rename, stat } from "node:fs/promises";
+import { chown, open, realpath, rename, rm, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { shellWord } from "../../base/shell-word.ts";
 import { KEY_BYTES, masterKeyId } from "../../fs/encryption/keyring.ts";
@@ -21,6 +21,7 @@ import { encryptionResponse } from "../status/master-keys.ts";
 const columns = ["NODE", "STATE", "KEYS IN ITS FILE"].map((title) => ({ title }));
 
 export async function addKey({ output }: CommandContext, file: string, _: GlobalOptions): Promise<ExitName> {
+  await using _lock = await lockFile(file);
   const isMissing = await stat(file).then(
     () => false,
     (error: unknown) => hasErrno(error) && error.code === "ENOENT", // after another error the file may have keys
@@ -61,9 +62,10 @@ export async function rotate(
 }
 
 export async function retireKeys(context: CommandContext, file: string, options: ClientOptions): Promise<ExitName> {
+  const { masterKey } = await (await apiClient(context, options)).get("encryption", encryptionResponse);
+  await using _lock = await lockFile(file);
   const lines = await readMasterKeyLines(file);
   const ids = idsOn(file, lines);
-  const { masterKey } = await (await apiClient(context, options)).get("encryption", encryptionResponse);
   const at = masterKey === null ? -1 : ids.indexOf(masterKey);
   if (at < 0) {
     const why = masterKey === null ? "the cluster has no master key yet" : `it lacks the master key ${masterKey}`;
@@ -122,6 +124,18 @@ function idsOn(file: string, lines: readonly string[]): readonly (string | undef
   });
 }
 
+/** Two commands that replaced the file at the same time would lose a key. */
+async function lockFile(name: string): Promise<AsyncDisposable> {
+  const lock = `${await realpath(name).catch(() => name)}.lock`;
+  await writeFile(lock, "", { flag: "wx" }).catch((error: unknown) => {
+    if (!hasErrno(error) || error.code !== "EEXIST") throw writeFailure(name, error);
+    throw new CliFailure("conflict", `Cannot change ${name}: another command is changing it; nothing was changed`, {
+      next: `try again, and remove ${shellWord(lock)} if no such command is running`,
+    });
+  });
+  return { [Symbol.asyncDispose]: () => rm(lock, { force: true }) };
+}
+
 /** Atomic and durable, because a torn file would lose a key. Keeps the owner and mode, for the node. */
 async function replaceFile(name: string, lines: readonly string[]): Promise<void> {
   try {
@@ -140,12 +154,15 @@ async function replaceFile(name: string, lines: readonly string[]): Promise<void
     await using directory = await open(path.dirname(file));
     await directory.sync();
   } catch (error) {
-    if (!hasErrno(error)) throw error;
-    const parent = path.dirname(name);
-    if (!existsSync(parent)) {
-      const next = `mkdir -p ${shellWord(parent)}`;
-      throw new CliFailure("usage", `Cannot write the master key file ${name}: its directory does not exist`, { next });
-    }
-    throw new CliFailure("usage", `Cannot write the master key file ${name}: ${systemErrorText(error)}`);
+    throw writeFailure(name, error);
   }
+}
+
+function writeFailure(name: string, error: unknown): unknown {
+  if (!hasErrno(error)) return error;
+  const parent = path.dirname(name);
+  const action = `Cannot write the master key file ${name}`;
+  return existsSync(parent)
+    ? new CliFailure("usage", `${action}: ${systemErrorText(error)}`)
+    : new CliFailure("usage", `${action}: its directory does not exist`, { next: `mkdir -p ${shellWord(parent)}` });
 }
