@@ -240,6 +240,19 @@ describe("AdminService rejects", () => {
       message: `Cannot move tablet ${LEFT}: node 4 is an acceptor and holds no state`,
     },
     {
+      what: "to move a tablet to a node that has never been started",
+      request: move(LEFT, 1, 2, UNMET),
+      code: "CONFLICT",
+      message: `Cannot move tablet ${LEFT}: node 5 has never been started; nothing was changed; choose another node`,
+    },
+    {
+      what: "to move a tablet to a drained node",
+      before: ({ admin }) => admin.drain(nodeId(3), true, { force: true }),
+      request: move(LEFT, 3, 2, 1),
+      code: "CONFLICT",
+      message: `Cannot move tablet ${LEFT}: node 3 is drained; nothing was changed; choose another node`,
+    },
+    {
       what: "to drain a node that is no member",
       request: (admin) => admin.drain(nodeId(9), true),
       code: "NOT_FOUND",

@@ -169,6 +169,11 @@ export class AdminService implements KeyspaceAdmin {
       const fenced = added.find((id) => nodeRecord(directory, id).fenced); // tablet-admin/removal-fenced
       if (fenced !== undefined)
         throw conflict(`Cannot move tablet ${tablet}: node ${fenced} is being removed; choose another node`);
+      const unfit = to.find((id) => !this.#isEligible(id)); // the planner would end the pin at once
+      if (unfit !== undefined) {
+        const why = nodeRecord(directory, unfit).drained ? "is drained" : "has never been started";
+        throw conflict(`Cannot move tablet ${tablet}: node ${unfit} ${why}; nothing was changed; choose another node`);
+      }
       const update = placeTablet(directory, tablet, { replicas: pinned ? to : replicas, pinned });
       return update && { ...update, expect: [...update.expect, ...added.map((id) => expectNodeRecord(directory, id))] };
     });
