@@ -265,6 +265,20 @@ test.each([
   }
 });
 
+test.each([
+  ["1|Doe, Jane\n2|Roe, Bob\n", ['(1,"Doe, Jane")', '(2,"Roe, Bob")']],
+  ["1;1,50\n2;2,25\n", ['(1,"1,50")', '(2,"2,25")']],
+  ["1,a;b\n2,c;d\n", ["(1,a;b)", "(2,c;d)"]],
+])("of two delimiters that split %j evenly, the types decide", async (text, rows) => {
+  await put("tie.csv", text);
+  expect(await rowsOf("select * from read_csv('s3://lake/tie.csv')")).toEqual(rows);
+});
+
+test("the zero time of Go and .NET is inferred as a timestamp", async () => {
+  await put("zero.csv", "t,d\n0001-01-01T00:00:00Z,0999-01-01\n2024-01-01T01:00:00+02:00,2024-01-01\n");
+  expect(await columnsOf("read_csv('s3://lake/zero.csv')")).toBe("t timestamp with time zone, d date");
+});
+
 test("a CSV file with only a header decides no types", async () => {
   await put("parts/0.csv", "n,s\n");
   expect(await columnsOf("read_csv('s3://lake/parts/')")).toBe("n text, s text");

@@ -32,7 +32,8 @@ type Candidates = readonly string[] | undefined;
 
 /** The sample ends after this many bytes, if it has two records by then. */
 const SAMPLE_BYTES = 1024 * 1024;
-const DELIMITERS = [",", "\t", ";", "|"];
+/** In the order of preference if several fit equally well. Values contain commas most often. */
+const DELIMITERS = ["\t", "|", ";", ","];
 /** The rows that decide the delimiter. */
 const DIALECT_BYTES = 32 * 1024;
 
@@ -202,12 +203,20 @@ async function csvColumns(context: FileContext, file: BucketFile, options: CsvOp
   return { header, delimiter, columns, isHeaderOnly: header && types.length === 0 };
 }
 
-/** The one that gives the most columns, and the same number in each row. Of two such, one that leaves no quotes. */
+/**
+ * The one that gives the most columns, and the same number in each row. Of two such, one that leaves no quotes, and
+ * then the one that gives more numbers and other values with a type.
+ */
 async function delimiterOf(context: FileContext, file: BucketFile): Promise<string> {
   let best = { delimiter: ",", score: 0 };
   for (const delimiter of DELIMITERS) {
     let [width, rows, regular, fitsQuotes, leavesQuotes] = [0, 0, 0, true, false];
+    let [values, typed] = [0, 0];
     const pump = csvPump(context, file, delimiter, (row) => {
+      for (const text of values < COLUMNS_MAX ? row.slice(0, COLUMNS_MAX) : []) {
+        values++;
+        if (text !== null && typesOfText(text, context.environment).length > 0) typed++;
+      }
       if (rows++ === 0) width = row.length;
       if (row.length === width) regular++;
       leavesQuotes ||= row.some((text) => text?.includes('"'));
@@ -219,13 +228,14 @@ async function delimiterOf(context: FileContext, file: BucketFile): Promise<stri
     // A few malformed rows must be reported, and not turn the file into one column.
     if (width < 2 || 2 * regular <= rows) continue;
     if (delimiter === "\t" && isTsv(file)) return delimiter;
-    const score = width + (leavesQuotes ? 0 : 0.5) + (fitsQuotes ? COLUMNS_MAX * (regular === rows ? 2 : 1) : 0);
+    const tieBreaker = (leavesQuotes ? 0 : 0.5) + typed / (4 * values);
+    const score = width + tieBreaker + (fitsQuotes ? COLUMNS_MAX * (regular === rows ? 2 : 1) : 0);
     if (score > best.score) best = { delimiter, score };
   }
   return best.delimiter;
 }
 
-const ISO_TIME = /^[1-9]\d{3}-\d\d-\d\d([T ]\d\d:\d\d(?::\d\d(?:\.\d{1,30})?)?(Z|[+-]\d\d(?::?\d\d)?)?)?$/;
+const ISO_TIME = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(?::\d\d(?:\.\d{1,30})?)?(Z|[+-]\d\d(?::?\d\d)?)?)?$/;
 
 /** The types other than `text` that accept it. A number with a leading zero, such as a postal code, has none. */
 function typesOfText(text: string, environment: SqlEnvironment): readonly string[] {
