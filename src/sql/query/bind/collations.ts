@@ -157,13 +157,16 @@ export function collatedCall(binding: Binding, call: ResolvedCall, inputs: reado
   const evaluate: Evaluate = (environment, text: string, pattern: string) => {
     if (isIlike) return call.evaluate(environment, icu.lower(text), icu.lower(pattern));
     if (name !== "initcap") return name === "lower" ? icu.lower(text) : icu.upper(text);
-    return text.replace(
-      /([\p{L}\p{N}])([\p{L}\p{N}\p{M}]*)/gu,
-      (_, first: string, rest: string) => icu.upper(first) + icu.lower(rest),
-    );
+    return text.replace(WORD, (word, first: string) => {
+      const [title = "", ...expansion] = icu.upper(first); // ß becomes Ss
+      return title + icu.lower(expansion.join("")) + icu.lower(word).slice(icu.lower(first).length);
+    });
   };
   return replaced(call, use, evaluate);
 }
+
+/** A word by Unicode's rules (UAX 29): it includes underscores, and apostrophes and periods between letters. */
+const WORD = /([\p{L}\p{N}])(?:[\p{L}\p{N}\p{M}_]|(?<=[\p{L}\p{M}])['’.·](?=\p{L})|(?<=\p{N})['.,;](?=\p{N}))*/gu;
 
 /** collation/never-ignored, for min and max. */
 export function collatedAggregate(
