@@ -331,6 +331,17 @@ describe("one tenant against another", () => {
     return { ...account, token: String(json["token"]) };
   };
 
+  test("an administrator's narrowed token resets the statement statistics only of its database", async () => {
+    const account = await node.addUser("resetter", "admin");
+    await admin.query("create extension if not exists pg_stat_statements");
+    const { rows } = await admin.query<{ oid: number }>("select oid from pg_database where datname = 'other'");
+    const reset = async (grant: string, args: string): Promise<unknown> =>
+      await run(await node.connectSql(await narrowed(account, grant)), `select pg_stat_statements_reset(${args})`);
+    expect(await reset("connect,read database:althing", "")).toBe("42501");
+    expect(await reset("all database:althing", `0, ${rows[0]?.oid}`)).toBe("42501");
+    expect(await reset("all database:althing", "")).not.toBe("42501");
+  });
+
   test("a template is copied only by a client that may read all of it", async () => {
     const token = await narrowed(await node.addUser("ci", "admin"), "all database:althing", "all database:copy");
     const copy = "create database copy template other";

@@ -33,7 +33,7 @@ async function statementRows({ execution: { owner } }: SystemCall): Promise<read
   });
 }
 
-/** Zero matches everything. An administrator of one database can reset only its entries. */
+/** Zero matches everything. An administrator of one database, or with a narrowed token, resets only its entries. */
 async function reset(
   { execution: { owner } }: SystemCall,
   role: number,
@@ -44,10 +44,12 @@ async function reset(
   const own = owner.database.oid;
   const denied = "permission denied for function pg_stat_statements_reset";
   authority.requireAdministrator(denied);
-  if (!authority.isSuperuser && database !== 0 && database !== own) throw new SqlError("42501", denied);
+  if (owner.permissions?.isWithinToken("ddl", owner.database.name) === false) throw new SqlError("42501", denied);
+  const resetsAll = authority.isSuperuser && !owner.roles.isNarrowed;
+  if (!resetsAll && database !== 0 && database !== own) throw new SqlError("42501", denied);
   const filter = {
     user: role === 0 ? undefined : (catalog.list().find(({ name }) => oidOfRole(name) === role)?.name ?? ""),
-    database: database !== 0 ? database : authority.isSuperuser ? undefined : own,
+    database: database !== 0 ? database : resetsAll ? undefined : own,
     id: id === 0n ? undefined : String(id),
   };
   await queryCluster(owner, { type: "reset-statements", filter });
