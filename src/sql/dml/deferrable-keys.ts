@@ -32,6 +32,8 @@ export interface KeyContext {
   /** The maximum number of checks that one scan serves. The scan reads up to twice as many entries. */
   readonly checksMax: number;
   readonly readRanges?: ExclusionContext["readRanges"];
+  /** The same for keys that are initially deferred: without the reads of `tryChecks`. */
+  readonly readBeforeChecks?: ExclusionContext["readRanges"];
   /** Starts a statement. `isLatest`: it also sees commits after the transaction's snapshot. */
   statement(isLatest: boolean): SqlStatement;
   /** Yields during long work. Fails if the client has cancelled. */
@@ -67,8 +69,8 @@ async function checkChunk(checks: readonly KeyCheck[], context: KeyContext): Pro
       const keys = entries.map(([key]) => key);
       const [, second] = (await statement.getLocked(keys, "share")).filter((value) => value !== undefined);
       if (second === undefined) continue;
-      // The error of a deferred key normally comes from COMMIT, where it cannot be caught.
-      if (!check.constraint.isInitiallyDeferred) await checkVisible(context, check.table, entries);
+      const readRanges = check.constraint.isInitiallyDeferred ? context.readBeforeChecks : context.readRanges;
+      await checkVisible({ ...context, readRanges }, check.table, entries);
       error = await duplicateOf(check, second, context);
     }
     if (error !== undefined) throw error;

@@ -62,6 +62,7 @@ export class ConstraintChecks {
     let deferred = checks.filter(shouldDefer);
     const keys = deferred.filter((check) => check.type === "key");
     if (keys.length > 0) {
+      block.readBeforeChecks ??= [...block.transaction.readRanges];
       const open = await tryChecks(keys, this.#keyContext(block, await this.#setup.catalog(block)));
       deferred = [...open, ...deferred.filter((check) => check.type !== "key")];
     }
@@ -265,6 +266,7 @@ export class ConstraintChecks {
       work,
       checksMax: session.batchSizes.keyChecks,
       readRanges: [...block.transaction.readRanges],
+      readBeforeChecks: block.readBeforeChecks,
       statement: (isLatest) => block.transaction.statement(isLatest && block.level !== "read-committed"),
       pause: async () => {
         check?.();

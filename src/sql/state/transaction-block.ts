@@ -11,6 +11,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { CatalogDraft } from "../catalog/catalog-change.ts";
@@ -118,6 +119,8 @@ export class TransactionBlock {
   isUsed = false;
   /** The materialized view whose query is running (refresh/no-own-rows). */
   filledView: { readonly oid: number; readonly name: string } | undefined;
+  /** What a serializable transaction had read before it first checked a deferred key, which also reads. */
+  readBeforeChecks: readonly KeyRange[] | undefined;
   /** The rows that its statements have changed since it last yielded to the event loop. */
   rowsSincePause = 0;
   /** The rows that its statements have changed, even if that was rolled back. */
