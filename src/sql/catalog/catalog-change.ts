@@ -275,6 +275,12 @@ export class CatalogChange {
     this.statement.remove(key); // the key has no value; only the new version matters
   }
 
+  /** Takes SHARE UPDATE EXCLUSIVE, which waits for LOCK TABLE in that or a stronger mode, and not for writers. */
+  async excludeTableLocks({ storage }: { readonly storage: number }): Promise<void> {
+    if (storagesOf(this.#temporary).has(storage)) return;
+    await this.#requireLock()(this.statement, storagePrefix(storage), "no-key-update");
+  }
+
   /** role-locks/shared-by-users. Call before looking for the uses of a role that is to lose its name. */
   async lockRole(name: string): Promise<void> {
     const key = roleKey(name);

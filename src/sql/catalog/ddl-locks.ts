@@ -8,6 +8,7 @@
  * T1 runs CREATE TABLE b and waits for the catalog. PostgreSQL has no catalog-wide lock, so it does not deadlock here.
  */
 import { BLOCKED_MS } from "../../txn/deadlock.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { hasState } from "../sql-error.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -17,18 +18,25 @@ export const EXTRA_LOCK_TIMEOUT_MS: number = BLOCKED_MS / 2;
 /** The last attempt waits for all its locks. Otherwise the writers of two tables could starve the statement. */
 export const LOCK_ATTEMPTS_MAX = 8;
 
-/** Locks a key with strength `update`, and returns its value. */
-export type DdlLock = (statement: SqlStatement, key: Uint8Array) => Promise<Uint8Array | undefined>;
+/** Locks a key, by default with strength `update`, and returns its value. */
+export type DdlLock = (
+  statement: SqlStatement,
+  key: Uint8Array,
+  strength?: LockStrength,
+) => Promise<Uint8Array | undefined>;
 
-export const waitingLock: DdlLock = async (statement, key) => (await statement.getLocked([key], "update"))[0];
+export const waitingLock: DdlLock = async (statement, key, strength = "update") =>
+  (await statement.getLocked([key], strength))[0];
 
 class LockBusy extends Error {
   override readonly name = "LockBusy";
   readonly key: Uint8Array;
+  readonly strength: LockStrength;
 
-  constructor(key: Uint8Array) {
+  constructor(key: Uint8Array, strength: LockStrength) {
     super("an additional lock of a DDL statement is busy");
     this.key = key;
+    this.strength = strength;
   }
 }
 
@@ -44,23 +52,23 @@ export async function withDdlLocks<T>(
   prepareRetry?: (error: unknown) => void,
 ): Promise<T> {
   const savepoint = await transaction.savepoint();
-  let busy: Uint8Array | undefined;
+  let busy: LockBusy | undefined;
   for (let count = 1; ; count++) {
     let holdsOne = busy !== undefined;
-    const lock: DdlLock = async (statement, key) => {
+    const lock: DdlLock = async (statement, key, strength = "update") => {
       const mayWait = !holdsOne || count === LOCK_ATTEMPTS_MAX;
       holdsOne = true;
-      if (mayWait) return await waitingLock(statement, key);
+      if (mayWait) return await waitingLock(statement, key, strength);
       try {
-        return (await statement.getLocked([key], "update", EXTRA_LOCK_TIMEOUT_MS))[0];
+        return (await statement.getLocked([key], strength, EXTRA_LOCK_TIMEOUT_MS))[0];
       } catch (error) {
-        throw hasState(error, "55P03") ? new LockBusy(key) : error;
+        throw hasState(error, "55P03") ? new LockBusy(key, strength) : error;
       }
     };
     try {
       if (busy !== undefined) {
         await revokeLeases(transaction.statement());
-        await waitingLock(transaction.statement(), busy);
+        await waitingLock(transaction.statement(), busy.key, busy.strength);
       }
       const result = await attempt(lock);
       await transaction.release(savepoint);
@@ -69,7 +77,7 @@ export async function withDdlLocks<T>(
       if (!(error instanceof LockBusy)) throw error;
       await transaction.rollBackTo(savepoint);
       prepareRetry?.(error);
-      busy = error.key;
+      busy = error;
     }
   }
 }

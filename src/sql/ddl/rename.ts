@@ -21,6 +21,7 @@ import { changeOwnerOfNamed, commentOnNamed, isRegistered, renameNamed, setSchem
 import { propagateRenames, rewritten } from "./stored-names.ts";
 import { mapExpressions } from "./stored-sql.ts";
 import { putWithViews } from "./view-columns.ts";
+import { blockWritersOf } from "./view-locks.ts";
 
 const tags: Readonly<Record<string, string>> = {
   OBJECT_TABLE: "ALTER TABLE",
@@ -106,6 +107,9 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       if (isTemporary(schema)) throw notSupported("renaming the temporary schema");
       if (change.catalog.schema(name) !== undefined) throw ddl.error("42P06", `schema "${name}" already exists`);
       checkSchemaName(ddl, name);
+      // After a swap of two schemas, a writer with the old catalog would write to the wrong table.
+      for (const each of before.objects())
+        if ("schema" in each && each.schema === schema.oid) await blockWritersOf(ddl, each);
       change.put({ ...schema, name });
       propagateRenames(ddl, before);
       return tag;

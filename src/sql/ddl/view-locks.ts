@@ -15,6 +15,8 @@ import type { DdlContext } from "./ddl-context.ts";
 /** Omits the views that ALTER TABLE adapts. It has locked their table, and writers lock a view before its table. */
 function candidates(node: Node, catalog: Catalog, path: readonly string[]): readonly CatalogObject[] {
   if ("DropStmt" in node || "DropOwnedStmt" in node) return [...catalog.objects()]; // with CASCADE, or a trigger
+  const isCascade = (command: Node): boolean => as(command, "AlterTableCmd")?.behavior === "DROP_CASCADE";
+  if (as(node, "AlterTableStmt")?.cmds?.some(isCascade) === true) return [...catalog.objects()];
   const statement =
     as(node, "RenameStmt") ??
     as(node, "AlterObjectSchemaStmt") ??
@@ -31,8 +33,15 @@ export async function withViewLocks<T>(ddl: DdlContext, node: Node, work: () => 
   const { change } = ddl;
   const before = candidates(node, change.catalog, ddl.path);
   const result = await work();
-  for (const view of before)
-    if (view.kind === "view" && !isTemporary(view) && change.catalog.objectOf(view.oid) !== view)
-      await change.blockWriters({ storage: viewLockId(change.database, view.oid) });
+  for (const object of before)
+    if (object.kind !== "table" && change.catalog.objectOf(object.oid) !== object) await blockWritersOf(ddl, object);
   return result;
+}
+
+/** Does nothing unless the object is a relation. The writers of a sequence are those of sequence/current-storage. */
+export async function blockWritersOf({ change }: DdlContext, object: CatalogObject): Promise<void> {
+  if (isTemporary(object)) return;
+  if (object.kind === "table") await change.blockWriters(object.rows);
+  else if (object.kind === "sequence") await change.blockWriters(object);
+  else if (object.kind === "view") await change.blockWriters({ storage: viewLockId(change.database, object.oid) });
 }

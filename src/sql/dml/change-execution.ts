@@ -42,6 +42,8 @@ export interface ChangeSession extends TableLocks {
   nextValue(sequence: number): bigint | Promise<bigint>;
   /** sequence/current-storage. Call it before advancing or setting the sequence. Fails with 40001. */
   lockSequence(sequence: Sequence): MaybePromise<void>;
+  /** table-lock/before-read. Call it before the statement's first read. */
+  lockTargets(targets: readonly (Table | View)[]): MaybePromise<void>;
   /** catalog/view-lock. Call it before a write through the view. */
   lockView(view: View): MaybePromise<void>;
   /** Accounts for a batch of changed rows. Returns a promise if the statement should yield to the event loop. */

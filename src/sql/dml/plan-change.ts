@@ -27,6 +27,7 @@ export interface StatementChange extends PlannedChange {
   readonly parameterTypes: readonly SqlType[];
   /** As in `QueryPlan`. */
   readonly reads: QueryPlan["reads"];
+  readonly targets: QueryPlan["targets"];
   /** The relations that it may change besides its own table: with WITH or a locking clause, all that it reads. */
   readonly written: QueryPlan["reads"];
 }
@@ -49,7 +50,8 @@ function planWithinSteps({ node, text, more }: ParsedStatement, context: PlanCon
     isChange(as(cte, "CommonTableExpr")?.ctequery ?? cte),
   );
   const written = hasChanges === true || change.binding.locksRows ? reads : [];
-  return { ...planned, run, verb, parameterTypes: parameterTypesOf(change.binding), reads, written };
+  const targets = [...change.binding.targets];
+  return { ...planned, run, verb, parameterTypes: parameterTypesOf(change.binding), reads, targets, written };
 }
 
 /** Runs the statement with the first rows and then with the rest, planning each batch just before it runs. */
@@ -81,7 +83,9 @@ function planNode(node: Node, change: ChangeBinding, context: PlanContext): Plan
   const planned = planWithoutCtes(node, change, context);
   const growth = "InsertStmt" in node ? 1 : "DeleteStmt" in node ? -1 : 0;
   const run = change.within(counted(planned, growth));
-  const { views } = change;
+  const { views, binding } = change;
+  for (const view of views) binding.targets.add(view);
+  if (change.instead === undefined) binding.targets.add(planned.table);
   if (views.length === 0) return { ...planned, run };
   return {
     ...planned,

@@ -9,6 +9,13 @@
  * undo, such as reporting an error or advancing a sequence.
  *
  * If the node has a lease on the version (`catalog/catalog-lease.ts`), neither check sends a request.
+ *
+ * table-lock/before-read. At READ COMMITTED a statement locks the tables that it changes, or whose rows it locks,
+ *     before it takes its snapshot, and even if no row matches. So it sees the rows and the catalog that the previous
+ *     holder of a table lock has committed.
+ *
+ * Without it: T1 runs LOCK TABLE, and copies the rows to a new table. T2 plans an INSERT, and waits. T1 swaps the
+ * schemas of both tables, and commits. T2 inserts into the old table, which is then dropped.
  */
 
 import { equalBytes } from "../../base/bytes.ts";
@@ -116,9 +123,27 @@ export class CheckedStatement implements StatementWrites {
 
   get(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
     const readOptions = this.#readOptions;
-    if (readOptions?.isByKey === true)
-      return andThen(this.#lockedRead(keys, readOptions), (values) => values ?? this.get(keys));
-    return this.#isChecked ? this.#inner.get(keys) : this.#firstGet(keys);
+    if (readOptions?.isByKey !== true) return this.#isChecked ? this.#inner.get(keys) : this.#firstGet(keys);
+    return andThen(
+      this.#lockedRead(keys, readOptions),
+      (values) => values ?? andThen(this.#lockBeforeSnapshot(readOptions.lock?.shared), () => this.get(keys)),
+    );
+  }
+
+  /** table-lock/before-read. False: the table is not locked yet, because a read by key does that, or it is too late. */
+  lockBeforeRead(table: Lockable): MaybePromise<boolean> {
+    const key = storagePrefix(table.rows.storage);
+    const byKey = this.#readOptions?.lock?.shared;
+    if (this.#mayLockByKey || (byKey !== undefined && equalBytes(byKey, key))) return false;
+    // Without a lease, one request can lock the table and verify the catalog.
+    const isGuarded = this.#header.lease(this.#version) === undefined && this.guard(table);
+    return andThen(isGuarded, (isLocked) => isLocked || this.#lockBeforeSnapshot(key));
+  }
+
+  #lockBeforeSnapshot(key: Uint8Array | undefined): MaybePromise<boolean> {
+    const inner = this.#inner;
+    if (key === undefined || inner.hasSnapshot || !inner.isReadCommitted) return false;
+    return andThen(this.#lockByLease(key), (isLeased) => isLeased || inner.lockKey(key, "key-share").then(() => true));
   }
 
   #lockedRead(keys: readonly Uint8Array[], readOptions: ReadOptions): MaybePromise<StoredValues | undefined> {
@@ -276,7 +301,7 @@ export class CheckedStatement implements StatementWrites {
     return andThen(locked, (states) => void withoutTable(states));
   }
 
-  /** The table is unchanged since the statement's snapshot, because the leased version is still the newest. */
+  /** The table is unchanged since the statement was planned, because the leased version is still the newest. */
   #lockByLease(key: Uint8Array): MaybePromise<boolean> {
     const lease = this.#header.lease(this.#version);
     return lease !== undefined && this.#inner.lockUnder(lease, key);

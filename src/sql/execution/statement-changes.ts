@@ -119,9 +119,24 @@ export class StatementChanges implements ChangeSession {
     if (this.#needsLock(lockable)) return andThen(checked.lockForWrites(lockable), () => this.#locked(lockable));
   }
 
+  lockTargets(targets: readonly (Table | View)[], from = 0): MaybePromise<void> {
+    const target = targets[from];
+    if (target === undefined || this.#scope.block.level !== "read-committed") return;
+    const lockable = target.kind === "view" ? this.#lockableOf(target) : target;
+    const isLocked = !isTemporary(target) && this.#needsLock(lockable) && this.#scope.checked.lockBeforeRead(lockable);
+    return andThen(isLocked, (isNew) => {
+      if (isNew) this.#locked(lockable);
+      return this.lockTargets(targets, from + 1);
+    });
+  }
+
+  #lockableOf({ oid }: View): Lockable {
+    return { rows: { storage: viewLockId(this.#scope.session.database.oid, oid) } };
+  }
+
   /** catalog/view-lock */
   lockView(view: View): MaybePromise<void> {
-    const lockable = { rows: { storage: viewLockId(this.#scope.session.database.oid, view.oid) } };
+    const lockable = this.#lockableOf(view);
     if (!isTemporary(view) && this.#needsLock(lockable))
       return andThen(this.#scope.checked.lockForWrites(lockable), () => this.#locked(lockable));
   }

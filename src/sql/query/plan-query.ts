@@ -86,6 +86,7 @@ function planBound(binding: Binding, { node, columns }: Pick<BoundQuery, "node" 
     columns: columns.map(resultColumn),
     parameterTypes: parameterTypesOf(binding),
     reads: [...binding.reads],
+    targets: [...binding.targets],
     isWriting: binding.isWriting,
     usesSession: binding.usesSession,
     callsVolatile: binding.callsVolatile,

@@ -10,7 +10,7 @@ import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import type { Authority } from "../catalog/authority.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { DatabaseStatistics, Oid, Table } from "../catalog/relation.ts";
+import type { DatabaseStatistics, Oid, Table, View } from "../catalog/relation.ts";
 import type { Volatility } from "../functions/resolved-call.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
@@ -209,6 +209,8 @@ export interface QueryPlan {
   readonly parameterTypes: readonly SqlType[];
   /** The referenced tables, views and sequences, for permission checks and `View.reads`. */
   readonly reads: readonly Oid[];
+  /** The relations that it changes or whose rows it locks (table-lock/before-read). */
+  readonly targets: readonly (Table | View)[];
   /** It locks rows or contains INSERT, UPDATE or DELETE, so it needs `Execution.writes`. */
   readonly isWriting: boolean;
   /** It calls a `SessionFunction` or reads a `VirtualTable`. */

@@ -120,7 +120,8 @@ describe("many locks in one request", () => {
   test("free rows take one request", async () => {
     const { server, session } = await blog();
     await session.run("BEGIN");
-    expect(await requestsOf(server, session, LOCK)).toBe("scan try-locks");
+    // Without a catalog lease, the lock of the table precedes the read (table-lock/before-read).
+    expect(await requestsOf(server, session, LOCK)).toBe("lock scan try-locks");
   });
 
   test.each(["delivered", "lost"])("lock-order/no-later-locks holds if the response is %s", async (response) => {

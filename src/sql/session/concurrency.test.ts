@@ -58,6 +58,12 @@ describe("catalog/view-lock, catalog/table-lock: a swap and a copy lose no concu
     ["v", `${trigger("n")}; ${copy}`, "n"],
     ["v", `drop trigger x on v; ${copy}`, "n", trigger("t"), "create or replace view v as table n"],
     ["v", `${trigger("n")}; ${copy}`, "n", trigger("t")],
+    [
+      "v",
+      `alter table c drop column x cascade; create view v as table n; ${copy}`,
+      "n",
+      "create table c (x int); create or replace view v as select id from t where not exists (select x from c)",
+    ],
   ];
   for (const isWriterFirst of [true, false])
     test.each(swaps)(`writer first: ${isWriterFirst}, into %s, with %s`, async (target, swap, result, ...more) => {
@@ -134,6 +140,43 @@ test.each(["", "on conflict do nothing"])(
     expect(await b.run(`insert into t values ('[1,3)', '[1,3)') ${end}`)).toEqual([expect.stringMatching(/^40001/)]);
   },
 );
+
+test("SERIALIZABLE gets 40001 for a deferred key whose value it has seen to be absent", async () => {
+  const { a, b } = await setUp("create table t (k int unique deferrable initially deferred)");
+  await b.run("begin isolation level serializable; select from t where k = 1");
+  await a.run("insert into t values (1)");
+  expect((await b.run("insert into t values (1); commit")).at(-1)).toMatch(/^40001/);
+});
+
+test.each([
+  ["alter schema s rename to old; create schema s; create table s.t (n int)", "insert into s.t values (1)"],
+  ["drop sequence s.q; create sequence s.q", "select setval('s.q', 5000)"],
+  ["alter sequence s.q rename to old; create sequence s.q", "select nextval('s.q')"],
+  ["alter sequence s.q maxvalue 40", "select nextval('s.q')"],
+])("REPEATABLE READ cannot use the old object after %s", async (change, use) => {
+  const { a, b } = await setUp("create schema s; create table s.t (n int); create sequence s.q; create table o ()");
+  await b.run("begin isolation level repeatable read; table o");
+  await a.run(change);
+  expect(await b.run(use)).toEqual([expect.stringMatching(/^40001/)]);
+});
+
+test("COPY that has waited for a table lock loads the table that has the name now", async () => {
+  const { server, a, b } = await setUp("create schema s; create table t (n int); set search_path = s, public");
+  await b.run("set search_path = s, public");
+  await a.run("begin; lock table t; create table s.t (n int)");
+  const copyIn = async (): Promise<void> => {
+    for await (const result of b.session.query("copy t from stdin")) {
+      if (result.type !== "copy-in") continue;
+      await result.write(new TextEncoder().encode("1\n"));
+      await result.finish();
+    }
+  };
+  const copied = copyIn();
+  await server.cluster.pass(1_000);
+  await a.run("commit");
+  await server.until(copied);
+  expect(await a.run("table s.t")).toEqual(["1"]);
+});
 
 test("transactions that begin at the same time have different values of txid_current()", async () => {
   const { a, b } = await setUp();

@@ -196,8 +196,10 @@ test("the detail of a violation stays hidden whatever the key's value, and after
   expect(await server.until(waiting)).toBe("23502: ");
   await owner.run("alter schema other rename to s");
   await clerk.run("begin isolation level repeatable read; update s.c set a = 'x'");
-  expect(await owner.run("alter schema s rename to other")).toEqual(["ALTER SCHEMA"]);
+  const renamed = owner.start("alter schema s rename to other"); // waits for the writer
   expect(await server.until(detailOf("null"))).toBe("23502: ");
+  await clerk.run("rollback");
+  expect(await server.until(renamed)).toEqual(["ALTER SCHEMA"]);
 });
 
 const rename = "alter schema mine rename to unused; alter schema s rename to mine;";

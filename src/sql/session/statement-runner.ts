@@ -371,6 +371,8 @@ export class StatementRunner implements StatementServices {
     // retryable (sql-session/safe-retry).
     if (isSingleStatement || block.isExplicit)
       execution.checked.willChange(byKey, columns !== undefined && !isSingleStatement);
+    const locked = execution.session.lockTargets(planned.plan.targets);
+    if (locked !== undefined) yield* awaited(locked);
     const { rows, count } = yield* this.#change(planned.plan, execution);
     return columns === undefined ? { type: "done", tag: `${verb} ${count}` } : rows.toRun(columns, verb);
   }
@@ -441,10 +443,15 @@ export class StatementRunner implements StatementServices {
   ): Coroutine<StatementRun> {
     const { rowsRequested = Number.POSITIVE_INFINITY } = options;
     const { columns } = plan;
+    if (plan.isWriting) {
+      checkWritable(this.session, execution.block, "SELECT FOR UPDATE");
+      // As for changes, the statement must remain retryable (sql-session/safe-retry).
+      const isByKey = plan.locksByKey && !plan.resolvesNames && (isSingleStatement || execution.block.isExplicit);
+      if (isByKey) execution.checked.mayLockByKey();
+      yield* awaited(execution.session.lockTargets(plan.targets));
+    }
     if (plan.resolvesNames) yield* awaited(execution.checked.check());
     if (plan.isDirect && execution.block.transaction.hasWritten) execution.checked.willReadByKey();
-    // As for changes, the statement must remain retryable (sql-session/safe-retry).
-    if (plan.locksByKey && (isSingleStatement || execution.block.isExplicit)) execution.checked.mayLockByKey();
     const rows = this.session.services.threads?.run(plan, statement, execution, options) ?? plan.run(execution);
     // A function may write, so its transaction commits before the client sees a row.
     if (!plan.isWriting && !(plan.callsVolatile && rowsRequested === Number.POSITIVE_INFINITY)) {
@@ -476,7 +483,6 @@ export class StatementRunner implements StatementServices {
       if (isSingleStatement && !hasChanged && !transaction.hasWritten) this.session.rollBack(); // it has only read
       return runOfRows(columns, [], "SELECT", false);
     }
-    if (plan.isWriting) checkWritable(this.session, execution.block, "SELECT FOR UPDATE");
     const all = new BufferedRows(execution, columns);
     let isRunning = true;
     try {

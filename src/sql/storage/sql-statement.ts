@@ -202,6 +202,10 @@ export class SqlStatement implements StatementWrites {
     return this.#snapshot !== undefined;
   }
 
+  get isReadCommitted(): boolean {
+    return this.#context.isReadCommitted;
+  }
+
   /** `lock_timeout`, or a very long time. */
   get lockMs(): number {
     return this.#context.lockMs;

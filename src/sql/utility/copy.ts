@@ -295,7 +295,8 @@ async function openLoader(
         hint: "Use INSERT statements instead.",
       });
     const execution = setup.execution(block, catalog, []);
-    if (isView) await execution.checked.check();
+    await execution.session.lockTargets([table]);
+    await execution.checked.check();
     await (isView ? execution.session.lockView(table) : execution.session.lockForWrites(table));
     return await new TableLoader({
       table: target,

@@ -39,6 +39,8 @@ export async function asPartition(
     reject(`empty range bound specified for partition "${child.name}"`);
   const other = overlapping(ddl, map, bound);
   if (other !== undefined) reject(`partition "${child.name}" would overlap partition "${other.name}"`);
+  // LOCK TABLE has locked the partitions that existed, and would not block the writers of this one.
+  await ddl.change.excludeTableLocks(parent.rows);
   return { ...child, partitionOf: { parent: parent.oid, bound } };
 }
 

@@ -77,6 +77,8 @@ export class Binding {
   /** Parameter types by zero-based index. Undefined: not inferred yet. */
   readonly parameters: (SqlType | undefined)[];
   readonly reads: Set<Oid> = new Set();
+  /** The relations that the statement changes or whose rows it locks. A view precedes its table. */
+  readonly targets: Set<Table | View> = new Set();
   /** The column name of each subquery that returns one value. */
   readonly subqueryNames: Map<SubLink, string> = new Map();
   isWriting = false;

@@ -80,6 +80,7 @@ export function lockedRows(
       from = withKeys(from, { clause, found, only, isNullable: false });
     }
     locks = merged(locks, locksOf(found, clause));
+    for (const { table } of found) binding.targets.add(table);
   }
   return { from, locks };
 }
