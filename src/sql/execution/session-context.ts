@@ -250,6 +250,8 @@ export interface StatementServices {
     newestCatalog(block?: TransactionBlock): CatalogVersion | undefined;
     /** Reads the catalog version of a new statement's snapshot. */
     current(block: TransactionBlock): Promise<CatalogVersion>;
+    /** Updates the node's newest version, outside the session's transaction. */
+    loadNewest(): Promise<void>;
     /** Calls `work` with that version, and again if the catalog changes meanwhile. */
     withCurrent<T>(block: TransactionBlock, work: (catalog: CatalogVersion) => Promise<T>): Promise<T>;
     /** Resolves a name on the search path. */

@@ -168,6 +168,7 @@ function advisoryFunctions(): readonly SessionFunction[] {
             define(`${start}advisory${kind}_lock${end}(${list})`, result, async ({ owner, block }, ...args) => {
               const lock = { key: keyOf(args), isShared };
               const isAcquired = await owner.advisoryLocks.acquire(lock, waits, kind === "" ? undefined : block);
+              if (isAcquired && owner.runner.routines.isRunning) await owner.runner.setup.loadNewest();
               return waits ? "" : isAcquired;
             }),
           );

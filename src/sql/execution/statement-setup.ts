@@ -254,6 +254,16 @@ export class StatementSetup {
     return block.state.temporary.over(found);
   }
 
+  /**
+   * routines/current-catalog. Expressions without a query use the node's newest catalog, and do not verify it. So a
+   * routine loads it where PostgreSQL would see a change: after a transaction has ended, and after an advisory lock.
+   */
+  async loadNewest(): Promise<void> {
+    const { services, database } = this.#session;
+    if (this.header.lease(services.store.newest(database.oid)?.version) === undefined)
+      await services.store.current(database.oid);
+  }
+
   /** For statements without a plan: retries `work` if the catalog changes before its first read. */
   async withCurrent<T>(block: TransactionBlock, work: (catalog: CatalogVersion) => Promise<T>): Promise<T> {
     for (const attempts = new Attempts(); ; ) {

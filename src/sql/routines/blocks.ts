@@ -125,5 +125,6 @@ export function* endTransaction(frame: Frame, isCommit: boolean, isChained: bool
   else session.rollBack();
   session.begin();
   for (const [i, name] of modes.entries()) changeSetting(session, name, values[i] ?? "", true);
+  yield* awaited(session.runner.setup.loadNewest());
   frame.refresh();
 }
