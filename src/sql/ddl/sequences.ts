@@ -165,7 +165,8 @@ export async function alteredSequence(
     if (changed.min !== sequence.min || changed.max !== sequence.max)
       checkRestart(ddl, (await ddl.sequences.state(sequence)).last, changed);
     if (BigInt(changed.increment) * BigInt(sequence.increment) < 0n) return await reversed(ddl, sequence, changed);
-    if (others.some((option) => as(option, "DefElem")?.defname !== "owned_by")) await ddl.change.blockWriters(sequence);
+    if ((["increment", "min", "max", "isCycled"] as const).some((name) => changed[name] !== sequence[name]))
+      await ddl.change.blockWriters(sequence);
     // START only applies to a later RESTART, even if the sequence has no stored value yet.
     return changed.start === sequence.start ? changed : { restartAt: sequence.start, ...changed };
   }

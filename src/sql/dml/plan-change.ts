@@ -80,12 +80,17 @@ const statementOf = (node: Node): InsertStmt | UpdateStmt | DeleteStmt =>
   as(node, "InsertStmt") ?? as(node, "UpdateStmt") ?? as(node, "DeleteStmt") ?? as(node, "MergeStmt") ?? {};
 
 function planNode(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {
+  const { targets } = change.binding;
+  const inCtes = targets.size;
   const planned = planWithoutCtes(node, change, context);
   const growth = "InsertStmt" in node ? 1 : "DeleteStmt" in node ? -1 : 0;
   const run = change.within(counted(planned, growth));
-  const { views, binding } = change;
-  for (const view of views) binding.targets.add(view);
-  if (change.instead === undefined) binding.targets.add(planned.table);
+  const { views } = change;
+  // As in PostgreSQL, the target is locked before the tables of subqueries with FOR UPDATE.
+  const inSubqueries = [...targets].slice(inCtes);
+  for (const target of inSubqueries) targets.delete(target);
+  for (const target of [...views, ...(change.instead === undefined ? [planned.table] : []), ...inSubqueries])
+    targets.add(target);
   if (views.length === 0) return { ...planned, run };
   return {
     ...planned,

@@ -143,6 +143,7 @@ export class CheckedStatement implements StatementWrites {
   #lockBeforeSnapshot(key: Uint8Array | undefined): MaybePromise<boolean> {
     const inner = this.#inner;
     if (key === undefined || inner.hasSnapshot || !inner.isReadCommitted) return false;
+    this.#guarded = undefined; // an earlier guard has verified a catalog that may change during this wait
     return andThen(this.#lockByLease(key), (isLeased) => isLeased || inner.lockKey(key, "key-share").then(() => true));
   }
 

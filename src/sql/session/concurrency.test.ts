@@ -160,6 +160,58 @@ test.each([
   expect(await b.run(use)).toEqual([expect.stringMatching(/^40001/)]);
 });
 
+test.each([
+  ["insert into v values (2)", "truncate t"],
+  ["with w as (insert into o values (1)) insert into t values (2)", "truncate t"],
+  ["explain analyze insert into t select 2 where not exists (table t)", "insert into t values (2)"],
+])("table-lock/before-read: %s sees %s by the holder of the lock", async (write, change) => {
+  const { server, a, starts } = await setUp("create table t (n int); create table o (n int); create view v as table t");
+  const b = await server.connect();
+  await b.run("table v"); // caches the header, which allows a guard
+  await a.run("begin; lock table t");
+  const waiting = await starts(b, write);
+  await a.run(`${change}; commit`);
+  await server.until(waiting.result);
+  expect(await a.run("table t")).toEqual(["2"]);
+});
+
+test("a statement locks its target before the tables of its subqueries", async () => {
+  const { server, a, b, starts } = await setUp("create table t (n int); create table u (n int)");
+  await a.run("begin; lock table t");
+  const waiting = await starts(b, "update t set n = 2 where n in (select n from u for update)");
+  expect(await a.run("lock table u nowait; commit")).toEqual(["LOCK TABLE", "COMMIT"]);
+  expect(await server.until(waiting.result)).toEqual(["UPDATE 0"]);
+});
+
+test("a cascade that has waited for the lock of its table runs the new trigger function", async () => {
+  const body = (sql: string): string =>
+    `create or replace function f() returns trigger language plpgsql as 'begin ${sql} return old; end'`;
+  const { server, a, b, starts } = await setUp(
+    "create table p (id int primary key); create table c (id int references p on delete cascade)",
+    `insert into p values (1); insert into c values (1); create table log (id int); ${body("")}`,
+    "create trigger x before delete on c for each row execute function f()",
+  );
+  await a.run(`begin; lock table c; ${body("insert into log values (old.id);")}`);
+  const waiting = await starts(b, "delete from p");
+  await a.run("commit");
+  expect(await server.until(waiting.result)).toEqual(["DELETE 1"]);
+  expect(await a.run("table log")).toEqual(["1"]);
+});
+
+test.each(["perform pg_advisory_xact_lock(1)", "perform pg_sleep(2); commit"])(
+  "routines/current-catalog: an expression after %s sees the DDL of another node",
+  async (wait) => {
+    const { server, a, b, starts } = await setUp();
+    await a.run("begin; select pg_advisory_xact_lock(1); create table t ()");
+    const waiting = await starts(
+      b,
+      `do 'begin ${wait}; if to_regclass(''t'') is null then create table t (); end if; end'`,
+    );
+    await a.run("commit");
+    expect(await server.until(waiting.result)).toEqual(["DO"]);
+  },
+);
+
 test("COPY that has waited for a table lock loads the table that has the name now", async () => {
   const { server, a, b } = await setUp("create schema s; create table t (n int); set search_path = s, public");
   await b.run("set search_path = s, public");

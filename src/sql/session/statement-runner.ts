@@ -642,7 +642,10 @@ export class StatementRunner implements StatementServices {
         const forgetTriggers = this.constraints.markAction(execution.work);
         const rows = new BufferedRows(execution);
         try {
-          if (planned.type === "change") return (await runCoroutine(this.#change(planned.plan, execution))).rows.rows;
+          if (planned.type === "change") {
+            await execution.session.lockTargets(planned.plan.targets);
+            return (await runCoroutine(this.#change(planned.plan, execution))).rows.rows;
+          }
           assert(planned.type === "query", "an inner statement reads or changes rows");
           await runCoroutine(rows.collect(planned.plan.run(execution)));
           return rows.rows;

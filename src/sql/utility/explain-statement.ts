@@ -50,10 +50,13 @@ export async function explainQuery(
         const execution = setup.execution(block, catalog, given.parameters);
         if ("SelectStmt" in query) {
           queryExecution = execution;
-          const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
+          const { operator, isWriting, reads, targets } = planQuery(query.SelectStmt, text, context);
           execution.work.reads = reads;
           attempts.willRun({ isWriting });
-          if (options.isAnalyzed && isWriting) checkWritable(session, block, "SELECT FOR UPDATE");
+          if (options.isAnalyzed && isWriting) {
+            checkWritable(session, block, "SELECT FOR UPDATE");
+            await execution.session.lockTargets(targets);
+          }
           const lines = await explain(
             { operator, placements: placementsOf(reads, catalog, placement) },
             execution,
@@ -67,6 +70,7 @@ export async function explainQuery(
         if (options.isAnalyzed) {
           session.roles.requireClass("write", session.database.name); // sql-access/nested-writes
           checkReadOnly(block, plan, catalog);
+          await execution.session.lockTargets(plan.targets);
         }
         // The planner created it
         const operator = changeOperator(plan.description.title, plan.description.source as Operator | undefined);
