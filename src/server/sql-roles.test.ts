@@ -342,6 +342,34 @@ describe("one tenant against another", () => {
     expect(await reset("all database:althing", "")).not.toBe("42501");
   });
 
+  test("session-roles/narrowed-ddl: an administrator's narrowed token defines nothing", async () => {
+    const account = await node.addUser("definer", "admin");
+    const all = await node.connectSql(await narrowed(account, "all database:althing"));
+    const definer = "create function up() returns void language sql security definer as 'select'";
+    expect(await run(all, definer)).toBe("42501");
+    const writer = await node.connectSql(await narrowed(account, "connect,read,write database:althing"));
+    for (const text of ["select 1 into made", "explain analyze create table made as select 1"])
+      expect(await run(writer, text), text).toBe("42501");
+    const plain = await node.addUser("deployer", "all database:althing", "all database:other");
+    expect(await run(await node.connectSql(await narrowed(plain, "all database:althing")), definer)).not.toBe("42501");
+  });
+
+  test("an administrator's token without ddl has no rights of a superuser, also after SET ROLE", async () => {
+    const victim = await node.connectSql(await node.addUser("victim", "all database:althing"));
+    const { rows } = await victim.query<{ pid: number }>("select pg_backend_pid() as pid");
+    await victim.query("create table pending (n int)");
+    await victim.query("begin; insert into pending values (1); prepare transaction 'victim'");
+    const token = await narrowed(await node.addUser("confined", "admin"), "connect,read,write database:althing");
+    const client = await node.connectSql(token);
+    const attempts = [`select pg_terminate_backend(${rows[0]?.pid})`, "rollback prepared 'victim'"];
+    for (const role of ["none", "victim"]) {
+      await client.query(`set role ${role}`);
+      for (const text of [...attempts, "set session_replication_role = replica"])
+        expect(await run(client, text), text).toBe("42501");
+    }
+    await victim.query("commit prepared 'victim'");
+  });
+
   test("a template is copied only by a client that may read all of it", async () => {
     const token = await narrowed(await node.addUser("ci", "admin"), "all database:althing", "all database:copy");
     const copy = "create database copy template other";

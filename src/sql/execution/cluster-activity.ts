@@ -81,7 +81,9 @@ export function accessTo(
   database: string,
   role: "pg_read_all_stats" | "pg_signal_backend",
 ): "owner" | "administrator" | "member" | undefined {
-  const { authority } = roles;
+  // A superuser can set any role, which must not extend its narrowed token.
+  const authority =
+    roles.mayAdminister || !roles.isSuperuser(roles.login) ? roles.authority : roles.authorityOf(roles.login);
   if (permissions?.allows("connect", database) === false && !permissions.allows("ddl", database)) return undefined;
   if (database !== own.name && roles.untrustedAuthor !== undefined) return undefined; // session-roles/trusted-code
   if (authority.inherited.has(user)) return "owner";

@@ -19,6 +19,8 @@
  *     run as another role: by a trigger, a referential action or a SECURITY DEFINER function. So a function reaches
  *     beyond its database, to roles and to other databases and their sessions, only if all these users are members of
  *     the current user.
+ * session-roles/narrowed-ddl. Objects belong to the user of a token, and their code later runs without its limits. So a
+ *     narrowed token runs no DDL if its user has rights beyond the database, unless it has the permission `users`.
  * session-roles/removal-last. A transaction removes roles only after it has committed, so a failed commit never costs a
  *     user its permissions, keys or tokens.
  * session-roles/whole-commit. A transaction that revokes the credential of its own session, for example by changing the
@@ -350,6 +352,23 @@ export class SessionRoles implements RoleRules, RoleClient {
     if (!this.allowsClass(action, database)) this.#session.permissions?.require(action, database);
   }
 
+  /** For DDL in the session's database. Fails with 42501. */
+  requireDdl(): void {
+    this.requireClass("ddl", this.#session.database.name);
+    const role = this.isNarrowed && !this.managesUsers ? this.catalog.role(this.login) : undefined;
+    if (role === undefined || !reachesBeyondDatabase(role)) return;
+    // session-roles/narrowed-ddl
+    throw new SqlError("42501", `permission denied to run DDL with a narrowed token of user "${this.login}"`, {
+      detail: "A function or trigger that it defines could later run with all the rights of this user.",
+      hint: "Use a token of a user who is no administrator, and has the permission ddl on this database.",
+    });
+  }
+
+  /** A token without `ddl` does not have the rights of an administrator, whatever its user and the current role are. */
+  get mayAdminister(): boolean {
+    return this.#session.permissions?.isWithinToken("ddl", this.#session.database.name) !== false;
+  }
+
   /** The settings from ALTER DATABASE and ALTER ROLE. Later ones take precedence. */
   get defaults(): readonly (readonly [string, string])[] {
     const { oid, settings = [] } = this.#session.database;
@@ -421,7 +440,8 @@ export class SessionRoles implements RoleRules, RoleClient {
   }
 
   administers(user: string): boolean {
-    return this.authorityOf(this.#definer === undefined ? user : this.user).ownsAll;
+    if (this.#definer !== undefined) return this.authorityOf(this.user).ownsAll;
+    return this.mayAdminister && this.authorityOf(user).ownsAll;
   }
 
   isSuperuser(user: string): boolean {

@@ -44,7 +44,7 @@ async function reset(
   const own = owner.database.oid;
   const denied = "permission denied for function pg_stat_statements_reset";
   authority.requireAdministrator(denied);
-  if (owner.permissions?.isWithinToken("ddl", owner.database.name) === false) throw new SqlError("42501", denied);
+  if (!owner.roles.mayAdminister) throw new SqlError("42501", denied);
   const resetsAll = authority.isSuperuser && !owner.roles.isNarrowed;
   if (!resetsAll && database !== 0 && database !== own) throw new SqlError("42501", denied);
   const filter = {

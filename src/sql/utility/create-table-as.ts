@@ -125,6 +125,7 @@ export async function createTargetTable(
   outer: BoundParameters,
 ): Promise<InnerQuery | undefined> {
   const { into, objtype } = node;
+  session.roles.requireDdl(); // SELECT INTO and EXPLAIN ANALYZE have been checked as queries
   if (objtype === "OBJECT_MATVIEW") throw notSupported("EXPLAIN ANALYZE of CREATE MATERIALIZED VIEW");
   const { statement: select, given, table, ...target } = await targetOf(session, node, enclosing, outer);
   let { source } = target;

@@ -149,7 +149,11 @@ export async function finishPrepared(session: SessionContext, gid: string, isCom
   const prepared = found && described(found);
   const missing = `prepared transaction with identifier "${gid.slice(0, 1_000)}" does not exist`;
   if (prepared === undefined) throw new SqlError("42704", missing);
-  if (ownerOfPrepared(session, prepared) !== session.user && !roles.authority.isSuperuser) {
+  // A token without `ddl` gains nothing from being a superuser, or from SET ROLE.
+  const owner = ownerOfPrepared(session, prepared);
+  const isOwner =
+    owner === session.user && (roles.mayAdminister || roles.authorityOf(roles.login).memberships.has(owner));
+  if (!isOwner && !(roles.authority.isSuperuser && roles.mayAdminister)) {
     const hint = "Must be superuser or the user that prepared the transaction.";
     throw new SqlError("42501", "permission denied to finish prepared transaction", { hint });
   }
