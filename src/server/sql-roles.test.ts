@@ -347,6 +347,8 @@ describe("one tenant against another", () => {
     const all = await node.connectSql(await narrowed(account, "all database:althing"));
     const definer = "create function up() returns void language sql security definer as 'select'";
     expect(await run(all, definer)).toBe("42501");
+    await admin.query("create table replaced (n int)");
+    expect(await run(all, "truncate replaced")).not.toBe("42501"); // as a job does
     const writer = await node.connectSql(await narrowed(account, "connect,read,write database:althing"));
     for (const text of ["select 1 into made", "explain analyze create table made as select 1"])
       expect(await run(writer, text), text).toBe("42501");

@@ -48,7 +48,8 @@ export function checkStatement({ permissions, roles, database }: Session, node: 
   if ("CreatedbStmt" in node) return roles.requireClass("ddl", node.CreatedbStmt.dbname ?? "");
   if ("DropdbStmt" in node) return roles.requireClass("ddl", node.DropdbStmt.dbname ?? "");
   const action = actionOf(node);
-  if (action === "ddl") roles.requireDdl();
+  // TRUNCATE defines nothing, and a job runs it with a narrowed token.
+  if (action === "ddl" && !("TruncateStmt" in node)) roles.requireDdl();
   else roles.requireClass(action, database.name);
   if (action === "write" || action === "ddl") roles.requireClass("read", database.name);
 }
