@@ -113,7 +113,10 @@ export class ClusterService {
     if (quorums === undefined) return;
     const voters = members.filter((member) => member.role === "voter").map((member) => member.id);
     const ids = members.map((member) => member.id);
-    const verdict = memberQuorums(quorums, [...voters, id], ids);
+    // Members that were added before may be promoted first.
+    const pending = members.filter((member) => member.role !== "voter" && member.promote).map((member) => member.id);
+    const first = memberQuorums(quorums, [...voters, id], ids);
+    const verdict = first.type === "system" ? memberQuorums(quorums, [...voters, ...pending, id], ids) : first;
     if (verdict.type === "system") return;
     const reason = `the quorums ${formatQuorums(quorums)} are not valid with member ${id} as a voter: ${verdict.fault.why}`;
     throw new AlthingError(

@@ -43,6 +43,12 @@ describe("a cluster of four with sizes:3,2", () => {
     expect(await run("member", "quorums", "sizes:2,3")).toMatchObject({ code: 0, stdout: "quorums sizes:2,3\n" });
     expect(await quorumsShown()).toBe("sizes:2,3");
 
+    // A member that waits for its promotion counts as a voter.
+    const pending = await run("member", "add", "pending", "--peer", "127.0.0.1:1", "--quorums", "sizes:3,3");
+    const sixth = await run("member", "add", "sixth", "--peer", "127.0.0.1:2");
+    expect([sixth.code, sixth.stderr]).toEqual([5, expect.stringContaining("add it as a learner")]);
+    expect(await run("member", "remove", pending.stdout.trim(), "--quorums", "sizes:2,3")).toMatchObject({ code: 0 });
+
     // A fifth voter does not fit these sizes, so it is added as a learner and promoted together with new quorums.
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const peer = `127.0.0.1:${peerPort}`;
