@@ -80,7 +80,7 @@ export function replicationWarnings(
         next: "check that its disk is mounted",
       });
   }
-  const storing = nodes.filter(({ drained }) => !drained);
+  const storing = nodes.filter(({ drained, name }) => !drained && name !== ""); // a node gets its name when it starts
   const unzoned = storing.filter(({ zone }) => zone === "").map(({ name }) => name);
   if (unzoned.length > 0 && unzoned.length < storing.length)
     warnings.push({
