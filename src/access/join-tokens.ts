@@ -30,6 +30,9 @@ export interface Deposit {
   readonly content: string;
 }
 
+/** Seven days. */
+export const JOIN_TOKEN_MS_MAX: number = 7 * 24 * 60 * 60 * 1_000;
+
 export class JoinTokens {
   readonly #options: JoinTokensOptions;
 

@@ -82,16 +82,25 @@ export class ClusterDirectory {
 
   /** Issues a certificate and stores it, replacing an earlier one. */
   issue(subject: Subject, options: IssueOptions = {}): KeyPair {
+    const pair = this.sign(subject, options);
+    this.store(subject, pair);
+    return pair;
+  }
+
+  /** Issues a certificate, and changes no file. */
+  sign(subject: Subject, options: IssueOptions = {}): KeyPair {
     const authority = this.authority();
     checkValidity("CA certificate", this.file(CA_FILE), authority.certificate);
-    const pair = authority.issue(subject, options);
+    return authority.issue(subject, options);
+  }
+
+  store(subject: Subject, pair: KeyPair): void {
     const { certFile, keyFile } = this.filesOf(subject);
     const directory = path.dirname(certFile);
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     if (subject.type === "node") replaceFile(path.join(directory, CA_FILE), pemOf(this.trusted()));
     replaceFile(keyFile, pair.key, PRIVATE_MODE);
     replaceFile(certFile, pair.cert);
-    return pair;
   }
 
   /** The certificates of nodes, then those of users. */

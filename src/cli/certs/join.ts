@@ -11,6 +11,7 @@ import { get } from "node:https";
 import path from "node:path";
 import { rootCertificates } from "node:tls";
 import * as v from "valibot";
+import { JOIN_TOKEN_MS_MAX } from "../../access/join-tokens.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import { fieldOf, jsonOf } from "../../client/http/response-error.ts";
@@ -20,8 +21,8 @@ import { makeDirectory } from "../../host/make-directory.ts";
 import { NodeDisk } from "../../host/node-disk.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { PRIVATE_MODE, replaceFile } from "../../host/private-file.ts";
-import { LOOPBACK_HOSTS } from "../../host/tls/authority.ts";
-import { parseCertificates, pemOf } from "../../host/tls/certificate.ts";
+import { LOOPBACK_HOSTS, type Subject } from "../../host/tls/authority.ts";
+import { hostsOf, parseCertificates, pemOf, readCertificates } from "../../host/tls/certificate.ts";
 import { CA_FILE, CERT_FILE, KEY_FILE } from "../../host/tls/node-certificates.ts";
 import { openStoppedDirectory } from "../../node/data-directory.ts";
 import { CERTS_DIRECTORY } from "../../server/certificates.ts";
@@ -61,25 +62,47 @@ function derive(secret: string): {
 
 export interface NewToken {
   readonly node: number;
-  /** The names and addresses for its certificate. */
-  readonly hosts: readonly string[];
+  /** The host of its peer address. */
+  readonly host: string;
+  /** Further names and addresses for its certificate. Default: those of its previous one. */
+  readonly altNames: readonly string[] | undefined;
   readonly ttlMs: number;
 }
 
-/** Issues the node's certificate, and deposits it in the cluster. Fails with `AlthingError`. */
+function subjectOf(directory: ClusterDirectory, { node, host, altNames }: NewToken): Subject {
+  const subject = { type: "node", node: { cluster: directory.cluster, nodeId: node }, hosts: [] } as const;
+  const { certFile } = directory.filesOf(subject);
+  const names = altNames ?? (existsSync(certFile) ? hostsOf(readCertificates("certificate", certFile)[0]) : []);
+  return { ...subject, hosts: [host, ...names, ...LOOPBACK_HOSTS] };
+}
+
+/** Fails if `createJoinToken` would reject these options, and changes nothing. */
+export function checkJoinToken(directory: ClusterDirectory, token: NewToken): void {
+  if (token.ttlMs > JOIN_TOKEN_MS_MAX)
+    throw new CliFailure("usage", "Cannot create a join token: --expires-in is at most 7d; nothing was changed");
+  directory.sign(subjectOf(directory, token));
+}
+
+/**
+ * Issues the node's certificate, and deposits it in the cluster. Only then does it replace the node's files in
+ * `directory`, which a running node may use. Fails with `AlthingError`.
+ */
 export async function createJoinToken(
   client: ApiClient,
   directory: ClusterDirectory,
-  { node, hosts, ttlMs }: NewToken,
+  request: NewToken,
 ): Promise<{ readonly token: string; readonly expiresAtMs: number }> {
   const { cluster } = directory;
-  const pair = directory.issue({ type: "node", node: { cluster, nodeId: node }, hosts: [...hosts, ...LOOPBACK_HOSTS] });
+  const { node, ttlMs } = request;
+  const subject = subjectOf(directory, request);
+  const pair = directory.sign(subject);
   const secret = randomBytes(32).toString("base64url");
   const { claim, cipher } = derive(secret);
   const files = JSON.stringify({ ca: pemOf(directory.trusted()), ...pair });
   const content = Buffer.from(nodeKernels.encrypt(cipher, utf8(files))).toString("base64");
   const response = v.object({ expiresAtMs: v.number() });
   const { expiresAtMs } = await client.post("join-tokens", { claim, node, content, ttlMs }, response);
+  directory.store(subject, pair);
   const endpoints = client.endpoints.map((url) => url.replace(/^http:/, "https:"));
   const token: JoinToken = { cluster, node, endpoints, ca: directory.trusted().map(hashOf), secret };
   return { token: PREFIX + Buffer.from(JSON.stringify(token)).toString("base64url"), expiresAtMs };

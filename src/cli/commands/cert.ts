@@ -84,7 +84,8 @@ export async function renew(
   const isSelected = ({ subject }: Issued): boolean =>
     (node ?? user) === undefined || (subject.type === "node" ? subject.node.nodeId === node : subject.name === user);
   const selected = directory.issued().map(read).filter(isSelected);
-  if (selected.length === 0)
+  // Each of the two options selects at most one.
+  if (selected.length < Math.max(1, Number(node !== undefined) + Number(user !== undefined)))
     throw new CliFailure("notFound", `Cannot renew: ${directory.path} has no such certificate`, {
       next: hint(`cert list --dir ${shellWord(directory.path)}`),
     });

@@ -19,7 +19,7 @@ import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { apiClient } from "../api-client.ts";
 import { callFailure } from "../call-failure.ts";
 import { CA_KEY_FILE, ClusterDirectory } from "../certs/cluster-directory.ts";
-import { createJoinToken } from "../certs/join.ts";
+import { checkJoinToken, createJoinToken, type NewToken } from "../certs/join.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
@@ -72,6 +72,7 @@ export async function add(context: CommandContext, name: string, options: Member
   const { output } = context;
   const peer = peerUrl(options.peer);
   const directory = authorityOf(context, options, (options.altNames ?? options.expiresIn) !== undefined);
+  if (directory !== undefined) checkJoinToken(directory, newToken({ id: 1n, peer }, options)); // any id will do
   const client = await context.client(options);
   const request = { peerUrls: [peer], isLearner: options.learner, isAcceptor: options.acceptor };
   const response = await client
@@ -153,6 +154,7 @@ export async function token(context: CommandContext, id: bigint, options: TokenO
     throw new CliFailure("notFound", `Cannot create a token: there is no member ${formatMemberId(id)}`, {
       next: clusterHint("member list"),
     });
+  checkJoinToken(directory, newToken({ id, peer }, options));
   const created = await tokenFor(context, directory, { id, peer }, options);
   context.output.record(created);
   context.output.line(created.token);
@@ -178,15 +180,22 @@ function authorityOf(
   throw new CliFailure("usage", `Cannot create a join token: it requires the CA's ${CA_KEY_FILE}`, { next });
 }
 
+interface TokenMember {
+  readonly id: bigint;
+  readonly peer: string;
+}
+
+function newToken({ id, peer }: TokenMember, { altNames, expiresIn = TOKEN_MS }: TokenOptions): NewToken {
+  return { node: Number(id), host: parseAddress(peer.replace(/^https?:\/\//, "")).host, altNames, ttlMs: expiresIn };
+}
+
 async function tokenFor(
   context: CommandContext,
   directory: ClusterDirectory,
-  { id, peer }: { readonly id: bigint; readonly peer: string },
+  member: TokenMember,
   options: TokenOptions,
 ): ReturnType<typeof createJoinToken> {
-  const hosts = [parseAddress(peer.replace(/^https?:\/\//, "")).host, ...(options.altNames ?? [])];
-  const client = await apiClient(context, options);
-  return await createJoinToken(client, directory, { node: Number(id), hosts, ttlMs: options.expiresIn ?? TOKEN_MS });
+  return await createJoinToken(await apiClient(context, options), directory, newToken(member, options));
 }
 
 /** The command that starts a member after `member add`. As everywhere, its public port is its peer port - 1. */

@@ -27,7 +27,7 @@ const memberIds = (text: string, before: readonly bigint[] = []): readonly bigin
 function withToken(command: Command): Command {
   return command
     .option("--alt-names <list>", "further host names or addresses for the node's certificate", commaList)
-    .option("--expires-in <duration>", "how long the join token is valid (default: 1h)", duration);
+    .option("--expires-in <duration>", "how long the join token is valid (default: 1h, at most 7d)", duration);
 }
 
 export function defineMember(program: Command): void {

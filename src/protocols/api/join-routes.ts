@@ -2,7 +2,7 @@
 
 import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
-import type { JoinTokens } from "../../access/join-tokens.ts";
+import { JOIN_TOKEN_MS_MAX, type JoinTokens } from "../../access/join-tokens.ts";
 import { CLUSTER } from "../../access/principal.ts";
 import { hasCode } from "../../base/errors.ts";
 import { none, parseRequest } from "./fields.ts";
@@ -14,7 +14,6 @@ export interface JoinService {
   readonly ca: () => string;
 }
 
-const TTL_MS_MAX = 7 * 24 * 60 * 60 * 1_000;
 const CONTENT_BYTES_MAX = 16 * 1024;
 
 const claim = v.pipe(v.string(), v.regex(/^[\w-]{43}$/, "must be 32 bytes in base64url"));
@@ -23,7 +22,7 @@ const depositRequest = v.strictObject({
   claim,
   node: v.pipe(v.number(), v.safeInteger(), v.minValue(1)),
   content: v.pipe(v.string(), v.maxBytes(CONTENT_BYTES_MAX)),
-  ttlMs: v.pipe(v.number(), v.minValue(1), v.maxValue(TTL_MS_MAX)),
+  ttlMs: v.pipe(v.number(), v.minValue(1), v.maxValue(JOIN_TOKEN_MS_MAX)),
 });
 
 export function joinRoutes({ tokens, ca }: JoinService, access: Authorizer): readonly ApiRoute[] {

@@ -315,7 +315,24 @@ test("a node joins with a token that pins the CA and works once, also during a r
   running.at(-1)?.child.kill("SIGKILL");
   await running.at(-1)?.done;
   await startNode(args, { ALTHING_JOIN_TOKEN: token }); // it has its certificate
+  await succeeds("member", "token", "4", "--alt-names", "lb.example");
   expect((await succeeds("member", "token", "4")).stdout).toMatch(/^althing-join\.\S+\n$/);
+  expect((await succeeds("cert", "list", "--json")).stdout).toContain("lb.example");
+
+  const state = async (): Promise<readonly string[]> => [
+    readFileSync(file("node-4/certs/tls.key"), "utf8"),
+    (await succeeds("member", "list")).stdout,
+  ];
+  const before = await state();
+  for (const option of [
+    ["--expires-in", "30d"],
+    ["--alt-names", "bad name!"],
+  ]) {
+    expect((await althing("member", "token", "4", ...option)).code).toBe(2);
+    expect((await althing("member", "add", "fifth", "--peer", "127.0.0.15:1", ...option)).code).toBe(2);
+  }
+  expect((await althing("cert", "renew", "--id", "4", "--user", "nobody")).code).toBe(4);
+  expect(await state()).toEqual(before);
 });
 
 test("status reports certificate files that a node cannot use, and the node continues", async () => {
