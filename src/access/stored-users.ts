@@ -280,7 +280,11 @@ export class StoredUsers implements Users {
       const user = this.#userOf(record);
       const { isAdmin, permissions, roles } = { ...user, ...change(user) };
       checkPermissions(permissions, USER_PERMISSIONS_MAX, operation);
-      return this.#replace(name, { ...record, isAdmin, permissions, roles: this.roles.references(roles, operation) });
+      // An administrator is a superuser anyway, so SQL does not show that it also has this attribute.
+      const sql =
+        user.isAdmin && !isAdmin && record.sql !== undefined ? { ...record.sql, isSuperuser: false } : record.sql;
+      const references = this.roles.references(roles, operation);
+      return this.#replace(name, { ...record, isAdmin, permissions, roles: references, sql });
     });
   }
 

@@ -32,6 +32,20 @@ afterAll(async () => {
   await keyspace.close();
 });
 
+test.each([
+  ["users", { name: "successor", admin: true }],
+  ["users/demoted/grant", { admin: true }],
+  ["users/stays/password", { password: "secret" }],
+])("access/current-before-changing: a demotion that the node has not seen yet prevents POST %s", async (path, body) => {
+  for (const name of ["stays", "demoted"]) await post("users", { name, admin: true });
+  const token = tokenIn(await post("users/demoted/tokens"));
+  vi.spyOn(users, "refresh").mockImplementationOnce(async () => {
+    await post("users/demoted/revoke", { admin: true });
+  });
+  expect((await post(path, body, token)).status).toBe(403);
+  for (const name of ["demoted", "stays"]) await users.remove(name);
+});
+
 test("the life of a user: created, given permissions and keys, shown, removed", async () => {
   const photos = { actions: ["read", "list"], resource: "bucket:photos" };
   expect(await post("users", { name: "anna@home", password: "secret" })).toEqual({

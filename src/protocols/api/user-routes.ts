@@ -150,10 +150,9 @@ function credentialRoutes(users: Users, authenticator: Authenticator): readonly 
           access.require(principal, ...MANAGE_USERS, "create a key or a token for a role from CREATE ROLE");
       };
       authorize();
-      if (!action.endsWith(".remove")) {
-        await checkCurrentPassword(authenticator, call);
-        authorize(); // a client can delay that check with other logins
-      }
+      if (!action.endsWith(".remove")) await checkCurrentPassword(authenticator, call);
+      await users.refresh(); // access/current-before-changing
+      authorize(); // a client can also delay the check of its password with other logins
       const event = {
         category: "permission",
         action,

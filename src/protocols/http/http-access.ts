@@ -62,7 +62,10 @@ export class HttpAccess {
     const isAllowed = this.#satisfies(principal, rule);
     // A node reports its state even if it cannot catch up.
     if (isAllowed && (rule === "authenticated" || rule === MONITOR)) return principal;
-    const catchingUp = this.access.whenCurrent(principal, isAllowed);
+    const changesUsers = isAllowed && rule[0] === "users" && request.method !== "GET"; // access/current-before-changing
+    const catchingUp = changesUsers
+      ? this.authenticator.users?.refresh()
+      : this.access.whenCurrent(principal, isAllowed);
     if (catchingUp !== undefined) await catchingUp;
     this.require(principal, rule, operation);
     return principal;
