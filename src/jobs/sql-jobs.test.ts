@@ -75,6 +75,20 @@ test("a job reads a query, and appends to a table or replaces its rows", { timeo
   await expect(sinkOf("missing", "append").check()).rejects.toMatchObject({ code: "NOT_FOUND" });
 });
 
+test("session-roles/narrowed-ddl: a trigger can run DDL in an administrator's load", { timeout: SLOW }, async () => {
+  await sql.query(`create table loaded (n int); create materialized view total as select sum(n) from loaded;
+    create function refresh() returns trigger language plpgsql as 'begin refresh materialized view total; return null; end';
+    create trigger x after insert on loaded execute function refresh()`);
+  const file = join(directory, "copy.ts");
+  const code = `import { job, jsonl } from "althing/mapreduce";
+    export default job({ input: jsonl(), map: (row, emit) => emit(String(row.n), 1), reduce: (n, _, emit) => emit(n, {}) });`;
+  await writeFile(file, code);
+  const { token } = await node.addUser("loader", "admin");
+  const options = { input: "query:select 7 as n", output: "table:loaded", endpoints: [node.endpoint], token };
+  await runJobFile(file, { ...options, executors: 1, mode: "replace" });
+  expect(await select("table total")).toEqual(["7"]);
+});
+
 test("a load truncates the nanoseconds of Parquet's times, as read_parquet() does", { timeout: SLOW }, async () => {
   await sql.query(`create domain moment as timestamp; create type stamped as (a timestamp, s text);
     create table nanos (a timestamp, z timestamptz, t time, l timestamp[], d moment, s text, c stamped)`);

@@ -354,6 +354,10 @@ describe("one tenant against another", () => {
       expect(await run(writer, text), text).toBe("42501");
     const plain = await node.addUser("deployer", "all database:althing", "all database:other");
     expect(await run(await node.connectSql(await narrowed(plain, "all database:althing")), definer)).not.toBe("42501");
+    await admin.query("create role almighty superuser; grant almighty to deployer");
+    const member = await node.connectSql(await narrowed(plain, "all database:althing"));
+    expect(await run(member, "alter function up owner to almighty")).toBe("42501");
+    await admin.query("revoke almighty from deployer");
   });
 
   test("an administrator's token without ddl has no rights of a superuser, also after SET ROLE", async () => {
@@ -369,7 +373,22 @@ describe("one tenant against another", () => {
       for (const text of [...attempts, "set session_replication_role = replica"])
         expect(await run(client, text), text).toBe("42501");
     }
+    const elsewhere = await narrowed(
+      await node.addUser("remote", "admin"),
+      "all database:other",
+      "connect database:althing",
+    );
+    const remote = await node.connectSql(elsewhere, "other");
+    expect(await run(remote, `set role victim; ${attempts[0]}`)).toBe("42501");
     await victim.query("commit prepared 'victim'");
+  });
+
+  test("a demoted administrator does not stay a superuser", async () => {
+    const account = await node.addUser("ousted", "admin");
+    await admin.query("alter role ousted superuser");
+    await node.administer(`users/${account.name}/revoke`, { admin: true });
+    const { rows } = await admin.query("select rolsuper from pg_roles where rolname = 'ousted'");
+    expect(rows).toEqual([{ rolsuper: false }]);
   });
 
   test("a template is copied only by a client that may read all of it", async () => {

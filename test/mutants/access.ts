@@ -218,6 +218,28 @@ export const accessMutants: readonly Mutant[] = [
     why: "a program on the port of a stopped node obtains the token for a running one",
   },
   {
+    name: "lagging-node-changes-users",
+    engine: "unit",
+    invariant: "access/current-before-changing",
+    test: "src/protocols/api/user-routes.test.ts",
+    edits: [{ file: "src/protocols/http/http-access.ts", find: 'rule[0] === "users" &&', replace: "false &&" }],
+    why: "a demoted administrator grants itself the role again through a node that was paused",
+  },
+  {
+    name: "narrowed-administrator-defines",
+    engine: "unit",
+    invariant: "session-roles/narrowed-ddl",
+    test: "src/server/sql-roles.test.ts",
+    edits: [
+      {
+        file: "src/sql/execution/session-roles.ts",
+        find: "if (!roles.some(reachesBeyondDatabase)) return;",
+        replace: "if (roles.length > 0) return;",
+      },
+    ],
+    why: "a narrowed token defines a function that later runs as the administrator",
+  },
+  {
     name: "login-token-creates-credentials",
     engine: "unit",
     invariant: "user-api/current-password",
@@ -225,8 +247,8 @@ export const accessMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/api/user-routes.ts",
-        find: 'if (!action.endsWith(".remove")) {',
-        replace: 'if (action === "user.password") {',
+        find: 'if (!action.endsWith(".remove")) await',
+        replace: 'if (action === "user.password") await',
       },
     ],
     why: "a stolen login creates a token that survives a change of the password",

@@ -1,7 +1,7 @@
 /** The permissions of a SQL session, for the PostgreSQL protocol and the console. */
 
 import type { Authorizer } from "../../access/authorizer.ts";
-import { CLUSTER, isUser, type Principal, type Resource } from "../../access/principal.ts";
+import { CLUSTER, isJobToken, isUser, type Principal, type Resource } from "../../access/principal.ts";
 import type { RoleChange } from "../../access/sql-roles.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import type { SqlAction, SqlPermissions } from "../../sql/contract/sql-session.ts";
@@ -47,6 +47,10 @@ export class SessionPermissions implements SqlPermissions {
 
   get isNarrowed(): boolean {
     return this.client !== "guest" && this.#principal.restrictions.length > 0;
+  }
+
+  get isWholeUsersJob(): boolean {
+    return isJobToken(this.#principal) && this.#principal.restrictions.length === 1;
   }
 
   get hasPassword(): boolean {

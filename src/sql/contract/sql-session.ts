@@ -70,6 +70,8 @@ export interface SqlPermissions {
   readonly managesUsers: boolean;
   /** Has a token that does not include all permissions of its user. */
   readonly isNarrowed: boolean;
+  /** It is narrowed only because it belongs to a job, whose submitter had all permissions of the user. */
+  readonly isWholeUsersJob: boolean;
   /** Has proven its password in this session. */
   readonly hasPassword: boolean;
   /** Has a token that the cluster has signed, such as that of a login. */

@@ -83,7 +83,9 @@ export function accessTo(
 ): "owner" | "administrator" | "member" | undefined {
   // A superuser can set any role, which must not extend its narrowed token.
   const authority =
-    roles.mayAdminister || !roles.isSuperuser(roles.login) ? roles.authority : roles.authorityOf(roles.login);
+    permissions?.isWithinToken("ddl", database) !== false || !roles.isSuperuser(roles.login)
+      ? roles.authority
+      : roles.authorityOf(roles.login);
   if (permissions?.allows("connect", database) === false && !permissions.allows("ddl", database)) return undefined;
   if (database !== own.name && roles.untrustedAuthor !== undefined) return undefined; // session-roles/trusted-code
   if (authority.inherited.has(user)) return "owner";

@@ -355,8 +355,10 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** For DDL in the session's database. Fails with 42501. */
   requireDdl(): void {
     this.requireClass("ddl", this.#session.database.name);
-    const role = this.isNarrowed && !this.managesUsers ? this.catalog.role(this.login) : undefined;
-    if (role === undefined || !reachesBeyondDatabase(role)) return;
+    // The token that loads a job's table stays with the nodes, and the table's triggers may run DDL.
+    if (!this.isNarrowed || this.managesUsers || this.#session.permissions?.isWholeUsersJob === true) return;
+    const roles = [...this.authorityOf(this.login).memberships].flatMap((name) => this.catalog.role(name) ?? []);
+    if (!roles.some(reachesBeyondDatabase)) return;
     // session-roles/narrowed-ddl
     throw new SqlError("42501", `permission denied to run DDL with a narrowed token of user "${this.login}"`, {
       detail: "A function or trigger that it defines could later run with all the rights of this user.",
