@@ -114,6 +114,10 @@ export async function emptyTrash(context: CommandContext, path: string, options:
   const { output, signal } = context;
   await withFiles(context, options, async ({ files }) => {
     const removed = await files.emptyTrash(path, { signal });
+    if (removed === 0 && folderPath(path) !== path) {
+      const next = `the path of a folder ends in /, as in ${folderPath(path)}`;
+      throw new CliFailure("notFound", `Cannot delete ${path}: no file with this path is in the trash`, { next });
+    }
     output.record({ path, removed });
     output.line(`permanently deleted ${removed} files`);
   });

@@ -277,6 +277,27 @@ test("rm -r of a bucket that keeps data does not suggest itself", async () => {
   await ok("append", "box/a", "x");
   await ok("snapshot", "box", "monday");
   expect(await run("rm", "-r", "box")).toMatchObject({ code: 5, stderr: expect.stringContaining("-r leaves") });
+  expect(await ok("cat", "box/a")).toBe("x");
+});
+
+test("rm -r and trash empty affect no name that only begins with their path", async () => {
+  await ok("trash", "keep", "box", "1");
+  for (const name of ["report", "report-final", "logs/a", "logs-keep/b"]) await ok("append", `box/${name}`, "x");
+  expect(await ok("rm", "-r", "box/report")).toBe("removed box/report, 1 files\n");
+  expect((await run("rm", "-r", "box")).stderr).toContain("3 files had been removed");
+  expect(await run("trash", "empty", "box/logs")).toMatchObject({ code: 4 });
+  for (const path of ["box/report", "box/logs/"])
+    expect(await ok("trash", "empty", path)).toBe("permanently deleted 1 files\n");
+  expect(await ok("trash", "list", "box")).toMatch(/ box\/logs-keep\/b\n.* box\/report-final\n$/);
+});
+
+test("a move between buckets that fails says what it has done", async () => {
+  await ok("mkdir", "second");
+  await ok("append", "box/a", "x");
+  await ok("snapshot", "box", "monday");
+  expect((await run("mv", "box/.snapshot/monday/a", "second/a")).stderr).toContain(
+    "1 file copied and 0 of them removed",
+  );
 });
 
 describe("a folder", () => {
@@ -401,6 +422,7 @@ test("a folder comes back from a snapshot, deleted files from the trash, and quo
   });
   expect(await run("snapshot", "box/a/", "monday")).toMatchObject({ code: 5 });
   expect(await run("rm", "-r", "box")).toMatchObject({ stderr: expect.stringContaining("it has 1 snapshots") });
+  await ok("rm", "box/a/one");
   await ok("snapshot", "box/a/", "monday", "--delete");
 
   expect((await run("trash", "keep", "box", "36501")).stderr).toContain("at most 36500 days");

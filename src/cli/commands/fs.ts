@@ -6,10 +6,10 @@ import type { FileInfo } from "../../fs/files/file-service.ts";
 import type { FileEntry, Files } from "../../fs/files/files.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { CliFailure } from "../failure.ts";
+import { CliFailure, toFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
 import { destinationPath, folderPath, nameOf, requireFileName } from "../files/destination.ts";
-import { showBytes, showTime } from "../show.ts";
+import { plural, showBytes, showTime } from "../show.ts";
 import { readValue } from "../stdin.ts";
 import { type Column, renderTable } from "../table.ts";
 import { describeLayout } from "./fs-erasure.ts";
@@ -110,16 +110,13 @@ export async function rm(
     for (const path of paths) {
       const isBucket = !path.includes("/");
       let removed = 1;
-      if (recursive)
-        removed = await files.remove(isBucket || path.endsWith("/") ? path : `${path}/`, { recursive, signal });
-      else if (!isBucket) {
+      if (recursive) removed = await (isBucket ? removeFullBucket : removeTree)(files, path, signal);
+      else if (isBucket) await files.removeBucket(path, { signal });
+      else {
         await files.stat(path, { signal }); // fails if there is no such file
         if (path.endsWith("/")) await requireEmpty(files, path, signal);
         await files.remove(path, { signal });
       }
-      if (isBucket) await files.removeBucket(path, { signal }).catch(recursive ? explainRemains : undefined);
-      else if (recursive && removed === 0)
-        throw new CliFailure("notFound", `Cannot remove ${path}: there is no such folder`);
       output.record({ path, removed });
       output.line(recursive ? `removed ${path}, ${removed} files` : `removed ${path}`);
     }
@@ -136,11 +133,29 @@ async function requireEmpty(files: Files, folder: string, signal: AbortSignal): 
   }
 }
 
-/** The usual hint for a bucket that is not empty would be the command that has just failed. */
-function explainRemains(error: unknown): never {
-  if (!isCoreError(error) || error.details["reason"] !== "bucket-not-empty") throw error;
-  const next = "-r leaves older versions, which `aws s3api list-object-versions` shows, snapshots and the trash";
-  throw new CliFailure("conflict", error.message, { code: error.code, next, cause: error });
+/** Removes the file and the folder with this path. Returns the number of files. */
+async function removeTree(files: Files, path: string, signal: AbortSignal): Promise<number> {
+  let removed = await files.remove(folderPath(path), { recursive: true, signal });
+  if (!path.endsWith("/") && (await files.exists(path, { signal }))) removed += await files.remove(path, { signal });
+  if (removed === 0) throw new CliFailure("notFound", `Cannot remove ${path}: there is no such file or folder`);
+  return removed;
+}
+
+/** Returns the number of files. None is removed if a snapshot, a subscription or a permission keeps the bucket. */
+async function removeFullBucket(files: Files, bucket: string, signal: AbortSignal): Promise<number> {
+  for (let removed: number | undefined; ; removed = await files.remove(bucket, { recursive: true, signal })) {
+    try {
+      await files.removeBucket(bucket, { signal });
+      return removed ?? 0;
+    } catch (error) {
+      if (!isCoreError(error) || error.details["reason"] !== "bucket-not-empty") throw error;
+      if (removed === undefined && error.message.includes("it has objects")) continue;
+      // The usual hint for a bucket that is not empty would be the command that has just failed.
+      const next = "-r leaves older versions, which `aws s3api list-object-versions` shows, snapshots and the trash";
+      const done = removed === undefined ? "nothing was changed" : `${plural(removed, "file")} had been removed`;
+      throw new CliFailure("conflict", `${error.message}; ${done}`, { code: error.code, next, cause: error });
+    }
+  }
 }
 
 /** Within a bucket, a move is an atomic rename. Between buckets it removes each file that it has copied. */
@@ -156,16 +171,28 @@ export async function mv(
     const to = destinationPath(target, isFolder ? "" : nameOf(from), isFolder);
     if (bucketOf(from) === bucketOf(to)) await files.rename(from, to, { replace: force, signal });
     else {
+      let [copied, moved] = [0, 0];
       await forEachFile(files, { verb: "move", from, to, signal }, async (file, path) => {
         await copyFile(files, file, path, { createNew: !force, signal }).catch((error: unknown) => {
           // Folders are merged, so a marker that exists is no conflict
           if (!(hasCode(error, "CHECK_FAILED") && file.size === 0 && path.endsWith("/"))) throw error;
         });
+        copied++;
         if ((await files.stat(file.path, { signal })).etag !== file.etag) {
           const message = `Cannot move ${file.path}: it was changed during the move; it was copied, but not removed`;
           throw new CliFailure("conflict", message, { next: "stop its writer, and repeat the command with --force" });
         }
         await files.remove(file.path, { signal });
+        moved++;
+      }).catch((error: unknown) => {
+        if (copied === 0 || !isCoreError(error)) throw error;
+        const { exit, message, code, next } = toFailure(error);
+        const done = `the move is incomplete, with ${plural(copied, "file")} copied and ${moved} of them removed`;
+        throw new CliFailure(exit, `${message.replace("; nothing was changed", "")}; ${done}`, {
+          code,
+          next,
+          cause: error,
+        });
       });
     }
     output.record({ from, to });

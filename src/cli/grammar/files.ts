@@ -78,7 +78,7 @@ export function defineFs(program: Command): void {
     .option("-f, --force", "replace newer files")
     .action(oneShot(async () => (await import("../commands/fs-history.ts")).restore));
   trashCommand("empty", "permanently delete files in the trash")
-    .argument("<path>", "a bucket, a folder/, or a name prefix")
+    .argument("<path>", "a bucket, a folder/, or a file")
     .action(oneShot(async () => (await import("../commands/fs-history.ts")).emptyTrash));
   command("erasure", "show or set the erasure coding of a bucket; existing files are converted in the background")
     .argument("<bucket>")

@@ -218,7 +218,10 @@ export class Files {
     await this.#send("restore", { path, replace: options.replace ?? false }, options);
   }
 
-  /** Permanently removes deleted files, and returns their number. */
+  /**
+   * Permanently removes the deleted files of a bucket, of a folder, whose path ends in `/`, or with exactly this path.
+   * Returns their number.
+   */
   async emptyTrash(path: string, options?: WaitOptions): Promise<number> {
     let removed = 0;
     for await (const step of pages((at) => this.#call("empty-trash", { path, ...at }, options)))

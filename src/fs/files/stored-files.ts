@@ -328,7 +328,8 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Ha
     },
     "empty-trash": async ({ path, next }) => {
       const { bucket, key: prefix } = bucketAndPrefix("empty the trash of", path);
-      const step = await store.trash.removeSome(bucket, { prefix, ...(next !== undefined && { next }) });
+      const isWholeName = prefix !== "" && !prefix.endsWith("/");
+      const step = await store.trash.removeSome(bucket, { prefix, isWholeName, ...(next !== undefined && { next }) });
       return { removed: step.removed, ...(step.next !== undefined && { next: step.next }) };
     },
     locate: async ({ path }) => {

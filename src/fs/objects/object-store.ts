@@ -195,6 +195,8 @@ export interface TrashStore {
     bucket: string,
     request: {
       readonly prefix?: string;
+      /** `prefix` is the whole name. */
+      readonly isWholeName?: boolean;
       readonly next?: string;
       readonly dueMs?: number;
       /** Receives the error of a failed removal. The call then resolves, so that the caller can skip the page. */

@@ -123,16 +123,18 @@ export class DatabaseTrash implements TrashStore {
 
   async removeSome(
     bucket: string,
-    { prefix, next, dueMs = Number.POSITIVE_INFINITY, onError }: Parameters<TrashStore["removeSome"]>[1],
+    { prefix, isWholeName, next, dueMs = Number.POSITIVE_INFINITY, onError }: Parameters<TrashStore["removeSome"]>[1],
   ): ReturnType<TrashStore["removeSome"]> {
     const { versions, changes, stepRows = STEP } = this.#options;
-    const page = wholeNames(
+    let page = wholeNames(
       await this.list(bucket, {
         limit: stepRows,
         ...(prefix !== undefined && { prefix }),
         ...(next !== undefined && { next }),
       }),
     );
+    if (isWholeName === true && page.objects.some(({ key }) => key !== prefix))
+      page = { objects: page.objects.filter(({ key }) => key === prefix), next: undefined }; // it sorts first
     // Oldest first: otherwise an older version is rewritten as the newest, which a full disk rejects.
     const due = page.objects.filter(({ untilMs }) => untilMs <= dueMs).reverse();
     if (due.length === 0) return { removed: 0, next: page.next };
