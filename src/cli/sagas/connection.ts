@@ -39,6 +39,7 @@ interface SagaOptions extends ClientOptions {
 }
 
 const RUNS_MAX = 10_000;
+const NOTE_MS = 2_000;
 
 /** `--timeout` limits all of the work, including the connection. */
 export async function withSagas(
@@ -89,7 +90,10 @@ async function withEngine(
     await Promise.race([work(engine), stopped.promise]);
   } finally {
     context.signal.removeEventListener("abort", stop);
-    await engine.close();
+    const waiting = clock.timer(NOTE_MS, () => {
+      if (sagas.length > 0) context.output.note("Waiting for the steps in progress. Ctrl-C stops without them");
+    });
+    await engine.close().finally(() => waiting.cancel());
     await close();
   }
 }
