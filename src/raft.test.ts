@@ -113,6 +113,21 @@ test("rejects the id of a node that is not a member", async () => {
   await expect(node.group.transferLeader(nodeId(2))).rejects.toThrow("node 2 is not a voter that may lead");
 });
 
+test("rejects the address of another member", async () => {
+  await using node = await open();
+  await node.addLearner({ id: 2, address: "127.0.0.1:1" });
+  await expect(node.addMember({ id: 3, address: "127.0.0.1:1" })).rejects.toThrow("member 2 has the address");
+});
+
+test("a call to the node itself ends at its timeout or its signal", async () => {
+  await using node = await open();
+  await node.group.propose(utf8("a")); // it leads now
+  node.group.onCall(() => new Promise(() => undefined));
+  await expect(node.group.callLeader(utf8("a"), { timeoutMs: 1 })).rejects.toMatchObject({ code: "TIMEOUT" });
+  const call = node.group.call(nodeId(1), utf8("a"), { signal: AbortSignal.timeout(50) });
+  await expect(call).rejects.toMatchObject({ code: "ABORTED" });
+});
+
 test("a listener that subscribes during a change is not called for that change", async () => {
   await using node = await open();
   let calls = 0;

@@ -10,7 +10,8 @@ import { checkArgument, isIntegerFrom, isOneOf } from "../config/option-checks.t
 import { copyOfArgument } from "../database/argument-copy.ts";
 import { type CallOptions, callOptionNames, type ReplicatedGroup } from "../group/handle.ts";
 import type { ReadLevel } from "../group/outcome.ts";
-import { checkWaitOptions } from "../ports/deadline.ts";
+import type { Clock } from "../ports/clock.ts";
+import { checkWaitOptions, withDeadline } from "../ports/deadline.ts";
 import { copyOfBytes, copyOfMessage, originalChunks } from "./checked-machine.ts";
 
 const isLevel = isOneOf(["linearizable", "lease", "session", "stale"] satisfies ReadLevel[]);
@@ -24,6 +25,7 @@ const aborted = (action: string): AlthingError =>
 export function checkedGroup<Result, Query, QueryResult>(
   group: ReplicatedGroup<Result, Query, QueryResult>,
   failure: () => { readonly cause: unknown } | undefined,
+  clock: Pick<Clock, "timer">,
 ): ReplicatedGroup<Result, Query, QueryResult> {
   function check(action: string, options?: CallOptions, otherOptions: readonly string[] = []): void {
     checkKnownOptions(action, options, [...callOptionNames, ...otherOptions]);
@@ -31,6 +33,15 @@ export function checkedGroup<Result, Query, QueryResult>(
     const failed = failure();
     if (failed === undefined) return;
     throw new AlthingError("CLOSED", `Cannot ${action}: the node has failed (${messageOf(failed.cause)})`, failed);
+  }
+  /** The group applies the options only to a call that it sends to another node. */
+  function limited<T>(
+    node: number | undefined,
+    action: string,
+    options: CallOptions | undefined,
+    call: () => Promise<T>,
+  ): Promise<T> {
+    return node === group.nodeId ? withDeadline(clock, action, options ?? {}, call) : call();
   }
   return {
     async propose(command, options) {
@@ -103,13 +114,15 @@ export function checkedGroup<Result, Query, QueryResult>(
     async callLeader(request, options) {
       check("call the leader", options);
       if (isAborted(options)) throw aborted("call the leader");
-      return await group.callLeader(copyOfMessage("call the leader", "the request", request), options);
+      const copy = copyOfMessage("call the leader", "the request", request);
+      return await limited(group.leader, "call the leader", options, () => group.callLeader(copy, options));
     },
     async call(node, request, options) {
       check("call a node", options);
       checkArgument("call a node", "the node id", node, isId);
       if (isAborted(options)) throw aborted("call a node");
-      return await group.call(node, copyOfMessage("call a node", "the request", request), options);
+      const copy = copyOfMessage("call a node", "the request", request);
+      return await limited(node, "call a node", options, () => group.call(node, copy, options));
     },
     onCall(handler) {
       checkCallback("set the handler", "handler", handler);

@@ -77,11 +77,12 @@ export class ReplicatedNode<Result, Query, QueryResult> {
     failed: Promise<unknown>,
     isConnected: (node: NodeId) => boolean,
     close: () => Promise<void>,
+    clock: Ports["clock"],
   ) {
     this.#isConnected = isConnected;
     let failure: { readonly cause: unknown } | undefined;
     let closing: Promise<void> | undefined;
-    this.group = checkedGroup(group, () => failure);
+    this.group = checkedGroup(group, () => failure, clock);
     this.#close = () => (closing ??= close());
     this.failed = failed.then((cause) => {
       failure = { cause };
@@ -97,13 +98,13 @@ export class ReplicatedNode<Result, Query, QueryResult> {
    */
   async addMember(peer: PeerOptions): Promise<void> {
     const member = newMember(peer, true);
-    await this.group.changeMembers((members) => [...members, member]);
+    await this.group.changeMembers((members) => withMember(members, member));
   }
 
   /** Adds a read replica: a node that follows the log and never votes. */
   async addLearner(peer: PeerOptions): Promise<void> {
     const member = newMember(peer, false);
-    await this.group.changeMembers((members) => [...members, member]);
+    await this.group.changeMembers((members) => withMember(members, member));
   }
 
   /**
@@ -196,6 +197,7 @@ export async function openReplicatedNode<Result, Query, QueryResult>(
         await group.close();
         await runtime.close();
       },
+      ports.clock,
     );
   } catch (error) {
     await runtime.close();
@@ -206,6 +208,13 @@ export async function openReplicatedNode<Result, Query, QueryResult>(
 function toInitial(peer: PeerOptions): InitialMember {
   const { id, address, acceptor = false } = peer;
   return { id, name: `node-${id}`, address, clientUrls: [], acceptor };
+}
+
+function withMember(members: readonly Member[], member: Member): readonly Member[] {
+  const other = members.find(({ id, address }) => address === member.address && id !== member.id);
+  if (other === undefined) return [...members, member];
+  const message = `Cannot add a member: member ${other.id} has the address ${member.address}; nothing was changed`;
+  throw new AlthingError("MEMBERSHIP_REJECTED", message);
 }
 
 function newMember(peer: PeerOptions, promote: boolean): Member {
