@@ -22,6 +22,11 @@ function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
 }
 
 describe("transaction()", () => {
+  it("rejects a scan that would lock keys outside a transaction", () => {
+    const options = { prefix: ["a"], lock: "update" };
+    expect(() => numbersOf(new MemoryCluster()).scan(options)).toThrow("scan them in db.transaction()");
+  });
+
   it("moves money between accounts in different tablets, and returns what the function returns", async () => {
     const cluster = new MemoryCluster(["0account\0\x19\x02"]); // ["account", 2]
     const accounts = numbersOf(cluster);

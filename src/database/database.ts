@@ -159,6 +159,8 @@ class RunnerDatabase<V> implements Database<V> {
   scan<K extends Key = Key, T extends V = V>(
     allOptions: ScanOptions<K> & WaitOptions = {},
   ): AsyncIterable<Entry<K, T>> {
+    if (allOptions !== null && ["lock", "waitMs"].some((name) => Object.hasOwn(allOptions, name)))
+      throw invalid("scan", "to lock keys, scan them in db.transaction()");
     checkKnownOptions("scan", allOptions, [...scanOptions, ...waitOptionNames]);
     checkWaitOptions("scan", allOptions);
     const { signal, timeoutMs, ...options } = allOptions;

@@ -25,7 +25,10 @@ type Check = readonly [expected: string, holds: (value: unknown) => boolean];
 
 const integer: Check = ["an integer", Number.isSafeInteger];
 const unsigned: Check = ["a non-negative integer", (value) => Number.isSafeInteger(value) && Number(value) >= 0];
-const id: Check = ["a bigint", (value) => typeof value === "bigint"];
+const id: Check = [
+  "a bigint of 64 bits",
+  (value) => typeof value === "bigint" && value >= -(2n ** 63n) && value < 2n ** 64n,
+];
 const scalarChecks: Readonly<Record<Exclude<FieldInfo["kind"], "message" | "oneof">, Check>> = {
   bytes: ["a Uint8Array, such as Buffer.from(text)", (value) => value instanceof Uint8Array],
   string: ["a string", (value) => typeof value === "string"],

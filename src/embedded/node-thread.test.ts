@@ -198,6 +198,7 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
     await expect(kv.txn({ success } as never)).rejects.toThrow("request.success.request.value.key must be");
     await expect(leases.grant({ TTL: 60 } as never)).rejects.toMatchObject({ code: "REQUEST_INVALID" });
     await expect(leases.revoke({ id: 5 } as never)).rejects.toThrow("request.id must be a bigint");
+    await expect(leases.revoke({ id: 2n ** 64n + 5n })).rejects.toThrow("request.id must be a bigint of 64 bits");
     expect(await kv.range({ key: utf8("absent") } as never)).toMatchObject({ count: 0 });
   });
 

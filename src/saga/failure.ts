@@ -37,7 +37,10 @@ export class SagaAbort extends Error {
   }
 }
 
-/** Retries the step after `afterMs` milliseconds. Such attempts do not count against `retry.maxAttempts`. */
+/**
+ * Retries the step after `afterMs` milliseconds. Such attempts do not count against `retry.maxAttempts`. Unless
+ * `afterMs` is a finite, non-negative number, the step is retried as after any other error.
+ */
 export class RetryLater extends Error {
   static {
     recognizeAcrossCopies(RetryLater, "RetryLater");

@@ -163,7 +163,10 @@ export class KvClient implements KeyValue {
   #putWithTtl(ttlMs: number): KvService["put"] {
     if (!(Number.isFinite(ttlMs) && ttlMs > 0)) throw invalid("put", "ttlMs must be a positive number");
     return async (request, options) => {
-      const { id } = await this.#service.grant({ id: 0n, ttl: Math.ceil(ttlMs / 1_000) }, options);
+      const { id } = await this.#service.grant(
+        { id: 0n, ttl: Math.ceil(Math.min(ttlMs, Number.MAX_SAFE_INTEGER) / 1_000) },
+        options,
+      );
       return await this.#service.put({ ...request, lease: id }, options);
     };
   }
