@@ -268,6 +268,7 @@ test.each([
 test.each([
   ["1|Doe, Jane\n2|Roe, Bob\n", ['(1,"Doe, Jane")', '(2,"Roe, Bob")']],
   ["1;1,50\n2;2,25\n", ['(1,"1,50")', '(2,"2,25")']],
+  ["name,height|cm\nann,x|y\n", ["(ann,x|y)"]],
   ["1,a;b\n2,c;d\n", ["(1,a;b)", "(2,c;d)"]],
 ])("of two delimiters that split %j evenly, the types decide", async (text, rows) => {
   await put("tie.csv", text);

@@ -32,8 +32,7 @@ type Candidates = readonly string[] | undefined;
 
 /** The sample ends after this many bytes, if it has two records by then. */
 const SAMPLE_BYTES = 1024 * 1024;
-/** In the order of preference if several fit equally well. Values contain commas most often. */
-const DELIMITERS = ["\t", "|", ";", ","];
+const DELIMITERS = [",", "\t", ";", "|"];
 /** The rows that decide the delimiter. */
 const DIALECT_BYTES = 32 * 1024;
 
@@ -228,7 +227,8 @@ async function delimiterOf(context: FileContext, file: BucketFile): Promise<stri
     // A few malformed rows must be reported, and not turn the file into one column.
     if (width < 2 || 2 * regular <= rows) continue;
     if (delimiter === "\t" && isTsv(file)) return delimiter;
-    const tieBreaker = (leavesQuotes ? 0 : 0.5) + typed / (4 * values);
+    // A decimal comma gives numbers too, as in `1;1,50`, so those count a little less.
+    const tieBreaker = (leavesQuotes ? 0 : 0.5) + ((delimiter === "," ? 0.24 : 0.25) * typed) / values;
     const score = width + tieBreaker + (fitsQuotes ? COLUMNS_MAX * (regular === rows ? 2 : 1) : 0);
     if (score > best.score) best = { delimiter, score };
   }

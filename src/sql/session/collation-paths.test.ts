@@ -96,6 +96,6 @@ it("a function of an ICU column may involve citext, and still matches an index w
 
 it("initcap uses Unicode's word boundaries, as PostgreSQL does with ICU", async () => {
   const session = await new MemoryServer().connect();
-  const text = `'mc donald''s x_y ßa ﬁn a-b e.g. 1st ΟΣ İI' collate "en-x-icu"`;
-  expect(await session.run(`select initcap(${text})`)).toEqual(["Mc Donald's X_y Ssa Fin A-B E.g. 1st Ος İi"]);
+  const text = `'mc donald''s x_y ßa ﬁn a-b e.g. 1st ΟΣ İI აბ' collate "en-x-icu"`;
+  expect(await session.run(`select initcap(${text})`)).toEqual(["Mc Donald's X_y Ssa Fin A-B E.g. 1st Ος İi აბ"]);
 });

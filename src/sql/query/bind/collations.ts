@@ -158,7 +158,8 @@ export function collatedCall(binding: Binding, call: ResolvedCall, inputs: reado
     if (isIlike) return call.evaluate(environment, icu.lower(text), icu.lower(pattern));
     if (name !== "initcap") return name === "lower" ? icu.lower(text) : icu.upper(text);
     return text.replace(WORD, (word, first: string) => {
-      const [title = "", ...expansion] = icu.upper(first); // ß becomes Ss
+      // ß becomes Ss. Georgian has an upper case, but no title case.
+      const [title = "", ...expansion] = /\p{Changes_When_Titlecased}/u.test(first) ? icu.upper(first) : first;
       return title + icu.lower(expansion.join("")) + icu.lower(word).slice(icu.lower(first).length);
     });
   };
