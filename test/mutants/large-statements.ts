@@ -71,6 +71,48 @@ export const largeStatementMutants: readonly Mutant[] = [
     why: "a snapshot from before DROP TABLE reads an empty table",
   },
   {
+    name: "recheck-finds-new-partner",
+    engine: "unit",
+    invariant: "target-stream/same-partner",
+    test: "src/sql/dml/large-writes.test.ts",
+    edits: [
+      {
+        file: "src/sql/dml/target-stream.ts",
+        find: "if (this.#plan.targets.joinsOnValues) return keys.length > 0;",
+        replace: "",
+      },
+    ],
+    why: "a large DELETE removes a row because its new value matches a row that was deleted with that change",
+  },
+  {
+    name: "table-locked-after-snapshot",
+    engine: "unit",
+    invariant: "table-lock/before-read",
+    test: "src/sql/session/waiting-writers.test.ts",
+    edits: [
+      {
+        file: "src/sql/execution/checked-statement.ts",
+        find: "key === undefined || inner.hasSnapshot ||",
+        replace: "key === undefined || !inner.hasSnapshot ||",
+      },
+    ],
+    why: "a writer that has waited for LOCK TABLE writes to a table that was swapped out",
+  },
+  {
+    name: "guard-survives-wait",
+    engine: "unit",
+    invariant: "table-lock/before-read",
+    test: "src/sql/session/waiting-writers.test.ts",
+    edits: [
+      {
+        file: "src/sql/execution/checked-statement.ts",
+        find: "this.#guarded = undefined; // an earlier",
+        replace: "// an earlier",
+      },
+    ],
+    why: "an insert through a view is lost after a TRUNCATE",
+  },
+  {
     name: "moved-row-skipped",
     engine: "unit",
     invariant: "target-stream/moved-row",

@@ -478,6 +478,21 @@ describe("target-stream/recheck", () => {
     expect(await b.run("select count(distinct n), min(n) > 0, max(k) from t")).toEqual(["1|t|70"]);
   });
 
+  test.each([
+    "delete from t using o where o.id = t.k",
+    "delete from t where k in (select id from o)",
+    "update t set n = m from o where o.id = t.k",
+  ])("target-stream/same-partner: %s", async (sql) => {
+    const { server, a, b } = await setUp();
+    await b.run("insert into o values (70, 100)");
+    await b.run("begin; delete from o where id = 70; update t set k = 70 where id = 7");
+    const result = a.start(sql);
+    await server.cluster.pass(30);
+    await b.run("commit");
+    expect((await server.until(result)).join()).toMatch(/ 11$/);
+    expect(await b.run("select n from t where id = 7")).toEqual(["0"]);
+  });
+
   describe.each([
     "update t set id = 70 where id = 7",
     "update t set id = -7 where id = 7",

@@ -12,6 +12,8 @@
  * target-stream/moved-row. If another transaction has changed the primary key of a target row, the statement locks its
  *     remaining rows and restarts. A deleted row is only skipped. To tell them apart, a change of a primary key also
  *     deletes a marker key. That key never has a value, so garbage collection removes the marker.
+ * target-stream/same-partner. It also restarts after any change if it joins on a column that can change. A recheck
+ *     could match the new value with a row of the old snapshot, although both never existed at the same time.
  *
  *     T1 runs `UPDATE t SET n = n + 1 WHERE n < 9`, and reads row 7 with n = 5. T2 sets n = 8 in row 7, and commits.
  *     T1 sends n = 6. The tablet locks row 7 and reports it as changed. T1 reads n = 8, and writes n = 9.
@@ -239,7 +241,7 @@ export class TargetStream {
   /** Returns true if the caller may continue with the row's version in the snapshot. */
   async #lockOrRecheck(key: Uint8Array, strength: LockStrength): Promise<boolean> {
     const [state] = await this.#execution.session.lockRows(this.#plan.targets.table, [key], strength);
-    if (state === "changed") this.#mustRestart ||= await this.#hasMoved([key]);
+    if (state === "changed") this.#mustRestart ||= await this.#needsRestart([key]);
     if (this.#mustRestart) return false;
     if (state === "changed") await this.#evaluateAgain([key]);
     return state !== "changed";
@@ -266,7 +268,7 @@ export class TargetStream {
       this.#sent.changed.catch(() => undefined); // the next call sees the failure, unless the statement has failed
     }
     if (previous === undefined || changed === undefined) return;
-    this.#mustRestart ||= await this.#hasMoved(changed);
+    this.#mustRestart ||= await this.#needsRestart(changed);
     if (this.#mustRestart) return;
     await this.#apply(this.#writtenIn(previous.batch, new Set(changed.map(keyName))), true);
     this.#count -= changed.filter((key) => !previous.batch.skipped.has(keyName(key))).length;
@@ -275,7 +277,8 @@ export class TargetStream {
   }
 
   /** target-stream/moved-row. The rows are locked, so a marker can only be from a transaction that has committed. */
-  async #hasMoved(keys: readonly Uint8Array[]): Promise<boolean> {
+  async #needsRestart(keys: readonly Uint8Array[]): Promise<boolean> {
+    if (this.#plan.targets.joinsOnValues) return keys.length > 0; // target-stream/same-partner
     if (this.#plan.targets.table.rows.key.length === 0) return false;
     const states = await this.#execution.statement.lock(keys.map(moveMarkerOf), "key-share", "wait");
     return states.includes("changed");

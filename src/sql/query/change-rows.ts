@@ -333,6 +333,7 @@ export class ChangeBinding {
         !hasVolatileQuery &&
         operator.isByKey !== true &&
         table.partitioning === undefined,
+      joinsOnValues: joinsOnValues(table, target, condition),
       types: variables.map(({ type }) => type),
       planRecheck: this.#planRecheck,
       operator,
@@ -731,4 +732,14 @@ function storedColumn(scope: NameScope, { number }: Column): Expression | undefi
   return columns
     .map(({ expression }) => expression)
     .find((e) => e.type === "variable" && e.variable.columnNumber === number);
+}
+
+function joinsOnValues(table: Table, { variables, levels }: BoundTarget, where: Expression | undefined): boolean {
+  const own = new Set(variables.map(({ id }) => id));
+  const joins = [where, ...levels.map(({ condition }) => condition)]
+    .flatMap(conjunctsOf)
+    .filter((e) => some(e, (at) => at.type === "subquery" || (at.type === "variable" && !own.has(at.variable.id))));
+  const used = variablesInAll(joins);
+  const isKey = (number: number): boolean => table.rows.key.some(({ column }) => column === number);
+  return variables.some(({ id, columnNumber }) => used.has(id) && !isKey(columnNumber));
 }

@@ -318,6 +318,8 @@ export interface TargetRows {
    * FROM item is volatile.
    */
   readonly mayStream: boolean;
+  /** A join or a subquery of WHERE uses a column of the target outside its primary key (target-stream/same-partner). */
+  readonly joinsOnValues: boolean;
   /** The type of each value of a row. */
   readonly types: readonly SqlType[];
   /** The operator, for EXPLAIN. */
