@@ -222,7 +222,7 @@ export const accessMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "access/current-before-changing",
     test: "src/protocols/api/user-routes.test.ts",
-    edits: [{ file: "src/protocols/http/http-access.ts", find: 'rule[0] === "users" &&', replace: "false &&" }],
+    edits: [{ file: "src/protocols/api/api.ts", find: 'route.rule[0] === "users" ||', replace: "" }],
     why: "a demoted administrator grants itself the role again through a node that was paused",
   },
   {

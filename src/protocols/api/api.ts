@@ -218,6 +218,9 @@ export class JsonApi {
     if (route.isLongPoll === true) longPolls.add(response);
     let result: object;
     try {
+      // access/current-before-changing. Not before the body has arrived, which the client can delay.
+      if (route.method === "POST" && (route.rule[0] === "users" || route.rule[0] === "members"))
+        await this.#options.http.authenticator.users?.refresh();
       this.#options.http.require(principal, route.rule, operationAt(path)); // http-access/rule-first
       if (reportsOnCluster(route) && this.#options.isRemoved?.() === true) throw removedError(operationAt(path));
       const handle = (): Promise<object> =>

@@ -62,10 +62,7 @@ export class HttpAccess {
     const isAllowed = this.#satisfies(principal, rule);
     // A node reports its state even if it cannot catch up.
     if (isAllowed && (rule === "authenticated" || rule === MONITOR)) return principal;
-    const changesUsers = isAllowed && rule[0] === "users" && request.method !== "GET"; // access/current-before-changing
-    const catchingUp = changesUsers
-      ? this.authenticator.users?.refresh()
-      : this.access.whenCurrent(principal, isAllowed);
+    const catchingUp = this.access.whenCurrent(principal, isAllowed);
     if (catchingUp !== undefined) await catchingUp;
     this.require(principal, rule, operation);
     return principal;

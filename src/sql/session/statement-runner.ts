@@ -554,6 +554,11 @@ export class StatementRunner implements StatementServices {
     const { services, database } = this.session;
     if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));
     if (gid !== undefined) return yield* awaited(prepareTransaction(this.session, block, gid));
+    if (block.state.roles !== undefined) {
+      // access/current-before-changing: a revocation that this node has missed ends the session now.
+      yield* awaited(this.session.roles.refresh());
+      this.session.check();
+    }
     const actions = runCommitActions(this, block);
     if (actions !== undefined) yield* awaited(actions);
     const { notifications, channels, sagaWrites, files } = block.state;
