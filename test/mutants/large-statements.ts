@@ -78,7 +78,7 @@ export const largeStatementMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/dml/target-stream.ts",
-        find: "if (this.#plan.targets.joinsOnValues) return keys.length > 0;",
+        find: "if (await this.#hasOtherPartner(keys)) return true;",
         replace: "",
       },
     ],

@@ -493,6 +493,16 @@ describe("target-stream/recheck", () => {
     expect(await b.run("select n from t where id = 7")).toEqual(["0"]);
   });
 
+  test("target-stream/same-partner: a change of another column, or a deletion, causes no restart", async () => {
+    const { server, a, b } = await setUp();
+    await b.run("begin; update t set n = 5 where id = 7; delete from t where id = 9");
+    const result = a.start("update t set n = n + 0 * nextval('calls') from o where o.id = t.k");
+    await server.cluster.pass(30);
+    await b.run("commit");
+    expect(await server.until(result)).toEqual(["UPDATE 11"]);
+    expect(await a.run("select currval('calls')")).toEqual(["13"]);
+  });
+
   describe.each([
     "update t set id = 70 where id = 7",
     "update t set id = -7 where id = 7",

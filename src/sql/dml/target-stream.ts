@@ -12,7 +12,7 @@
  * target-stream/moved-row. If another transaction has changed the primary key of a target row, the statement locks its
  *     remaining rows and restarts. A deleted row is only skipped. To tell them apart, a change of a primary key also
  *     deletes a marker key. That key never has a value, so garbage collection removes the marker.
- * target-stream/same-partner. It also restarts after any change if it joins on a column that can change. A recheck
+ * target-stream/same-partner. It also restarts if a column on which it joins has changed in a row. A recheck
  *     could match the new value with a row of the old snapshot, although both never existed at the same time.
  *
  *     T1 runs `UPDATE t SET n = n + 1 WHERE n < 9`, and reads row 7 with n = 5. T2 sets n = 8 in row 7, and commits.
@@ -22,7 +22,7 @@
  * is large before or after the change is locked first, so that no chunks are written for a version that is rejected.
  */
 
-import { ByteWriter, compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import { ByteWriter, compareBytes, EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { IngestWriter, rowRule } from "../../txn/ingest-writer.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
@@ -278,10 +278,35 @@ export class TargetStream {
 
   /** target-stream/moved-row. The rows are locked, so a marker can only be from a transaction that has committed. */
   async #needsRestart(keys: readonly Uint8Array[]): Promise<boolean> {
-    if (this.#plan.targets.joinsOnValues) return keys.length > 0; // target-stream/same-partner
+    if (await this.#hasOtherPartner(keys)) return true;
     if (this.#plan.targets.table.rows.key.length === 0) return false;
     const states = await this.#execution.statement.lock(keys.map(moveMarkerOf), "key-share", "wait");
     return states.includes("changed");
+  }
+
+  /** target-stream/same-partner */
+  async #hasOtherPartner(keys: readonly Uint8Array[]): Promise<boolean> {
+    const { targets, writer } = this.#plan;
+    const { statement, session } = this.#execution;
+    if (targets.joinColumns.length === 0) return false;
+    const reader = writer.reader();
+    const field = (row: Uint8Array, position: number): Uint8Array | undefined =>
+      reader.open(row).locate(position) ? row.subarray(reader.from, reader.to) : undefined;
+    const differs = (before: Uint8Array, after: Uint8Array, position: number): boolean => {
+      const [a, b] = [field(before, position), field(after, position)];
+      return a === undefined || b === undefined ? a !== b : !equalBytes(a, b);
+    };
+    for (let at = 0; at < keys.length; at += session.batchSizes.keys) {
+      const batch = keys.slice(at, at + session.batchSizes.keys);
+      const [old, newest] = [await statement.get(batch), await statement.getNewest(batch)];
+      for (const [i, after] of newest.entries()) {
+        const before = old[i];
+        if (before === undefined || after === undefined) continue;
+        if (isLargeRow(before) || isLargeRow(after)) return true; // their values may be out of line
+        if (targets.joinColumns.some((position) => differs(before, after, position))) return true;
+      }
+    }
+    return false;
   }
 
   /** target-stream/written-first. `changed`: the names of the keys that were not written. */

@@ -333,7 +333,7 @@ export class ChangeBinding {
         !hasVolatileQuery &&
         operator.isByKey !== true &&
         table.partitioning === undefined,
-      joinsOnValues: joinsOnValues(table, target, condition),
+      joinColumns: joinColumns(table, target, condition),
       types: variables.map(({ type }) => type),
       planRecheck: this.#planRecheck,
       operator,
@@ -734,12 +734,16 @@ function storedColumn(scope: NameScope, { number }: Column): Expression | undefi
     .find((e) => e.type === "variable" && e.variable.columnNumber === number);
 }
 
-function joinsOnValues(table: Table, { variables, levels }: BoundTarget, where: Expression | undefined): boolean {
+function joinColumns(
+  table: Table,
+  { variables, levels }: BoundTarget,
+  where: Expression | undefined,
+): readonly number[] {
   const own = new Set(variables.map(({ id }) => id));
-  const joins = [where, ...levels.map(({ condition }) => condition)]
-    .flatMap(conjunctsOf)
-    .filter((e) => some(e, (at) => at.type === "subquery" || (at.type === "variable" && !own.has(at.variable.id))));
-  const used = variablesInAll(joins);
-  const isKey = (number: number): boolean => table.rows.key.some(({ column }) => column === number);
-  return variables.some(({ id, columnNumber }) => used.has(id) && !isKey(columnNumber));
+  const isJoin = (e: Expression): boolean =>
+    e.type === "subquery" ? e.kind === "any" || e.kind === "exists" : e.type === "variable" && !own.has(e.variable.id);
+  const conditions = [where, ...levels.map(({ condition }) => condition)].flatMap(conjunctsOf);
+  const used = variablesInAll(conditions.filter((e) => some(e, isJoin)));
+  const numbers = new Set(variables.filter(({ id }) => used.has(id)).map(({ columnNumber }) => columnNumber));
+  return table.columns.flatMap(({ number }, position) => (numbers.has(number) ? position : []));
 }

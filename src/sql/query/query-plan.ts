@@ -318,8 +318,8 @@ export interface TargetRows {
    * FROM item is volatile.
    */
   readonly mayStream: boolean;
-  /** A join or a subquery of WHERE uses a column of the target outside its primary key (target-stream/same-partner). */
-  readonly joinsOnValues: boolean;
+  /** The positions of the target's columns that a join, IN or EXISTS uses (target-stream/same-partner). */
+  readonly joinColumns: readonly number[];
   /** The type of each value of a row. */
   readonly types: readonly SqlType[];
   /** The operator, for EXPLAIN. */
