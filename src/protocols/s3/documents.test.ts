@@ -162,6 +162,8 @@ describe("lifecycle rules", () => {
 
   test.each([
     `<Filter><Suffix>.tmp</Suffix></Filter>${expire}`,
+    `<Filter>tmp/</Filter>${expire}`,
+    `<Filter><And>tmp/</And></Filter>${expire}`,
     `<Prefix>tmp/</Prefix><Filter></Filter>${expire}`,
     `<Filter><Prefix>tmp/</Prefix><And>${tag("a")}</And></Filter>${expire}`,
     `<Filter><And>${tag("a")}${tag("b")}</And></Filter>${expire}`,

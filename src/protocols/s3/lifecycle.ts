@@ -81,6 +81,8 @@ function conditionsOf(rule: XmlElement): XmlElement {
   const and = childOf(filter, "And");
   onlyChildren(filter, [...filters, "And"]);
   onlyChildren(and, filters);
+  if ([filter, and].some((one) => one !== undefined && one.text.trim() !== ""))
+    throw new S3Error("MalformedXML", "Filter and And contain elements such as Prefix, and no text");
   const conditions = and ?? filter ?? rule;
   const nameOf = (one: XmlElement): string => (one.name === "Tag" ? `Tag ${tagText(one, "Key")}` : one.name);
   const hasDuplicate = [rule, conditions].some(({ children }) => new Set(children.map(nameOf)).size < children.length);
