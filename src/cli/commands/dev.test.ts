@@ -26,6 +26,15 @@ test("dev rejects a cluster of an older format before it writes anything", async
   expect(contents()).toEqual(before);
 });
 
+test("dev does not replace a file of AWS credentials", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "althing-dev-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  writeFileSync(join(dir, "credentials"), "[default]\naws_access_key_id = AKIA\naws_secret_access_key = secret\n");
+  const startsNoNode = (): never => expect.unreachable("a node was started");
+  await expect(runDev({} as CommandContext, { dir, port: 17_400 }, startsNoNode)).rejects.toThrow("credentials");
+  expect(readdirSync(dir)).toEqual(["credentials"]);
+});
+
 test("dev does not replace the certificate of another CA", async () => {
   const [dir, state] = [mkdtempSync(join(tmpdir(), "althing-dev-")), mkdtempSync(join(tmpdir(), "althing-state-"))];
   vi.stubEnv("XDG_STATE_HOME", state);

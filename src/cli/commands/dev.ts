@@ -21,6 +21,7 @@ import { Administrator, type S3Access } from "../dev/administrator.ts";
 import { type ClusterEvent, DevCluster } from "../dev/cluster.ts";
 import { consoleLink, writeRedirect } from "../dev/console-link.ts";
 import { lockDirectory } from "../dev/directory-lock.ts";
+import { hasOtherCredentials } from "../dev/first-user.ts";
 import { actionOfKey, actionOfLine, type DevAction, KEYS_HELP } from "../dev/keyboard.ts";
 import type { NodeCommand } from "../dev/node-process.ts";
 import { openPage } from "../dev/open-page.ts";
@@ -83,6 +84,10 @@ export async function runDev(
   const directory = path.resolve(options.dir);
   requireNoNode(directory, options.dir);
   requireNoOtherAuthority(directory, options.dir);
+  if (!existsSync(path.join(directory, DEV_PROFILE_FILE)) && (await hasOtherCredentials(directory))) {
+    const message = `Cannot start a cluster in ${options.dir}: it would replace the file credentials; nothing was changed`;
+    throw new CliFailure("conflict", message, { next: "choose another --dir" });
+  }
   await requireCurrentFormat(directory);
   await makeDirectory(directory, { mode: 0o777 }); // it holds logs, which other users may read if the umask allows it
   const problem = (holder: string): string =>

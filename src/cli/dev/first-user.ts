@@ -33,6 +33,13 @@ export async function firstUserKey(client: ApiClient, directory: string): Promis
   return credentials;
 }
 
+/** Whether the directory has a file that `firstUserKey` would replace, although it has not written it. */
+export async function hasOtherCredentials(directory: string): Promise<boolean> {
+  const text = await readFile(path.join(directory, CREDENTIALS_FILE), "utf8").catch(() => undefined);
+  const stored = text === undefined ? undefined : parseCredentials(text);
+  return text !== undefined && (stored?.accessKeyId.startsWith("AL") !== true || credentialsText(stored) !== text);
+}
+
 async function findUser(client: ApiClient): Promise<UserJson | undefined> {
   try {
     return await client.get(`users/${NAME}`, userResponse);
