@@ -1,5 +1,5 @@
 /** `althing fs put | get`: concurrent, resumable transfers. `client/files/` copies the single files. */
-import { mkdir, readdir, stat } from "node:fs/promises";
+import { lstat, mkdir, readdir, stat } from "node:fs/promises";
 import path from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import { Semaphore } from "../../base/semaphore.ts";
@@ -239,6 +239,19 @@ async function* counted(
 
 // get
 
+/** Otherwise the names in a bucket could replace files outside the target. */
+async function requireNoLink(target: string, directory: string, file: FileInfo): Promise<void> {
+  let at = target;
+  for (const name of path.relative(target, directory).split(path.sep)) {
+    if (name === "") continue;
+    at = path.join(at, name);
+    if ((await lstat(at).catch(() => undefined))?.isSymbolicLink() !== true) continue;
+    throw new CliFailure("failure", `Cannot fetch ${file.path}: ${at} is a symbolic link`, {
+      next: "remove the link, or fetch that folder into it with another command",
+    });
+  }
+}
+
 export async function get(
   context: CommandContext,
   args: readonly string[],
@@ -281,6 +294,7 @@ export async function get(
         }
         const other = isMarker ? undefined : destinations.claim(destination, file.path);
         if (other !== undefined) throw collision("fetch", file.path, other, local);
+        if (recursive) await requireNoLink(target, isMarker ? local : path.dirname(local), file);
         if (isMarker) await mkdir(local, { recursive: true }); // an empty folder
         const isNew = isMarker || (await downloadFile(job, file, local));
         return { record: { path: file.path, local, size: file.size }, isNew };

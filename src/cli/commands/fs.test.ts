@@ -284,11 +284,20 @@ test("rm -r and trash empty affect no name that only begins with their path", as
   await ok("trash", "keep", "box", "1");
   for (const name of ["report", "report-final", "logs/a", "logs-keep/b"]) await ok("append", `box/${name}`, "x");
   expect(await ok("rm", "-r", "box/report")).toBe("removed box/report, 1 files\n");
-  expect((await run("rm", "-r", "box")).stderr).toContain("3 files had been removed");
+  expect((await run("rm", "-r", "box")).stderr).toContain("its trash is not empty; nothing was changed");
+  expect(await ok("rm", "-r", "box/")).toBe("removed box/, 3 files\n");
   expect(await run("trash", "empty", "box/logs")).toMatchObject({ code: 4 });
   for (const path of ["box/report", "box/logs/"])
     expect(await ok("trash", "empty", path)).toBe("permanently deleted 1 files\n");
   expect(await ok("trash", "list", "box")).toMatch(/ box\/logs-keep\/b\n.* box\/report-final\n$/);
+});
+
+test("get -r writes neither through a link to a directory, nor beside a directory with a file's name", async () => {
+  for (const name of ["d/sub/f", "d/taken"]) await ok("append", `box/${name}`, "new");
+  for (const name of ["outside", "into/taken"]) await mkdir(at(name), { recursive: true });
+  await symlink(at("outside"), at("into/sub"));
+  expect(await run("get", "-r", "box/d/", at("into"))).toMatchObject({ code: 1 });
+  expect([await readdir(at("outside")), (await readdir(at("into"))).sort()]).toEqual([[], ["sub", "taken"]]);
 });
 
 test("a move between buckets that fails says what it has done", async () => {

@@ -133,27 +133,43 @@ async function requireEmpty(files: Files, folder: string, signal: AbortSignal): 
   }
 }
 
+/** Files are removed page by page, so an error may come after many of them. */
+async function removeContents(files: Files, folder: string, signal: AbortSignal): Promise<number> {
+  return await files.remove(folder, { recursive: true, signal }).catch((error: unknown) => {
+    if (!isCoreError(error) || hasCode(error, "NOT_FOUND") || signal.aborted) throw error;
+    throw incomplete(error, `other files of ${folder} may have been removed`);
+  });
+}
+
+/** The error of one file, which may say that nothing was changed, with what the whole command has done. */
+function incomplete(cause: unknown, done: string): CliFailure {
+  const { exit, message, code, next } = toFailure(cause);
+  return new CliFailure(exit, `${message.replace("; nothing was changed", "")}; ${done}`, { code, next, cause });
+}
+
 /** Removes the file and the folder with this path. Returns the number of files. */
 async function removeTree(files: Files, path: string, signal: AbortSignal): Promise<number> {
-  let removed = await files.remove(folderPath(path), { recursive: true, signal });
+  let removed = await removeContents(files, folderPath(path), signal);
   if (!path.endsWith("/") && (await files.exists(path, { signal }))) removed += await files.remove(path, { signal });
   if (removed === 0) throw new CliFailure("notFound", `Cannot remove ${path}: there is no such file or folder`);
   return removed;
 }
 
-/** Returns the number of files. None is removed if a snapshot, a subscription or a permission keeps the bucket. */
+/** Returns the number of files. None is removed if a snapshot, a subscription or the trash keeps the bucket. */
 async function removeFullBucket(files: Files, bucket: string, signal: AbortSignal): Promise<number> {
-  for (let removed: number | undefined; ; removed = await files.remove(bucket, { recursive: true, signal })) {
+  for (let removed: number | undefined; ; removed = await removeContents(files, bucket, signal)) {
     try {
       await files.removeBucket(bucket, { signal });
       return removed ?? 0;
     } catch (error) {
       if (!isCoreError(error) || error.details["reason"] !== "bucket-not-empty") throw error;
-      if (removed === undefined && error.message.includes("it has objects")) continue;
+      const hasFiles = removed === undefined && error.message.includes("it has objects");
+      if (hasFiles && (await files.trash(bucket, { signal }).next()).done === true) continue;
+      const why = hasFiles ? `Cannot delete the bucket ${bucket}: its trash is not empty` : error.message;
       // The usual hint for a bucket that is not empty would be the command that has just failed.
       const next = "-r leaves older versions, which `aws s3api list-object-versions` shows, snapshots and the trash";
       const done = removed === undefined ? "nothing was changed" : `${plural(removed, "file")} had been removed`;
-      throw new CliFailure("conflict", `${error.message}; ${done}`, { code: error.code, next, cause: error });
+      throw new CliFailure("conflict", `${why}; ${done}`, { code: error.code, next, cause: error });
     }
   }
 }
@@ -186,13 +202,10 @@ export async function mv(
         moved++;
       }).catch((error: unknown) => {
         if (copied === 0 || !isCoreError(error)) throw error;
-        const { exit, message, code, next } = toFailure(error);
-        const done = `the move is incomplete, with ${plural(copied, "file")} copied and ${moved} of them removed`;
-        throw new CliFailure(exit, `${message.replace("; nothing was changed", "")}; ${done}`, {
-          code,
-          next,
-          cause: error,
-        });
+        throw incomplete(
+          error,
+          `the move is incomplete, with ${plural(copied, "file")} copied and ${moved} of them removed`,
+        );
       });
     }
     output.record({ from, to });

@@ -28,7 +28,8 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
   const { progress } = job;
   const { size, etag } = file;
   const replaced = await stat(local).catch(() => undefined); // the write reports the cause
-  if (replaced !== undefined && (await isSpecial(local, replaced))) {
+  const isDirectory = replaced?.isDirectory() === true && (await lstat(local)).isDirectory();
+  if (replaced !== undefined && (isDirectory || (await isSpecial(local, replaced)))) {
     // download/atomic-rename would replace it
     throw new AlthingError(
       "REQUEST_INVALID",
