@@ -43,13 +43,14 @@ class LockBusy extends Error {
 /**
  * catalog/no-hold-and-wait: `attempt` locks with `lock`, and leaves its writes in an unfinished statement.
  * `revokeLeases` precedes the wait for a busy lock (catalog-lease/gate). `prepareRetry` undoes what a failed attempt
- * has changed other than rows and their locks.
+ * has changed other than rows and their locks. If `keepsLocks` returns false, the attempt has had no effect.
  */
 export async function withDdlLocks<T>(
   transaction: SqlTransaction,
   attempt: (lock: DdlLock) => Promise<T>,
   revokeLeases: (statement: SqlStatement) => Promise<void>,
   prepareRetry?: (error: unknown) => void,
+  keepsLocks?: (result: T) => boolean,
 ): Promise<T> {
   const savepoint = await transaction.savepoint();
   let busy: LockBusy | undefined;
@@ -71,6 +72,7 @@ export async function withDdlLocks<T>(
         await waitingLock(transaction.statement(), busy.key, busy.strength);
       }
       const result = await attempt(lock);
+      if (keepsLocks?.(result) === false) await transaction.rollBackTo(savepoint);
       await transaction.release(savepoint);
       return result;
     } catch (error) {

@@ -175,6 +175,17 @@ test.each([
   expect(await a.run("table t")).toEqual(["2"]);
 });
 
+test.each(["create schema if not exists s", "create table if not exists s.m ()"])(
+  "%s keeps no lock if it exists, as when two instances of Graphile Worker start",
+  async (create) => {
+    const { server, a, b, starts } = await setUp("create schema s; create table s.m (n int)");
+    await a.run("begin; insert into s.m values (1)");
+    const waiting = await starts(b, `${create}; alter table s.m add column if not exists n int`);
+    expect(await server.until(a.start("create table s.jobs (); commit"))).toEqual(["CREATE TABLE", "COMMIT"]);
+    expect((await server.until(waiting.result)).at(-1)).toBe("ALTER TABLE");
+  },
+);
+
 test("a statement locks its target before the tables of its subqueries", async () => {
   const { server, a, b, starts } = await setUp("create table t (n int); create table u (n int)");
   await a.run("begin; lock table t");

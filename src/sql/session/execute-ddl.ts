@@ -27,6 +27,7 @@ import { StoredRows } from "../schema-change/stored-rows.ts";
 import { NewSequences } from "../services/sequence-values.ts";
 import { readOnly } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { assignmentOf } from "../utility/utility.ts";
@@ -111,11 +112,23 @@ async function withRetries<T>(
       if (unlocked !== undefined) return unlocked;
     }
     if (block.level !== "read-committed") return await attempt(waitingLock);
-    return await withDdlLocks(transaction, attempt, (it) => services.leases.revoke(database.oid, it), prepareRetry);
+    // Instances of an application that start together run these, and would deadlock with the one that migrates.
+    const keepsLocks = ({ change }: DdlAttempt<T>): boolean =>
+      !createsIfMissing(node) || change.draft !== undefined || change.temporary !== state.temporary;
+    const revokeLeases = (it: SqlStatement): Promise<void> => services.leases.revoke(database.oid, it);
+    return await withDdlLocks(transaction, attempt, revokeLeases, prepareRetry, keepsLocks);
   } finally {
     attempts.end();
   }
 }
+
+const createsIfMissing = (node: Node): boolean =>
+  (
+    as(node, "CreateSchemaStmt") ??
+    as(node, "CreateStmt") ??
+    as(node, "CreateSeqStmt") ??
+    as(node, "CreateExtensionStmt")
+  )?.if_not_exists === true;
 
 /** Another node may have created a role a moment ago. */
 const namesRoles = (node: Node): boolean =>
