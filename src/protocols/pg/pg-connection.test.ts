@@ -597,3 +597,16 @@ test("drain/work-completes: a login in progress is not closed as idle", async ()
   port.pg.drain();
   expect(taken.mock.calls.map(([socket]) => port.pg.closeIfIdle(socket))).toEqual([false]);
 });
+
+test("an unnamed statement in a transaction returns the columns that DDL has added while it waited", async () => {
+  await using port = new TestPort();
+  const [migration, client] = [await port.login(), await port.login()];
+  await migration.run(table);
+  await migration.run("begin; alter table t add note text default 'new'");
+  await client.run("begin");
+  client.send(parse("insert into t (id) values ($1) returning *"), bind(["1"]), describePortal(), execute(), sync);
+  const waiting = "select count(*) from pg_stat_activity where wait_event_type = 'Lock'";
+  await expect.poll(() => migration.run(`select pg_stat_clear_snapshot(); ${waiting}`)).toContain("D 1");
+  await migration.run("commit");
+  expect(await client.ready()).toEqual(["1", "2", "T", "D 1|new", "INSERT 0 1", "Z T"]);
+});

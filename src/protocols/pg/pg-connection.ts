@@ -419,8 +419,8 @@ export class PgConnection {
   /** A Parse that follows ReadyForQuery may begin a call for the fast path of `unnamed-call.ts`. */
   *#parseFirst(parse: Message<"parse">, session: SqlSession): Coroutine<void> {
     const stream = this.#stream;
-    const bind = session.transaction === "none" ? unnamedCall(parse, stream) : undefined;
-    if (bind !== undefined) {
+    const bind = unnamedCall(parse, stream);
+    if (bind !== undefined && session.transaction === "none") {
       const read = (description: StatementDescription) => parametersOf(bind, description, session.environment);
       const result = yield* runOptimistically({ parse, bind }, { session, stream }, read);
       const formats = bind.resultFormats;
@@ -428,6 +428,29 @@ export class PgConnection {
         return yield* awaited("type" in result ? this.#send(result, formats, true) : this.#sendNow(result, formats));
     }
     yield* awaited(this.#parse(parse, session));
+    if (bind === undefined || bind.resultFormats.length > 1 || session.describeStatement("").columns === undefined)
+      return;
+    stream.skip(1);
+    yield* awaited(this.#bind(bind, session));
+    yield* this.#executeAndDescribe(session, bind.resultFormats);
+  }
+
+  /**
+   * Serves the Describe and the Execute of such a call in reverse order. PostgreSQL's Parse waits for DDL, and keeps its
+   * locks. Here Execute waits, and may then find other columns.
+   */
+  *#executeAndDescribe(session: SqlSession, formats: readonly number[]): Coroutine<void> {
+    const { writer } = this.#stream;
+    const columns = session.describePortal("");
+    if (columns === undefined) return;
+    this.#stream.skip(2);
+    let result: SqlResult | undefined;
+    try {
+      result = yield* awaited(session.execute("", 0, true, true));
+    } finally {
+      writer.rowDescription(result?.type === "rows" ? result.columns : columns, formats);
+    }
+    yield* awaited(this.#send(result, formats, true));
   }
 
   async #parse({ name, text, parameterTypes }: Message<"parse">, session: SqlSession): Promise<void> {

@@ -177,6 +177,8 @@ export interface RunOptions {
   readonly mayCommit: boolean;
   /** The description that was sent to the client. If it no longer matches, the statement fails with 0A000. */
   readonly described?: StatementDescription;
+  /** The client has not received the columns of `described`, so they may change. */
+  readonly mayChangeColumns?: boolean;
   /** How many rows of a query the client requests now: 0 for DECLARE. Default: all. */
   readonly rowsRequested?: number | undefined;
   /** Set if the statement is the template of the client's statement. */

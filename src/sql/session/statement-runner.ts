@@ -325,7 +325,12 @@ export class StatementRunner implements StatementServices {
       planned = planStatement(statement, index, context, new PlanCache());
     }
     assert(planned.type !== "other", "only queries and changes come here");
-    if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns)) throw resultTypeChanged();
+    if (
+      described !== undefined &&
+      options.mayChangeColumns !== true &&
+      !hasSameColumns(described.columns, planned.plan.columns)
+    )
+      throw resultTypeChanged();
     if (described?.parameterTypes.some(isUserDefined) === true) {
       try {
         parameters = currentParameters(parameters, described.parameterTypes, this.setup.environment(block, catalog));
