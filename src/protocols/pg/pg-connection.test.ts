@@ -598,15 +598,23 @@ test("drain/work-completes: a login in progress is not closed as idle", async ()
   expect(taken.mock.calls.map(([socket]) => port.pg.closeIfIdle(socket))).toEqual([false]);
 });
 
-test("an unnamed statement in a transaction returns the columns that DDL has added while it waited", async () => {
-  await using port = new TestPort();
-  const [migration, client] = [await port.login(), await port.login()];
-  await migration.run(table);
-  await migration.run("begin; alter table t add note text default 'new'");
-  await client.run("begin");
-  client.send(parse("insert into t (id) values ($1) returning *"), bind(["1"]), describePortal(), execute(), sync);
-  const waiting = "select count(*) from pg_stat_activity where wait_event_type = 'Lock'";
-  await expect.poll(() => migration.run(`select pg_stat_clear_snapshot(); ${waiting}`)).toContain("D 1");
-  await migration.run("commit");
-  expect(await client.ready()).toEqual(["1", "2", "T", "D 1|new", "INSERT 0 1", "Z T"]);
-});
+test.each([
+  ["add note text default 'new'", " returning *", ["T", "D 7|new"], "D 7"],
+  ["alter id type text", " returning *", ["T", "D 007"], "D 007"],
+  ["alter id type text", "", ["n"], "D 007"],
+])(
+  "an unnamed statement in a transaction sees the DDL for which it has waited: %s%s",
+  async (ddl, end, rows, stored) => {
+    await using port = new TestPort();
+    const [migration, client] = [await port.login(), await port.login()];
+    await migration.run(table);
+    await migration.run(`begin; alter table t ${ddl}`);
+    await client.run("begin");
+    client.send(parse(`insert into t (id) values ($1)${end}`), bind(["007"]), describePortal(), execute(), sync);
+    const waiting = "select count(*) from pg_stat_activity where wait_event_type = 'Lock'";
+    await expect.poll(() => migration.run(`select pg_stat_clear_snapshot(); ${waiting}`)).toContain("D 1");
+    await migration.run("commit");
+    expect(await client.ready()).toEqual(["1", "2", ...rows, "INSERT 0 1", "Z T"]);
+    expect(await client.run("select id from t")).toContain(stored);
+  },
+);

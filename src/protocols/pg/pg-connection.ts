@@ -428,29 +428,32 @@ export class PgConnection {
         return yield* awaited("type" in result ? this.#send(result, formats, true) : this.#sendNow(result, formats));
     }
     yield* awaited(this.#parse(parse, session));
-    if (bind === undefined || bind.resultFormats.length > 1 || session.describeStatement("").columns === undefined)
-      return;
-    stream.skip(1);
-    yield* awaited(this.#bind(bind, session));
-    yield* this.#executeAndDescribe(session, bind.resultFormats);
+    if (bind === undefined || bind.resultFormats.length > 1) return;
+    const { columns, parameterTypes } = session.describeStatement("");
+    if (columns !== undefined || parameterTypes.length > 0) yield* this.#executeAndDescribe(bind, session);
   }
 
   /**
-   * Serves the Describe and the Execute of such a call in reverse order. PostgreSQL's Parse waits for DDL, and keeps its
-   * locks. Here Execute waits, and may then find other columns.
+   * Serves the Bind of such a call, and then its Describe and Execute in reverse order. PostgreSQL's Parse waits for
+   * DDL, and keeps its locks. Here Execute waits, and may then find other columns and other types of parameters.
    */
-  *#executeAndDescribe(session: SqlSession, formats: readonly number[]): Coroutine<void> {
-    const { writer } = this.#stream;
-    const columns = session.describePortal("");
-    if (columns === undefined) return;
-    this.#stream.skip(2);
-    let result: SqlResult | undefined;
+  *#executeAndDescribe(bind: Message<"bind">, session: SqlSession): Coroutine<void> {
+    const stream = this.#stream;
+    stream.skip(1);
+    yield* awaited(this.#bind(bind, session));
+    let columns = session.describePortal("");
+    stream.skip(2);
+    let result: SqlResult;
     try {
-      result = yield* awaited(session.execute("", 0, true, true));
+      result = yield* awaited(
+        session.execute("", 0, true, (known, environment) => parametersOf(bind, known, environment)),
+      );
+      if (result.type === "rows") ({ columns } = result);
     } finally {
-      writer.rowDescription(result?.type === "rows" ? result.columns : columns, formats);
+      if (columns === undefined) stream.writer.plain("n");
+      else stream.writer.rowDescription(columns, bind.resultFormats);
     }
-    yield* awaited(this.#send(result, formats, true));
+    yield* awaited(this.#send(result, bind.resultFormats, true));
   }
 
   async #parse({ name, text, parameterTypes }: Message<"parse">, session: SqlSession): Promise<void> {

@@ -176,9 +176,10 @@ export interface SqlSession {
    * Starts or resumes the portal. Returns at most `rowsMax` rows (0: all). A result cut off by `rowsMax` is
    * `suspended`, and the next call continues it. `isSyncNext`: the client's next message is Sync and has already been
    * sent, so the statement may commit immediately and is retried automatically after a conflict.
-   * `mayChangeColumns`: the caller describes the result afterwards, so DDL since `prepare` may change its columns.
+   * `reread`: the caller describes the result afterwards, so DDL since `prepare` may change its columns. It may also
+   * change the types of the parameters, which this function then decodes again.
    */
-  execute(portal: string, rowsMax: number, isSyncNext?: boolean, mayChangeColumns?: boolean): MaybePromise<SqlResult>;
+  execute(portal: string, rowsMax: number, isSyncNext?: boolean, reread?: ParameterReader): MaybePromise<SqlResult>;
   /** Both are no-ops if the name does not exist. */
   closeStatement(name: string): Promise<void>;
   closePortal(name: string): Promise<void>;

@@ -13,7 +13,7 @@ import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { ClientConnection, DatabaseReport } from "../contract/activity.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
-import type { SqlListener, SqlPermissions, StatementDescription } from "../contract/sql-session.ts";
+import type { ParameterReader, SqlListener, SqlPermissions, StatementDescription } from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import type { LogLanes } from "../dml/change-log.ts";
@@ -177,8 +177,8 @@ export interface RunOptions {
   readonly mayCommit: boolean;
   /** The description that was sent to the client. If it no longer matches, the statement fails with 0A000. */
   readonly described?: StatementDescription;
-  /** The client has not received the columns of `described`, so they may change. */
-  readonly mayChangeColumns?: boolean;
+  /** The client has not received `described`, so it may change. This decodes the parameters with other types. */
+  readonly reread?: ParameterReader | undefined;
   /** How many rows of a query the client requests now: 0 for DECLARE. Default: all. */
   readonly rowsRequested?: number | undefined;
   /** Set if the statement is the template of the client's statement. */

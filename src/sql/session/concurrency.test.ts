@@ -175,8 +175,8 @@ test.each([
   expect(await a.run("table t")).toEqual(["2"]);
 });
 
-test.each(["create schema if not exists s", "create table if not exists s.m ()"])(
-  "%s keeps no lock if it exists, as when two instances of Graphile Worker start",
+test.each(["create schema if not exists s", "create table if not exists s.m ()", "drop table if exists missing"])(
+  "%s keeps no lock if it does nothing, as when two instances of Graphile Worker start",
   async (create) => {
     const { server, a, b, starts } = await setUp("create schema s; create table s.m (n int)");
     await a.run("begin; insert into s.m values (1)");

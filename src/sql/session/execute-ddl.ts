@@ -114,7 +114,7 @@ async function withRetries<T>(
     if (block.level !== "read-committed") return await attempt(waitingLock);
     // Instances of an application that start together run these, and would deadlock with the one that migrates.
     const keepsLocks = ({ change }: DdlAttempt<T>): boolean =>
-      !createsIfMissing(node) || change.draft !== undefined || change.temporary !== state.temporary;
+      !isConditional(node) || change.draft !== undefined || change.temporary !== state.temporary;
     const revokeLeases = (it: SqlStatement): Promise<void> => services.leases.revoke(database.oid, it);
     return await withDdlLocks(transaction, attempt, revokeLeases, prepareRetry, keepsLocks);
   } finally {
@@ -122,13 +122,12 @@ async function withRetries<T>(
   }
 }
 
-const createsIfMissing = (node: Node): boolean =>
-  (
-    as(node, "CreateSchemaStmt") ??
-    as(node, "CreateStmt") ??
-    as(node, "CreateSeqStmt") ??
-    as(node, "CreateExtensionStmt")
-  )?.if_not_exists === true;
+/** CREATE … IF NOT EXISTS, or DROP … IF EXISTS. */
+function isConditional(node: Node): boolean {
+  const relation = as(node, "CreateStmt") ?? as(node, "CreateSeqStmt") ?? as(node, "IndexStmt");
+  const create = relation ?? as(node, "CreateSchemaStmt") ?? as(node, "CreateExtensionStmt");
+  return (create?.if_not_exists ?? as(node, "DropStmt")?.missing_ok) === true;
+}
 
 /** Another node may have created a role a moment ago. */
 const namesRoles = (node: Node): boolean =>

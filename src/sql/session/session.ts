@@ -463,11 +463,11 @@ export class Session implements SqlSession, SessionContext {
     throw new SqlError("34000", `portal "${name}" does not exist`);
   }
 
-  execute(name: string, rowsMax: number, isSyncNext = false, mayChangeColumns = false): MaybePromise<SqlResult> {
-    return runCoroutine(this.#execute(name, rowsMax, isSyncNext, mayChangeColumns));
+  execute(name: string, rowsMax: number, isSyncNext = false, reread?: ParameterReader): MaybePromise<SqlResult> {
+    return runCoroutine(this.#execute(name, rowsMax, isSyncNext, reread));
   }
 
-  *#execute(name: string, rowsMax: number, isSyncNext: boolean, mayChangeColumns: boolean): Coroutine<SqlResult> {
+  *#execute(name: string, rowsMax: number, isSyncNext: boolean, reread?: ParameterReader): Coroutine<SqlResult> {
     this.#start();
     const watch = this.#enter();
     let result: SqlResult;
@@ -488,7 +488,7 @@ export class Session implements SqlSession, SessionContext {
           parameterTypes,
           mayCommit: isSyncNext && rowsMax === 0,
           described: description,
-          mayChangeColumns,
+          reread,
           rowsRequested: rowsMax === 0 ? undefined : rowsMax,
           formats: portal.formats,
         });

@@ -304,7 +304,8 @@ export class StatementRunner implements StatementServices {
     isSingleStatement: boolean,
     attempts: StatementAttempts,
   ): Coroutine<StatementRun> {
-    const { index, parameterTypes, described, match } = options;
+    const { index, parameterTypes, match, reread } = options;
+    const described = reread === undefined ? options.described : undefined;
     const catalog = this.setup.knownCatalog(block) ?? (yield* awaited(this.setup.catalog(block)));
     // Each attempt converts the literals again, because a newer catalog may give them other types.
     const bound = match && this.#templates.bind(match, block, catalog);
@@ -316,7 +317,7 @@ export class StatementRunner implements StatementServices {
       const { plans, pause } = this.session.services;
       const isLarge = !plans.mayCache(statement.text); // as in `describe`
       if (isLarge) yield* awaited(pause?.());
-      planned = yield* this.#plan(statement, options, block, catalog);
+      planned = yield* this.#plan(statement, { index, parameterTypes, described }, block, catalog);
       if (isLarge) yield* awaited(pause?.());
     }
     // A simple query with $1. Planning it without parameters raises the error with its position.
@@ -325,15 +326,15 @@ export class StatementRunner implements StatementServices {
       planned = planStatement(statement, index, context, new PlanCache());
     }
     assert(planned.type !== "other", "only queries and changes come here");
-    if (
-      described !== undefined &&
-      options.mayChangeColumns !== true &&
-      !hasSameColumns(described.columns, planned.plan.columns)
-    )
-      throw resultTypeChanged();
-    if (described?.parameterTypes.some(isUserDefined) === true) {
+    if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns)) throw resultTypeChanged();
+    const decodedAs = options.described?.parameterTypes ?? [];
+    const isRetyped = reread !== undefined && !hasSameTypes(planned.plan.parameterTypes, decodedAs);
+    if (isRetyped || decodedAs.some(isUserDefined)) {
       try {
-        parameters = currentParameters(parameters, described.parameterTypes, this.setup.environment(block, catalog));
+        const environment = this.setup.environment(block, catalog);
+        parameters = isRetyped
+          ? reread(planned.plan, environment)
+          : currentParameters(parameters, decodedAs, environment);
       } catch (error) {
         yield* this.#checkCurrent(block, catalog);
         throw error;
@@ -408,7 +409,11 @@ export class StatementRunner implements StatementServices {
 
   *#plan(
     statement: ParsedStatement,
-    { index, parameterTypes, described }: RunOptions,
+    {
+      index,
+      parameterTypes,
+      described,
+    }: Pick<RunOptions, "index" | "parameterTypes"> & { readonly described: StatementDescription | undefined },
     block: TransactionBlock,
     catalog: CatalogVersion,
   ): Coroutine<PlannedStatement> {
