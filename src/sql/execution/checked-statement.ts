@@ -144,7 +144,14 @@ export class CheckedStatement implements StatementWrites {
     const inner = this.#inner;
     if (key === undefined || inner.hasSnapshot || !inner.isReadCommitted) return false;
     this.#guarded = undefined; // an earlier guard has verified a catalog that may change during this wait
-    return andThen(this.#lockByLease(key), (isLeased) => isLeased || inner.lockKey(key, "key-share").then(() => true));
+    return andThen(this.#lockByLease(key), (isLeased) => isLeased || this.#requestLock(key));
+  }
+
+  /** A request that may wait has no time limit, so the first one does not wait: the tablet may not respond at all. */
+  async #requestLock(key: Uint8Array): Promise<boolean> {
+    if ((await this.#inner.getLockedIfFree([key], "key-share")) === undefined)
+      await this.#inner.lockKey(key, "key-share");
+    return true;
   }
 
   #lockedRead(keys: readonly Uint8Array[], readOptions: ReadOptions): MaybePromise<StoredValues | undefined> {

@@ -659,7 +659,8 @@ export class StatementRun {
       return fail({ type: "aborted", why: { type: "lock-timeout", holders: [] } });
     }
     const isRejected = this.#rejectedAtMs - this.#rejectedFromMs >= this.#state.options.statementMs;
-    if (stage.type === "locking" && this.#excludesLockWait ? isRejected : nowMs >= this.#untilMs) {
+    const mayBeQueued = stage.type === "locking" && this.#excludesLockWait && !stage.sequence.isTryLock;
+    if (mayBeQueued ? isRejected : nowMs >= this.#untilMs) {
       return fail({ type: "aborted", why: { type: "statement-timeout" } });
     }
     switch (stage.type) {
