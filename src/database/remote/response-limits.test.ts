@@ -6,6 +6,7 @@ import { requestedLocks } from "../../txn/testing/memory-link.ts";
 import type { IsolationLevel, StepResult, TransactionStep } from "../../txn/transaction-service.ts";
 import { TOO_MANY_BYTES } from "../../txn/txn-limits.ts";
 import { openDatabase } from "../database.ts";
+import type { Reader } from "../database-transaction.ts";
 import { rowsAt } from "../held-snapshot.ts";
 import { MemoryCluster } from "../testing/memory-database.ts";
 import { RemoteLink } from "../testing/remote-link.ts";
@@ -63,12 +64,13 @@ beforeAll(async () => {
 it.each([{}, { lock: "update" }])(
   "a scan of one page with %j continues if its bytes exceed a response",
   async (more) => {
-    const scan = async (): Promise<unknown[]> => {
+    const scan = async (reader: Pick<Reader<Uint8Array>, "scan">): Promise<unknown[]> => {
       const values: Uint8Array[] = [];
-      for await (const [, value] of db.scan({ prefix: "größe/", limit: 10, pageRows: 10, ...more })) values.push(value);
+      for await (const [, value] of reader.scan({ prefix: "größe/", limit: 10, pageRows: 10, ...more }))
+        values.push(value);
       return lastBytes(values);
     };
-    expect(await cluster.until(scan())).toEqual([...Array(10).keys()]);
+    expect(await cluster.until("lock" in more ? db.transaction(scan) : scan(db))).toEqual([...Array(10).keys()]);
   },
 );
 

@@ -344,10 +344,11 @@ describe("the change feed", () => {
   });
 
   it.each([
-    ["advanced", "perform pg_replication_slot_advance('s', pg_current_wal_lsn())"],
-    ["dropped", "perform pg_drop_replication_slot(slot_name) from pg_replication_slots"],
-    ["created", "perform pg_create_logical_replication_slot('other', 'pgoutput')"],
-  ])("feed/consumed-once: a statement that has %s a slot is not retried", async (_, effect) => {
+    ["advanced", "perform pg_replication_slot_advance('s', pg_current_wal_lsn())", /^55000 cannot retry/],
+    ["dropped", "perform pg_drop_replication_slot(slot_name) from pg_replication_slots", /^55000 cannot retry/],
+    // The UPDATE has locked its table by then, so the creation is rejected at once.
+    ["tried to create", "perform pg_create_logical_replication_slot('other', 'pgoutput')", /^25001/],
+  ])("feed/consumed-once: a statement that has %s a slot is not retried", async (_, effect, error) => {
     const { server, reader, ok } = await setUp(`create table t (id int); create publication p for table t;
       create table sink (id int primary key, n int); insert into sink values (1, 0);
       create function f() returns int language plpgsql as $$ begin ${effect}; return 1; end $$`);
@@ -357,7 +358,7 @@ describe("the change feed", () => {
     const waiting = reader.start("update sink set n = (select f()) where id = 1");
     await server.cluster.pass(500);
     await ok("commit");
-    expect((await server.until(waiting)).at(-1)).toMatch(/^55000 cannot retry a statement/);
+    expect((await server.until(waiting)).at(-1)).toMatch(error);
     expect(await ok("select n from sink")).toBe("2");
   });
 
