@@ -235,8 +235,9 @@ test("a removal with an unknown outcome leaves the node fenced until a forced un
     expect(await messageOf(drain(client, 4, false))).toContain("its removal has begun");
     await drain(client, 4, false, true);
     await drain(client, 4, true);
-    await move(client, 4);
+    expect(await messageOf(move(client, 4))).toContain("node 4 is drained"); // and no longer being removed
     await drain(client, 4, false);
+    await move(client, 4);
   }));
 
 test.for([
