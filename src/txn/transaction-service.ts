@@ -398,6 +398,8 @@ export type Statement = ByteLimit &
         readonly keys: readonly Uint8Array[];
         readonly strength: LockStrength;
         readonly waitMs?: number;
+        /** As for `read`. Only in the process of the gateway. */
+        readonly isIfFree?: boolean;
       }
     /**
      * Locks rows that were read, and says what happened to each. At the higher levels a row that has changed fails the

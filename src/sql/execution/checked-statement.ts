@@ -149,8 +149,7 @@ export class CheckedStatement implements StatementWrites {
 
   /** A request that may wait has no time limit, so the first one does not wait: the tablet may not respond at all. */
   async #requestLock(key: Uint8Array): Promise<boolean> {
-    if ((await this.#inner.getLockedIfFree([key], "key-share")) === undefined)
-      await this.#inner.lockKey(key, "key-share");
+    if (!(await this.#inner.lockKeyIfFree(key, "key-share"))) await this.#inner.lockKey(key, "key-share");
     return true;
   }
 

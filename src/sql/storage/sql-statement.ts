@@ -270,6 +270,11 @@ export class SqlStatement implements StatementWrites {
     return locks.lockPosition() !== before;
   }
 
+  /** Like `lockKey`, without waiting. False: the key is busy. */
+  async lockKeyIfFree(key: Uint8Array, strength: LockStrength): Promise<boolean> {
+    return (await this.#context.run({ type: "lock", keys: [key], strength, isIfFree: true })).type !== "declined";
+  }
+
   /** `shared`: an extra key that is locked `key-share` before the others. Its state is returned last. */
   lock(
     keys: readonly Uint8Array[],

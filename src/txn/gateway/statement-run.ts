@@ -123,7 +123,8 @@ export class StatementRun {
   }
 
   get #isIfFree(): boolean {
-    return this.#statement.type === "read" && this.#statement.isIfFree === true;
+    const statement = this.#statement;
+    return (statement.type === "read" || statement.type === "lock") && statement.isIfFree === true;
   }
 
   get #excludesLockWait(): boolean {
