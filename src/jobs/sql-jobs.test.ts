@@ -75,17 +75,19 @@ test("a job reads a query, and appends to a table or replaces its rows", { timeo
   await expect(sinkOf("missing", "append").check()).rejects.toMatchObject({ code: "NOT_FOUND" });
 });
 
-test("session-roles/narrowed-ddl: a trigger can run DDL in an administrator's load", { timeout: SLOW }, async () => {
+test("session-roles/narrowed-ddl: a trigger can run DDL only with a job's token", { timeout: SLOW }, async () => {
   await sql.query(`create table loaded (n int); create materialized view total as select sum(n) from loaded;
     create function refresh() returns trigger language plpgsql as 'begin refresh materialized view total; return null; end';
     create trigger x after insert on loaded execute function refresh()`);
-  const file = join(directory, "copy.ts");
-  const code = `import { job, jsonl } from "althing/mapreduce";
-    export default job({ input: jsonl(), map: (row, emit) => emit(String(row.n), 1), reduce: (n, _, emit) => emit(n, {}) });`;
-  await writeFile(file, code);
-  const { token } = await node.addUser("loader", "admin");
-  const options = { input: "query:select 7 as n", output: "table:loaded", endpoints: [node.endpoint], token };
-  await runJobFile(file, { ...options, executors: 1, mode: "replace" });
+  const resource = { type: "database", name: "althing" } as const;
+  const options = { ttlMs: SLOW, permissions: [{ actions: ["connect", "read", "write", "ddl"], resource }] } as const;
+  const output = await staged([{ n: 7 }]);
+  const load = (isLocal: boolean): Promise<unknown> => {
+    const token = node.server.node.access.issueToken(NODE, { ...options, isLocal });
+    return sinkOf("loaded", "replace", { name: "", token }).deliver(`loaded-${isLocal}`, output, undefined);
+  };
+  await expect(load(false)).rejects.toThrow("with a narrowed token");
+  await load(true); // only the token of a job is local
   expect(await select("table total")).toEqual(["7"]);
 });
 

@@ -219,8 +219,8 @@ export class Files {
   }
 
   /**
-   * Permanently removes the deleted files of a bucket, of a folder, whose path ends in `/`, or with exactly this path.
-   * Returns their number.
+   * Permanently removes the deleted files, and returns their number. `path` is a bucket, a folder that ends in `/`, or
+   * the whole path of a file.
    */
   async emptyTrash(path: string, options?: WaitOptions): Promise<number> {
     let removed = 0;

@@ -4,6 +4,8 @@
  *
  * Without it: T1 inserts through a view. T2 points the view at another table, and copies the rows there. If T1 could
  * commit now, its row would be missing from the view.
+ *
+ * A sequence that is renamed or dropped is locked in the same way (sequence/current-storage).
  */
 import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";

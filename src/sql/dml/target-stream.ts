@@ -276,7 +276,7 @@ export class TargetStream {
     for (let at = 0; at < changed.length; at += keys) await this.#evaluateAgain(changed.slice(at, at + keys));
   }
 
-  /** target-stream/moved-row. The rows are locked, so a marker can only be from a transaction that has committed. */
+  /** The rows are locked, so a marker of target-stream/moved-row can only be from a transaction that has committed. */
   async #needsRestart(keys: readonly Uint8Array[]): Promise<boolean> {
     if (await this.#hasOtherPartner(keys)) return true;
     if (this.#plan.targets.table.rows.key.length === 0) return false;
