@@ -75,7 +75,7 @@ const slow: readonly string[] = [
   "src/server/encryption-at-rest.test.ts",
   "src/host/lmdb/{lmdb-conformance,lmdb-damage,lmdb-engine,lmdb-exit,lmdb-full,lmdb-reader}.test.ts",
   "src/host/network/slow-link.test.ts",
-  "src/server/sql-buckets.test.ts",
+  "src/server/{sql-buckets,sql-file-columns}.test.ts",
   "src/jobs/{export-job,sql-jobs}.test.ts",
   "src/jobs/{cluster-jobs,job-executor,job-journal,keyspace-storage,record-starts,run-job,s3-storage}.test.ts",
   "src/jobs/spark/spark-task.test.ts",

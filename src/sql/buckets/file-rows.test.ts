@@ -1,4 +1,4 @@
-/** Inference and decoding, with files in memory. Statements are tested in `server/sql-buckets.test.ts`. */
+/** Inference and decoding, with files in memory. Statements are in `server/sql-file-columns.test.ts`. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
