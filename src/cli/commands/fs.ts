@@ -162,8 +162,10 @@ async function removeFullBucket(files: Files, bucket: string, signal: AbortSigna
       await files.removeBucket(bucket, { signal });
       return removed ?? 0;
     } catch (error) {
-      if (!isCoreError(error) || error.details["reason"] !== "bucket-not-empty") throw error;
-      const hasFiles = removed === undefined && error.message.includes("it has objects");
+      if (!isCoreError(error)) throw error;
+      const { reason } = error.details;
+      if (reason !== "bucket-not-empty" && reason !== "bucket-in-use") throw error;
+      const hasFiles = removed === undefined && reason === "bucket-not-empty";
       if (hasFiles && (await files.trash(bucket, { signal }).next()).done === true) continue;
       const why = hasFiles ? `Cannot delete the bucket ${bucket}: its trash is not empty` : error.message;
       // The usual hint for a bucket that is not empty would be the command that has just failed.

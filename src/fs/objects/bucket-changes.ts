@@ -125,19 +125,20 @@ export class BucketChanges {
     await this.transaction(name, async (rows) => {
       const { id, snapshots = [], subscribers = [] } = await bucketIn(rows, name);
       const { names } = this.#options;
-      const notEmpty = (why: string): ObjectStoreError =>
-        new ObjectStoreError("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
-      if (snapshots.length > 0) throw notEmpty(`it has ${snapshots.length} snapshots; remove them first`);
+      const cannot = `Cannot delete the bucket ${name}`;
+      const inUse = (why: string): ObjectStoreError => new ObjectStoreError("bucket-in-use", `${cannot}: ${why}`);
+      if (snapshots.length > 0) throw inUse(`it has ${snapshots.length} snapshots; remove them first`);
       const saga = subscribers.find((subscriber) => subscriber.saga !== undefined)?.saga;
       if (saga !== undefined)
-        throw notEmpty(`it has the subscription ${saga}; run \`althing events delete ${shellWord(saga)}\``);
+        throw inUse(`it has the subscription ${saga}; run \`althing events delete ${shellWord(saga)}\``);
       if (!(await names.isEmpty(rows, id))) {
-        throw notEmpty("it has objects, old versions or delete markers; delete them first");
+        const why = "it has objects, old versions or delete markers; delete them first";
+        throw new ObjectStoreError("bucket-not-empty", `${cannot}: ${why}`);
       }
       if (!(await names.isEmpty(rows, trashOf(id)))) {
-        throw notEmpty("its trash is not empty; restore or remove what is in it first");
+        throw inUse("its trash is not empty; restore or remove what is in it first");
       }
-      if (!(await names.isEmpty(rows, keptOf(id)))) throw notEmpty("deleted files are still open; close them first");
+      if (!(await names.isEmpty(rows, keptOf(id)))) throw inUse("deleted files are still open; close them first");
       await rows.get(rootDirectoryKey(name));
       rows.delete(rootDirectoryKey(name));
       rows.delete(bucketKey(name));

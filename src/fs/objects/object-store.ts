@@ -31,6 +31,7 @@ export type ObjectStoreErrorReason =
   | "bucket-exists"
   | "bucket-owned-by-you"
   | "bucket-not-empty"
+  | "bucket-in-use"
   | "too-many-buckets"
   | "invalid-bucket-name"
   | "invalid-key"
@@ -65,6 +66,7 @@ export const errorCodes: {
   "bucket-exists": "ALREADY_EXISTS",
   "bucket-owned-by-you": "ALREADY_EXISTS",
   "bucket-not-empty": "CONFLICT",
+  "bucket-in-use": "CONFLICT",
   "too-many-buckets": "REQUEST_INVALID",
   "invalid-bucket-name": "REQUEST_INVALID",
   "invalid-key": "REQUEST_INVALID",

@@ -15,6 +15,7 @@ const codeOfReason: { readonly [Reason in ObjectStoreErrorReason]: S3ErrorCode }
   "bucket-exists": "BucketAlreadyExists",
   "bucket-owned-by-you": "BucketAlreadyOwnedByYou",
   "bucket-not-empty": "BucketNotEmpty",
+  "bucket-in-use": "BucketNotEmpty",
   "too-many-buckets": "TooManyBuckets",
   "invalid-bucket-name": "InvalidBucketName",
   "invalid-key": "InvalidURI",
