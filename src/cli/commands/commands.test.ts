@@ -110,6 +110,7 @@ describe("parseTxn()", () => {
     "\nput a --lease=1",
     "\ndel 'a b'",
     "\nput a 'b'",
+    '\nput "\\ud83d" b',
     "value(\"a\") != 'b'",
     "\n\n\n\n\n\nget a\n\nget a\n\nget b\n\nget c",
   ])("rejects %j", (text) => {

@@ -192,8 +192,10 @@ function textOf(word: string): string {
 
 function unquote(text: string): string {
   const value = parseJsonString(text);
-  if (value !== undefined) return value;
-  throw syntaxError(`${text} has invalid quotes`, "quote strings as in JSON");
+  if (value === undefined) throw syntaxError(`${text} has invalid quotes`, "quote strings as in JSON");
+  // UTF-8 would replace it, so that different keys became the same.
+  if (!value.isWellFormed()) throw syntaxError(`${text} has a lone surrogate`, "write both halves of the character");
+  return value;
 }
 
 function parseInteger(text: string, line: string): number {
