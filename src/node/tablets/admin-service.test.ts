@@ -253,6 +253,18 @@ describe("AdminService rejects", () => {
       message: `Cannot move tablet ${LEFT}: node 3 is drained; nothing was changed; choose another node`,
     },
     {
+      what: "to drain an acceptor",
+      request: (admin) => admin.drain(ACCEPTOR, true),
+      code: "REQUEST_INVALID",
+      message: "Cannot drain node 4: it is an acceptor and holds no state; nothing was changed",
+    },
+    {
+      what: "to place an acceptor",
+      request: (admin) => admin.place(ACCEPTOR, { zone: "b" }),
+      code: "REQUEST_INVALID",
+      message: "Cannot place node 4: it is an acceptor and holds no state; nothing was changed",
+    },
+    {
       what: "to drain a node that is no member",
       request: (admin) => admin.drain(nodeId(9), true),
       code: "NOT_FOUND",

@@ -193,6 +193,7 @@ export class AdminService implements KeyspaceAdmin {
   // Nodes
 
   async drain(node: NodeId, drained: boolean, { force = false }: DrainOptions = {}): Promise<void> {
+    this.#checkHoldsState("drain", node);
     await this.#changeRecord("drain", node, async (record) => {
       if (drained) await this.#checkDrain(node, force);
       else if (record.fenced && !force) {
@@ -309,7 +310,13 @@ export class AdminService implements KeyspaceAdmin {
     if (zone !== undefined && !ZONE_PATTERN.test(zone)) {
       throw invalid(`Cannot place node ${node}: a zone has ${ZONE_RULE}`);
     }
+    this.#checkHoldsState("place", node);
     await this.#changeRecord("place", node, (record) => ({ ...record, ...place }));
+  }
+
+  #checkHoldsState(action: string, node: NodeId): void {
+    if (this.#options.nodes().some(({ id, acceptor }) => id === node && acceptor === true))
+      throw invalid(`Cannot ${action} node ${node}: it is an acceptor and holds no state; nothing was changed`);
   }
 
   /**
