@@ -113,6 +113,19 @@ test("a CSV file with only a header decides no types", async () => {
   expect(await rowsOf("select max(n) from read_csv('s3://lake/parts/')")).toEqual(["(10)"]);
 });
 
+test.each([
+  ["csv", "id,refund,note\n1,,\n", "refund,id,note\n,2,\n", "id,refund,note\n3,5,\n4,20,\n"],
+  ["json", '{"id":1,"refund":null,"note":null}\n', '{"id":2}\n', '{"id":3,"refund":5}\n{"id":4,"refund":20}\n'],
+])("a column with only NULLs in the first %s file gets its type from a later one", async (format, ...files) => {
+  for (const [i, text] of files.entries()) await put(`sparse-${format}/${i}`, text);
+  const from = `read_${format}('s3://lake/sparse-${format}/')`;
+  expect(await columnsOf(from)).toBe("id bigint, refund bigint, note text");
+  expect(await rowsOf(`select max(refund) from ${from}`)).toEqual(["(20)"]);
+  await put(`sparse-${format}/9`, '"malformed');
+  expect(await rowsOf(`select id from ${from} limit 0`)).toEqual([]);
+  expect((await failure(`select max(refund) from ${from}`)).code).toMatch(/^22/);
+});
+
 test("columns that are given by position follow the header of each CSV file", async () => {
   await put("swapped/0.csv", "a,b\n1,2\n");
   await put("swapped/1.csv", "b,a\n4,3\n");

@@ -1,6 +1,7 @@
 /**
  * Infers the columns of files: from the schema of the first Parquet file, or from a sample of the first text file that
- * has rows. A later value that does not fit its column is an error.
+ * has rows. A column with only NULLs there gets its type from the next files. A later value that does not fit its
+ * column is an error.
  * Source  DuckDB's documentation, "CSV Auto Detection".
  *
  * Each value has a list of the types that accept it. A column gets the narrowest type that is in all its lists.
@@ -25,22 +26,24 @@ export interface InferredColumns extends CsvOptions {
   /** The type of each column, as in a column definition. */
   readonly columns: ReadonlyMap<string, string>;
   readonly isHeaderOnly?: boolean;
+  /** The columns that had only NULLs in the sample, and are therefore `text`. */
+  readonly onlyNulls?: ReadonlySet<string>;
 }
+
+type InferOptions = ReadOptions & { readonly isAllText?: boolean | undefined };
 
 /** The names of the types that accept all values so far, narrowest first. Undefined: there were only NULLs. */
 type Candidates = readonly string[] | undefined;
 
 /** The sample ends after this many bytes, if it has two records by then. */
 const SAMPLE_BYTES = 1024 * 1024;
+/** The files after the first that are sampled for columns with only NULLs. */
+const LATER_FILES_MAX = 9;
 const DELIMITERS = [",", "\t", ";", "|"];
 /** The rows that decide the delimiter. */
 const DIALECT_BYTES = 32 * 1024;
 
-export async function inferColumns(
-  context: FileContext,
-  url: string,
-  options: ReadOptions & { readonly isAllText?: boolean | undefined },
-): Promise<InferredColumns> {
+export async function inferColumns(context: FileContext, url: string, options: InferOptions): Promise<InferredColumns> {
   try {
     const files = await filesAt(context, url, options.isGlob);
     const [file, found] = (await firstColumns(context, files, options)) ?? [];
@@ -70,17 +73,44 @@ export async function inferColumns(
 async function firstColumns(
   context: FileContext,
   files: readonly BucketFile[],
-  options: ReadOptions,
+  options: InferOptions,
 ): Promise<readonly [BucketFile, InferredColumns] | undefined> {
-  const infer = { csv: csvColumns, json: jsonColumns, parquet: parquetColumns }[options.format];
   let untyped: readonly [BucketFile, InferredColumns] | undefined;
-  for (const file of files) {
-    const found = await infer(context, file, options);
+  for (const [i, file] of files.entries()) {
+    const found = await columnsOf(context, file, options);
     if (found.columns.size === 0) continue;
-    if (found.isHeaderOnly !== true) return [file, found];
+    if (found.isHeaderOnly !== true) {
+      const later = options.isAllText === true ? [] : files.slice(i + 1, i + 1 + LATER_FILES_MAX);
+      return [file, await withLaterTypes(context, found, later, options)];
+    }
     untyped ??= [file, found];
   }
   return untyped;
+}
+
+function columnsOf(context: FileContext, file: BucketFile, options: ReadOptions): Promise<InferredColumns> {
+  return { csv: csvColumns, json: jsonColumns, parquet: parquetColumns }[options.format](context, file, options);
+}
+
+/** As `text`, the numbers of a sparse column would be compared as strings. */
+async function withLaterTypes(
+  context: FileContext,
+  first: InferredColumns,
+  files: readonly BucketFile[],
+  options: ReadOptions,
+): Promise<InferredColumns> {
+  const [columns, onlyNulls] = [new Map(first.columns), new Set(first.onlyNulls)];
+  const { header, delimiter } = first;
+  for (const file of files) {
+    if (onlyNulls.size === 0) break;
+    // A malformed file is reported if the statement reads it.
+    const later = await columnsOf(context, file, { ...options, header, delimiter }).catch((error: unknown) => {
+      if (!(error instanceof SqlError) || !/^(22|54)/.test(error.sqlState)) throw error;
+    });
+    for (const [name, type] of later?.columns ?? [])
+      if (later?.onlyNulls?.has(name) !== true && onlyNulls.delete(name)) columns.set(name, type);
+  }
+  return { ...first, columns, onlyNulls };
 }
 
 export const LIST_HINT = "Give the columns after the call, as in AS t(id bigint, name text).";
@@ -160,7 +190,14 @@ async function jsonColumns(context: FileContext, file: BucketFile): Promise<Infe
       throw located(error, `${urlOf(file)}, line ${number}`);
     }
   });
-  return { columns: new Map([...types].map(([name, known]) => [name, narrowest(known)])) };
+  return typedColumns([...types]);
+}
+
+function typedColumns(types: readonly (readonly [string, Candidates])[]): InferredColumns {
+  return {
+    columns: new Map(types.map(([name, known]) => [name, narrowest(known)])),
+    onlyNulls: new Set(types.flatMap(([name, known]) => (known === undefined ? [name] : []))),
+  };
 }
 
 const isTime = (type: string): boolean => /^(date|timestamp)/.test(type);
@@ -198,8 +235,9 @@ async function csvColumns(context: FileContext, file: BucketFile, options: CsvOp
     all.some((type) => type !== "text") && all.every((type, i) => type !== "text" || (types[i] ?? "text") === "text");
   const { header = !isData } = options;
   const names = headerNames(header ? first : first.map(() => null), file);
-  const columns = new Map(names.map((name, i) => [name, (header ? types : all)[i] ?? "text"]));
-  return { header, delimiter, columns, isHeaderOnly: header && types.length === 0 };
+  const ofData = header ? known : withRow(first);
+  const found = typedColumns(names.map((name, i) => [name, ofData[i]]));
+  return { ...found, header, delimiter, isHeaderOnly: header && types.length === 0 };
 }
 
 /**
