@@ -28,7 +28,23 @@ export type DdlLock = (
 export const waitingLock: DdlLock = async (statement, key, strength = "update") =>
   (await statement.getLocked([key], strength))[0];
 
-class LockBusy extends Error {
+export interface KeyLock {
+  readonly key: Uint8Array;
+  readonly strength: LockStrength;
+}
+
+export interface DdlLockHooks<T> {
+  /** Precedes the wait for a busy lock (catalog-lease/gate). */
+  readonly revokeLeases: (statement: SqlStatement) => Promise<void>;
+  /** Acquires a busy lock. Default: waits in its queue. */
+  readonly waitFor?: ((busy: KeyLock) => Promise<unknown>) | undefined;
+  /** Undoes what a failed attempt has changed other than rows and their locks. */
+  readonly prepareRetry?: (error: unknown) => void;
+  /** False: the attempt has had no effect. */
+  readonly keepsLocks?: (result: T) => boolean;
+}
+
+class LockBusy extends Error implements KeyLock {
   override readonly name = "LockBusy";
   readonly key: Uint8Array;
   readonly strength: LockStrength;
@@ -40,17 +56,11 @@ class LockBusy extends Error {
   }
 }
 
-/**
- * catalog/no-hold-and-wait: `attempt` locks with `lock`, and leaves its writes in an unfinished statement.
- * `revokeLeases` precedes the wait for a busy lock (catalog-lease/gate). `prepareRetry` undoes what a failed attempt
- * has changed other than rows and their locks. If `keepsLocks` returns false, the attempt has had no effect.
- */
+/** catalog/no-hold-and-wait: `attempt` locks with `lock`, and leaves its writes in an unfinished statement. */
 export async function withDdlLocks<T>(
   transaction: SqlTransaction,
   attempt: (lock: DdlLock) => Promise<T>,
-  revokeLeases: (statement: SqlStatement) => Promise<void>,
-  prepareRetry?: (error: unknown) => void,
-  keepsLocks?: (result: T) => boolean,
+  { revokeLeases, waitFor, prepareRetry, keepsLocks }: DdlLockHooks<T>,
 ): Promise<T> {
   const savepoint = await transaction.savepoint();
   let busy: LockBusy | undefined;
@@ -69,7 +79,7 @@ export async function withDdlLocks<T>(
     try {
       if (busy !== undefined) {
         await revokeLeases(transaction.statement());
-        await waitingLock(transaction.statement(), busy.key, busy.strength);
+        await (waitFor?.(busy) ?? waitingLock(transaction.statement(), busy.key, busy.strength));
       }
       const result = await attempt(lock);
       if (keepsLocks?.(result) === false) await transaction.rollBackTo(savepoint);

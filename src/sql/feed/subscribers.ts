@@ -47,7 +47,7 @@ export async function changeSubscribers<T>(
           await lockNewlyCaptured(begun, before);
           return done;
         },
-        (statement) => leases.revoke(database, statement),
+        { revokeLeases: (statement) => leases.revoke(database, statement) },
       );
       await change.finish();
       await change.statement.finish();
