@@ -33,6 +33,12 @@ export function duration(text: string): number {
   return Math.round(ms);
 }
 
+/** As `duration`, for a retention or a lifetime. It needs a unit, because `7` could mean days as well as seconds. */
+export function period(text: string): number {
+  if (!/[a-z]$/.test(text)) throw new InvalidArgumentError("It must have a unit, like 30m, 12h or 7d.");
+  return duration(text);
+}
+
 const unitBytes: Readonly<Record<string, number>> = { "": 1, K: 2 ** 10, M: 2 ** 20, G: 2 ** 30, T: 2 ** 40 };
 
 /** The bytes of `500`, `64K`, `10GiB`; or `none`. Not null, which commander replaces with "" in an option. */

@@ -30,7 +30,7 @@ function parseDuration(text: string): number | undefined {
 }
 
 /** In the largest unit that gives an integer: `90s`, `5m`. */
-function formatDuration(ms: number): string {
+export function formatDuration(ms: number): string {
   const [unit, unitMs] = (ms === 0 ? undefined : UNITS.find(([, size]) => ms % size === 0)) ?? ["s", 1_000];
   return `${ms / unitMs}${unit}`;
 }

@@ -5,6 +5,7 @@ import { type JobView, jobViewSchema, scheduleViewSchema } from "../../backup/jo
 import { AlthingError } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
+import { formatDuration } from "../../config/setting-types.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { withDeadline } from "../../ports/deadline.ts";
 import { apiClient } from "../api-client.ts";
@@ -163,6 +164,7 @@ export async function createSchedule(
   const schedule = await api.post("backups/schedules", request, scheduleViewSchema);
   output.record({ ...schedule });
   output.line(`schedule ${name} writes to ${printable(schedule.target)}; a backup starts now`);
+  output.line(`backups that a restore of the last ${formatDuration(schedule.retainMs)} does not need are deleted`);
   output.note(`See its jobs: ${clusterHint("backup list")}`);
 }
 
@@ -172,10 +174,13 @@ export async function listSchedules(context: CommandContext, options: ClientOpti
   const { schedules } = await api.get("backups/schedules", v.object({ schedules: v.array(scheduleViewSchema) }));
   for (const schedule of schedules) output.record({ ...schedule });
   output.table(
-    [...titles("NAME", "CRON", "TARGET", "LAST SUCCESS (UTC)", "NEXT (UTC)"), { title: "ERROR", shrink: true }],
-    schedules.map(({ name, cron, target, lastSuccessAtMs, nextAtMs, error }) => {
+    [
+      ...titles("NAME", "CRON", "RETAIN", "TARGET", "LAST SUCCESS (UTC)", "NEXT (UTC)"),
+      { title: "ERROR", shrink: true },
+    ],
+    schedules.map(({ name, cron, retainMs, target, lastSuccessAtMs, nextAtMs, error }) => {
       const times = [lastSuccessAtMs === null ? "-" : showTime(lastSuccessAtMs), showTime(nextAtMs)];
-      return [name, cron, target, ...times, error?.message ?? "-"].map(printable);
+      return [name, cron, formatDuration(retainMs), target, ...times, error?.message ?? "-"].map(printable);
     }),
   );
 }

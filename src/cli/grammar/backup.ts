@@ -1,6 +1,6 @@
 /** The grammar of `backup`, `restore` and `recover`. */
 import type { Command } from "commander";
-import { duration, integerIn, pointInTime } from "../parse.ts";
+import { integerIn, period, pointInTime } from "../parse.ts";
 import { clientCommand, common, consensusOption, group, oneShot } from "./command.ts";
 
 const TARGET =
@@ -20,7 +20,7 @@ export function defineBackup(program: Command): void {
     .option(
       "--keep-history <duration>",
       "hold the history for an incremental backup this long (default: 24h with --incremental, otherwise none)",
-      duration,
+      period,
     )
     .option("--detach", "print the id of the job, and do not wait")
     .action(oneShot(async () => (await load()).create));
@@ -48,12 +48,12 @@ export function defineBackup(program: Command): void {
     .argument("<name>", "the name of the schedule")
     .argument("<target>", TARGET)
     .requiredOption("--cron <pattern>", 'when to back up, in UTC, for example "*/15 * * * *" or @hourly')
-    .option("--full-every <duration>", "the time between full backups; others are incremental (default: 24h)", duration)
-    .option("--retain <duration>", "how far back a restore must be possible (default: 7d)", duration)
+    .option("--full-every <duration>", "the time between full backups; others are incremental (default: 24h)", period)
+    .option("--retain <duration>", "how far back a restore must be possible (default: 7d)", period)
     .option(
       "--keep-history <duration>",
       "hold the history for the next increment at most this long (default: two runs, at least 24h)",
-      duration,
+      period,
     )
     .option(
       "--replace",

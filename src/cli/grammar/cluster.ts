@@ -1,6 +1,6 @@
 /** The grammar of the administrative commands `status`, `doctor` and `member`. */
 import type { Command } from "commander";
-import { commaList, duration, integerIn, memberId } from "../parse.ts";
+import { commaList, duration, integerIn, memberId, period } from "../parse.ts";
 import { clientCommand, common, group, oneShot } from "./command.ts";
 
 export function defineStatus(program: Command): void {
@@ -27,7 +27,7 @@ const memberIds = (text: string, before: readonly bigint[] = []): readonly bigin
 function withToken(command: Command): Command {
   return command
     .option("--alt-names <list>", "further host names or addresses for the node's certificate", commaList)
-    .option("--expires-in <duration>", "how long the join token is valid (default: 1h, at most 7d)", duration);
+    .option("--expires-in <duration>", "how long the join token is valid (default: 1h, at most 7d)", period);
 }
 
 export function defineMember(program: Command): void {

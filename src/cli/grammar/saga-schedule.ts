@@ -1,6 +1,6 @@
 /** The grammar of `saga schedule`. */
 import { type Command, Option } from "commander";
-import { duration } from "../parse.ts";
+import { period } from "../parse.ts";
 import { clientCommand, group, oneShot } from "./command.ts";
 
 const CRON = 'a cron expression, such as "0 8 * * mon-fri"; an optional leading field is the second';
@@ -23,7 +23,7 @@ export function defineSagaSchedule(saga: Command): void {
           ["allow", "skip", "buffer", "cancel"],
         ),
       )
-      .option("--catchup-window <duration>", "how late a run may still start (initially 1m)", duration);
+      .option("--catchup-window <duration>", "how late a run may still start (initially 1m)", period);
   const commands = () => import("../commands/saga-schedules.ts");
   command("list")
     .description("list the schedules, with their next times and missed starts")

@@ -1,6 +1,6 @@
 /** The grammar of `user`, `role`, `key`, `token` and `auth`. */
 import type { Command } from "commander";
-import { duration } from "../parse.ts";
+import { period } from "../parse.ts";
 import { collectPermission, RESOURCES_HELP } from "../users/permission-text.ts";
 import { clientCommand, group, oneShot } from "./command.ts";
 
@@ -78,7 +78,7 @@ export function defineToken(program: Command): void {
   clientCommand(token.command("create"))
     .description("create a token; it is printed once")
     .argument("<user>", "the user whose permissions the token has")
-    .option("--expires-in <duration>", "expire after this time (default: never)", duration)
+    .option("--expires-in <duration>", "expire after this time (default: never)", period)
     .option("--description <text>", "what the token is for")
     .option("--allow <permission>", "restrict it to 'ACTIONS RESOURCE'; may be repeated", collectPermission)
     .addHelpText("after", RESOURCES_HELP)
