@@ -1,6 +1,7 @@
 /** `althing fs snapshot` and `althing fs trash`: snapshots and deleted files. */
 import { hasCode } from "../../base/errors.ts";
 import type { TrashedFile } from "../../fs/files/file-service.ts";
+import type { Files } from "../../fs/files/files.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
@@ -93,21 +94,35 @@ export async function restore(
       for await (const file of files.trash(path, { signal })) {
         if (file.path === last?.path) continue; // an older version of the same path
         last = file;
-        try {
-          await files.restore(file.path, { replace: force, signal });
-          restored++;
-        } catch (error) {
-          if (!hasCode(error, "CHECK_FAILED")) throw error;
-          skipped++;
-        }
+        if (await restoreOne(files, file, force, signal)) restored++;
+        else skipped++;
       }
       if (last === undefined)
         throw new CliFailure("notFound", `Cannot restore ${path}: no matching file is in the trash`);
       output.record({ path, restored, skipped });
-      const others = skipped === 0 ? "" : `; skipped ${skipped} that have a newer file, which -f replaces`;
+      const why = force
+        ? "have an older file, such as one that was restored before"
+        : "have a newer file, which -f replaces";
+      const others = skipped === 0 ? "" : `; skipped ${skipped} that ${why}`;
       output.line(`restored ${restored} files of ${path}${others}`);
     }
   });
+}
+
+/**
+ * False: the path has a file that stays. `force` replaces only a newer one. A replaced file moves to the trash, so
+ * otherwise a repeated command would undo the first.
+ */
+async function restoreOne(files: Files, file: TrashedFile, force: boolean, signal: AbortSignal): Promise<boolean> {
+  try {
+    await files.restore(file.path, { signal });
+    return true;
+  } catch (error) {
+    if (!hasCode(error, "CHECK_FAILED")) throw error;
+  }
+  if (!force || (await files.stat(file.path, { signal })).modifiedMs < file.modifiedMs) return false;
+  await files.restore(file.path, { replace: true, signal });
+  return true;
 }
 
 export async function emptyTrash(context: CommandContext, path: string, options: ClientOptions): Promise<void> {
