@@ -28,7 +28,8 @@ export function changedAttributes(before: Attributes | undefined, changes: Attri
   const entries = Object.entries({ ...before, ...changes }).filter(([, value]) => value !== null);
   const wrong = entries.find((entry) => !isAttributes(Object.fromEntries([entry])));
   if (wrong !== undefined) {
-    const rule = "a string without the character 0, a finite number, a boolean, or null to remove it";
+    const rule =
+      "a string without the character 0 or half a surrogate pair, a finite number, a boolean, or null to remove it";
     throw invalid(doing, `${JSON.stringify(wrong[0].slice(0, 100))} must be a name whose value is ${rule}`);
   }
   const after = Object.fromEntries(entries) as Attributes; // checked above
