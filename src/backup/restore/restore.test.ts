@@ -191,6 +191,20 @@ test("a full backup is found at the time that an error shows for it", async () =
   expect(await succeed(...args, first)).toContain("1000 rows");
 });
 
+test("a new name may have the table's schema, and the exit code tells a used name from a missing table", async () => {
+  const restore = (name: string, newName: string) =>
+    run("restore", "table", at("backups"), name, "--new-name", newName);
+  expect((await restore("t", "public.qualified")).stdout).toContain("restored table public.qualified as of");
+  expect((await restore("t", "other.qualified")).code).toBe(2);
+  expect((await restore("t", "qualified")).code).toBe(5);
+  expect((await restore("none", "never")).code).toBe(4);
+  await sql.query("drop table qualified");
+});
+
+test.each(["--retain", "--full-every", "--keep-history"])("%s needs a unit", async (flag) => {
+  await expect(run("backup", "schedule", "create", "s", at("unused"), flag, "7")).rejects.toThrow("must have a unit");
+});
+
 test("a destination that cannot be renamed to is rejected before the backup is read", async () => {
   await symlink(folder, at("link"));
   for (const [dir, kind] of [

@@ -51,5 +51,7 @@ export async function followJob(context: CommandContext, api: ApiClient, first: 
   const job = await awaitJob(context, api, first);
   if (job.state === "succeeded") return job;
   const { message = `Job ${job.id} was canceled`, next, code } = job.error ?? {};
-  throw new CliFailure("failure", message, { next: next ?? undefined, code });
+  // Other codes, such as TIMEOUT, would suggest that the command has failed, and not the job.
+  const exit = code === "NOT_FOUND" ? "notFound" : code === "ALREADY_EXISTS" ? "conflict" : "failure";
+  throw new CliFailure(exit, message, { next: next ?? undefined, code });
 }

@@ -5,6 +5,7 @@ import { apiClient } from "../api-client.ts";
 import { followJob } from "../backup/follow-job.ts";
 import { type TargetOptions, targetFrom } from "../backup/target-options.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
+import { CliFailure } from "../failure.ts";
 import { clusterHint } from "../invocation.ts";
 import { plural, showTimestamp } from "../show.ts";
 import { printable } from "../text-width.ts";
@@ -28,8 +29,17 @@ export const table: Restore = (context, location, name, options) => {
   const dot = name.indexOf(".");
   const qualified = { schema: dot < 0 ? "public" : name.slice(0, dot), name: name.slice(dot + 1) };
   const object = { database: options.database, table: qualified, intoDatabase: options.intoDatabase };
-  return run(context, location, { kind: "table", object }, options);
+  const renamed = options.newName === undefined ? {} : { newName: withoutSchema(options.newName, qualified.schema) };
+  return run(context, location, { kind: "table", object }, { ...options, ...renamed });
 };
+
+function withoutSchema(newName: string, schema: string): string {
+  if (newName.startsWith(`${schema}.`)) return newName.slice(schema.length + 1);
+  if (!newName.includes(".")) return newName;
+  throw new CliFailure("usage", `Cannot restore the table as ${newName}: it stays in the schema ${schema}`, {
+    next: "restore it under a name without a schema, and then run ALTER TABLE … SET SCHEMA",
+  });
+}
 
 export const database: Restore = (context, location, name, options) =>
   run(context, location, { kind: "database", object: { database: name } }, options);

@@ -126,6 +126,19 @@ test("a partitioned table comes with its partitions, and a partition alone becom
   ]);
 });
 
+test("the warning of a restored partition has the bound with which it can be attached again", async () => {
+  const { server, sql, backup } = await start(`create table log (day date primary key, n serial check (n > 0))
+    partition by range (day); create index on log (n);
+    create table old partition of log for values from (minvalue) to ('2026-01-01'); insert into log values ('2025-05-05')`);
+  await sql.run("drop table old");
+  const { warnings } = await restore(server, sourceOf(backup), table("old"));
+  const [, bound] = /partition of "log".* … (FOR VALUES .*)/.exec(warnings.join()) ?? [];
+  expect(await sql.run(`alter table log attach partition old ${bound}; table log`)).toEqual([
+    "ALTER TABLE",
+    "2025-05-05|1",
+  ]);
+});
+
 test("a database is restored into another cluster with all its objects", async () => {
   const { sql, backup } = await start(`${SHOP}; create view v as select count(*) from orders`);
   const other = await start("create table unrelated (n int); insert into unrelated values (1)");

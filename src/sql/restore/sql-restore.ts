@@ -24,13 +24,15 @@ import {
   type SqlDatabase,
 } from "../catalog/catalog-store.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
+import { parentOf } from "../catalog/partitions.ts";
 import { isCopied, subscribersOf } from "../catalog/publications.ts";
-import { type CatalogObject, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
+import { type CatalogObject, type Table, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
 import { actsAsOwner } from "../catalog/roles.ts";
 import { withStorages } from "../catalog/storage-copy.ts";
 import type { SqlRestoreRequest, SqlRestoreResult, SqlRestorer } from "../contract/sql-restore.ts";
 import { checkTableNames } from "../ddl/stored-aliases.ts";
 import { qualifyShadowed } from "../ddl/stored-names.ts";
+import { partitionBoundText } from "../definitions/partition-definitions.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import type { SharedServices } from "../execution/session-context.ts";
 import { NAME_BYTES_MAX } from "../name-limit.ts";
@@ -206,8 +208,13 @@ export class SqlRestore implements SqlRestorer {
       if (found !== undefined) return found.oid;
       throw notFound(`database "${into.database}"`, "in the cluster", "create it, or choose one with --into-database");
     };
+    const parent = parentOf(old, table);
+    const detached = (of: Table): string =>
+      `It was a partition of "${of.name}", and is now a separate table. ` +
+      `Attach it with ALTER TABLE … ATTACH PARTITION … ${partitionBoundText(this.#context(old), table)}`;
     return {
-      ...parts,
+      objects: parts.objects,
+      warnings: parent === undefined ? parts.warnings : [detached(parent), ...parts.warnings],
       name: `${schema}.${into.name}`,
       check: async () => {
         let unused = TEMPORARY_SCHEMA_OID;
