@@ -32,6 +32,15 @@ async function run(client: pg.Client, text: string): Promise<string> {
   }
 }
 
+/** The notices of an administrator's statement. */
+async function noticesOf(text: string): Promise<readonly (string | undefined)[]> {
+  const messages: (string | undefined)[] = [];
+  const collect = ({ message }: { readonly message: string | undefined }): void => void messages.push(message);
+  admin.on("notice", collect);
+  await admin.query(text).finally(() => admin.off("notice", collect));
+  return messages;
+}
+
 const logIn = (name: string, database = "althing", password = PASSWORD): Promise<string> =>
   node.connectSql(name, database, password).then(
     () => "ok",
@@ -237,6 +246,28 @@ describe("a user with permissions of the cluster", () => {
     expect(await run(root, "select f()")).toBe("42501");
     expect(await run(root, "reassign owned by althing to root")).toBe("2BP01");
     expect(await run(root, "reassign owned by althing to althing; select f()")).toBe("true");
+  });
+
+  test("gets the privileges of PUBLIC only from a GRANT that grants something, which says so", async () => {
+    await node.addUser("viewer", "connect,read database:althing");
+    await admin.query("create table shown (); grant select on shown to public");
+    const temporary = async (): Promise<string> => await run(await node.connectSql("viewer"), "create temp table x ()");
+    await (await newRole("bystander")).query("grant select on shown to viewer");
+    expect(await temporary()).toBe("42501");
+    expect(await noticesOf("grant select on shown to viewer")).toEqual([
+      'user "viewer" now also has the privileges of PUBLIC in this database',
+    ]);
+    expect([await temporary(), await noticesOf("grant insert on shown to viewer")]).toEqual(["", []]);
+  });
+
+  test("is not locked out by REVOKE CONNECT, which says so", async () => {
+    await admin.query("create database locked");
+    await node.addUser("admitted", "connect database:locked");
+    const warning = /^user "\w+" can still connect to database "locked"$/;
+    for (const text of ["connect on database locked from admitted", "all on database locked from public"])
+      expect(await noticesOf(`revoke ${text}`)).toEqual([expect.stringMatching(warning)]);
+    expect(await noticesOf("revoke temporary on database locked from admitted")).toEqual([]);
+    expect(await logIn("admitted", "locked")).toBe("ok");
   });
 
   test("gets privileges with GRANT only in that database, and never beyond a narrowed token", async () => {

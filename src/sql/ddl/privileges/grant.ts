@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, src/backend/catalog/aclchk.c, for the rules and the messages.
  */
 import type { GrantStmt, Node, ObjectType } from "@pgsql/types";
+import type { SqlRole } from "../../../access/sql-roles.ts";
 import {
   type Acl,
   type AclKind,
@@ -86,8 +87,36 @@ export function requestOf(ddl: DdlContext, statement: GrantStmt, isDefault = fal
     for (const column of namesOf(cols)) columns.push({ name: column, privileges: letter });
   }
   const [isGrant, isOption] = [statement.is_grant === true, statement.grant_option === true];
-  if (isGrant) for (const name of grantees) ddl.roles.enrol(name, ddl.change.database);
+  if (isGrant && isDefault) enrol(ddl, grantees);
   return { kind, privileges, columns, grantees, isGrant, isOption, isCascade: statement.behavior === "DROP_CASCADE" };
+}
+
+export function enrol(ddl: DdlContext, grantees: readonly string[]): void {
+  for (const name of grantees) {
+    if (!ddl.roles.enrol(name, ddl.change.database)) continue;
+    const detail = "They include EXECUTE on functions and TEMPORARY by default. No REVOKE from the user undoes this.";
+    ddl.notice("00000", `user "${name}" now also has the privileges of PUBLIC in this database`, detail);
+  }
+}
+
+/** The permission `connect` admits a user of the cluster, whatever the privilege CONNECT says (`admission.ts`). */
+function warnIfAdmitted(
+  ddl: DdlContext,
+  { privileges = "c", grantees, isGrant, isOption }: Request,
+  database: string,
+): void {
+  if (isGrant || isOption || !privileges.includes("c")) return;
+  const { catalog } = ddl.roles;
+  const isAdmitted = ({ name, origin, isSuperuser }: SqlRole): boolean =>
+    (grantees.includes(name) || grantees.includes(PUBLIC)) &&
+    origin === "cluster" &&
+    !isSuperuser &&
+    catalog.holds(name, "connect", database);
+  const user = catalog.list().find(isAdmitted)?.name;
+  if (user === undefined) return;
+  ddl.warn("01006", `user "${user}" can still connect to database "${database}"`, {
+    hint: "CONNECT does not apply to users from althing user create. Revoke the permission with althing user revoke.",
+  });
 }
 
 export async function grant(ddl: DdlContext, statement: GrantStmt): Promise<string> {
@@ -98,6 +127,7 @@ export async function grant(ddl: DdlContext, statement: GrantStmt): Promise<stri
         const grants = new Grants(ddl, authorityIn(ddl, database), request);
         return { ...database, acl: grants.onObject(ownedDatabase(database), "database") };
       });
+      warnIfAdmitted(ddl, request, nameOf(node));
       continue;
     }
     const isAll = statement.targtype === "ACL_TARGET_ALL_IN_SCHEMA";
@@ -270,6 +300,7 @@ class Grants {
       const [sqlState, verb] = this.#request.isGrant ? ["01007", "were granted"] : ["01006", "could be revoked"];
       this.#ddl.warn(sqlState, `${options === "" ? "no" : "not all"} privileges ${verb} for ${where}`);
     }
+    if (this.#request.isGrant && options !== "") enrol(this.#ddl, this.#request.grantees);
     const context = {
       owner: object.owner,
       grantor,

@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, section 22.3 of its documentation, for the rules; src/backend/commands/user.c for the
  *         messages.
  */
+
 import type { GrantRoleStmt, RoleSpec } from "@pgsql/types";
 import { DATABASE_OWNER, isPredefinedRole } from "../../../access/role-oids.ts";
 import type { SqlRole } from "../../../access/sql-roles.ts";
@@ -11,6 +12,7 @@ import { notSupported, SqlError } from "../../sql-error.ts";
 import { nodesOf } from "../../syntax/node-tag.ts";
 import { booleanOption } from "../../syntax/option-value.ts";
 import type { DdlContext } from "../ddl-context.ts";
+import { enrol } from "./grant.ts";
 
 /** Checking one member may visit all memberships. */
 const MEMBER_WORK = 500_000;
@@ -72,7 +74,7 @@ export async function addMembers(
     }
     const added = { role: role.name, serial: role.serial, grantor, hasAdminOption };
     roles.put({ ...member, memberOf: [...current.filter((one) => one !== known), added] });
-    roles.enrol(member.name, ddl.change.database);
+    enrol(ddl, [member.name]);
   }
 }
 

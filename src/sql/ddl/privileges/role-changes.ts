@@ -194,13 +194,17 @@ export class RoleChanges {
     if (!isSameRole(this.#catalog.stored(name), this.#initial.get(name))) throw concurrentRoleChange();
   }
 
-  /** Makes SQL privileges apply to a user of the cluster who has so far had only permissions (`usesPrivileges`). */
-  enrol(name: string, database: number): void {
+  /**
+   * Makes SQL privileges apply to a user of the cluster who has so far had only permissions (`usesPrivileges`).
+   * False: they have applied before.
+   */
+  enrol(name: string, database: number): boolean {
     const role = this.#catalog.stored(name);
-    if (role?.origin !== "cluster" || role.isAdmin || role.grantedIn.includes(database)) return;
+    if (role?.origin !== "cluster" || role.isAdmin || role.grantedIn.includes(database)) return false;
     // Otherwise a user with `ddl` could obtain `write` with GRANT.
     this.client.requireClass("write", this.#authority.scope.database.name);
     this.#change(name, { ...role, grantedIn: [...role.grantedIn, database] });
+    return true;
   }
 
   #change(name: string, after: SqlRole | undefined): void {
