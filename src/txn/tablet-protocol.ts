@@ -252,6 +252,8 @@ export type TabletRequest =
       readonly epoch?: LockEpoch;
       /** The lock is needed only if the key has no value. The request may be rejected with `exists`. */
       readonly isArbiter?: boolean;
+      /** Later requests pass it until its first blockers have ended. It then waits at most this long. Above 0. */
+      readonly turnMs?: number;
     }
   /** Takes the locks in order, up to the first one that is not free in this tablet. Never waits. */
   | {

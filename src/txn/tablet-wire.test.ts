@@ -124,6 +124,7 @@ const request: fc.Arbitrary<TabletRequest> = fc.oneof(
     waitMs: fc.nat(),
     isArbiter: fc.constant(true),
   }),
+  fc.record({ type: type("lock"), transaction: id, key, strength: type("update"), waitMs: fc.nat(), turnMs: attempt }),
   fc.record({
     type: type("locked-read"),
     transaction: id,

@@ -167,6 +167,7 @@ export function putRequest(out: ByteWriter, request: TabletRequest): ByteWriter 
       // An infinite wait stays effectively infinite
       out.varint(Math.min(Math.ceil(request.waitMs), Number.MAX_SAFE_INTEGER));
       out.varint(request.epoch ?? 0).u8(request.isArbiter === true ? 1 : 0);
+      out.varint(request.turnMs ?? 0);
       break;
     case "locked-read":
       encodeTransactionId(out, request.transaction);
@@ -297,7 +298,9 @@ function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       const key = input.bytes();
       const strength = readStrength(input);
       const request = { type, transaction, key, strength, waitMs: input.varint(), ...readEpoch(input) };
-      return readFlag(input) ? { ...request, isArbiter: true } : request;
+      const [isArbiter, turnMs] = [readFlag(input), input.varint()];
+      if (turnMs > 0) return { ...request, ...(isArbiter && { isArbiter }), turnMs };
+      return isArbiter ? { ...request, isArbiter } : request;
     }
     case "locked-read": {
       const transaction = decodeTransactionId(input);

@@ -400,6 +400,8 @@ export type Statement = ByteLimit &
         readonly waitMs?: number;
         /** As for `read`. Only in the process of the gateway. */
         readonly isIfFree?: boolean;
+        /** lock-table/yields, in whole milliseconds. Only in the process of the gateway. */
+        readonly turnMs?: number;
       }
     /**
      * Locks rows that were read, and says what happened to each. At the higher levels a row that has changed fails the

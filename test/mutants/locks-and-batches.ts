@@ -273,11 +273,33 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/catalog/ddl-locks.ts",
-        find: "!holdsOne || count === LOCK_ATTEMPTS_MAX",
+        find: "!holdsOne || (lateAttempts > 0 && yielding === undefined)",
         replace: "holdsOne || count > 0",
       },
     ],
     why: "ADD FOREIGN KEY deadlocks with a transaction that uses both tables",
+  },
+  {
+    name: "concurrently-blocks-writers",
+    engine: "unit",
+    invariant: "catalog/concurrently-yields",
+    test: "src/sql/catalog/ddl-locks.test.ts",
+    edits: [
+      {
+        file: "src/sql/catalog/ddl-locks.ts",
+        find: "if (yielding === undefined) await",
+        replace: "if (count > 0) await",
+      },
+    ],
+    why: "CREATE INDEX CONCURRENTLY stops all writes to its table while pg_dump runs",
+  },
+  {
+    name: "turn-never-begins",
+    engine: "unit",
+    invariant: "lock-table/yields",
+    test: "src/sql/catalog/ddl-locks.test.ts",
+    edits: [{ file: "src/txn/tablet/lock-table.ts", find: "waiter.yieldsTo = undefined;", replace: "void 0;" }],
+    why: "CREATE INDEX CONCURRENTLY never gets the lock of a table whose transactions overlap",
   },
   {
     name: "own-lock-hides-a-change",

@@ -7,9 +7,8 @@ import type { Node } from "@pgsql/types";
 import { newSerial } from "../../access/entry-updates.ts";
 import { withdrawChecks } from "../catalog/announced-checks.ts";
 import { CatalogChange, CatalogLockNeeded } from "../catalog/catalog-change.ts";
-import { type DdlLock, type KeyLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
+import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
 import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
-import { lockYielding } from "../catalog/yielding-lock.ts";
 import { DdlContext } from "../ddl/ddl-context.ts";
 import { RoleChanges } from "../ddl/privileges/role-changes.ts";
 import { lockingRoles } from "../ddl/privileges/role-uses.ts";
@@ -117,9 +116,8 @@ async function withRetries<T>(
     const keepsLocks = ({ change }: DdlAttempt<T>): boolean =>
       !isConditional(node) || change.draft !== undefined || change.temporary !== state.temporary;
     const revokeLeases = (it: SqlStatement): Promise<void> => services.leases.revoke(database.oid, it);
-    const isYielding = standaloneName(node)?.endsWith("CONCURRENTLY") === true;
-    const waitFor = isYielding ? (busy: KeyLock) => lockYielding(transaction, busy, session.advisoryLocks) : undefined;
-    return await withDdlLocks(transaction, attempt, { revokeLeases, waitFor, prepareRetry, keepsLocks });
+    const yielding = standaloneName(node)?.endsWith("CONCURRENTLY") === true ? services : undefined;
+    return await withDdlLocks(transaction, attempt, { revokeLeases, yielding, prepareRetry, keepsLocks });
   } finally {
     attempts.end();
   }

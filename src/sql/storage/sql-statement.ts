@@ -270,6 +270,11 @@ export class SqlStatement implements StatementWrites {
     return locks.lockPosition() !== before;
   }
 
+  /** Like `lockKey`, but lets later requests pass (lock-table/yields). Also fails with 55P03 after its turn. */
+  async lockKeyYielding(key: Uint8Array, strength: LockStrength, waitMs: number, turnMs: number): Promise<void> {
+    await this.#context.run({ type: "lock", keys: [key], strength, waitMs, turnMs });
+  }
+
   /** Like `lockKey`, without waiting. False: the key is busy. */
   async lockKeyIfFree(key: Uint8Array, strength: LockStrength): Promise<boolean> {
     return (await this.#context.run({ type: "lock", keys: [key], strength, isIfFree: true })).type !== "declined";

@@ -4,7 +4,6 @@
  *         and 40P01, and must not after 40003.
  */
 import { type AlthingError, type ErrorCode, hasCode } from "../../base/errors.ts";
-import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import type { RetryReason, TransactionOutcome } from "../../txn/transaction-service.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import { isRaised, SqlError, transactionFailed } from "../sql-error.ts";
@@ -16,16 +15,6 @@ const retryDetails: Readonly<Record<Exclude<RetryReason, "disk-full">, string>> 
   contention: "The transaction repeatedly conflicted with other transactions.",
   unavailable: "A part of the table did not respond in time.",
 };
-
-export class LockTimeout extends SqlError {
-  /** The holders of the lock, and the requests that were ahead in its queue. Empty if they are unknown. */
-  readonly blockers: readonly TransactionId[];
-
-  constructor(blockers: readonly TransactionId[]) {
-    super("55P03", "canceling statement due to lock timeout");
-    this.blockers = blockers;
-  }
-}
 
 /** The error of a transaction that did not commit. `hasValidated`: it failed at a commit that validates its reads. */
 export function outcomeError(
@@ -61,7 +50,7 @@ export function outcomeError(
             hint: "The transaction has changed nothing and can be retried.",
           });
         case "lock-timeout":
-          return new LockTimeout(outcome.why.holders);
+          return new SqlError("55P03", "canceling statement due to lock timeout");
         case "statement-timeout":
           return statementTimeout();
         case "rollback":

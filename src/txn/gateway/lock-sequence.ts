@@ -44,6 +44,8 @@ export interface LockSequenceOptions {
   readonly isArbiter: boolean;
   /** No round waits, so the caller stops after one that leaves keys. */
   readonly neverWaits: boolean;
+  /** lock-table/yields */
+  readonly turnMs?: number | undefined;
 }
 
 export class LockSequence {
@@ -60,11 +62,13 @@ export class LockSequence {
   #busy: RequestedLock | undefined;
   readonly #isArbiter: boolean;
   readonly #neverWaits: boolean;
+  readonly #turnMs: number | undefined;
 
   constructor(state: TransactionState, requested: readonly RequestedLock[], options: LockSequenceOptions) {
     const windowMax = (options.isArbiter ? undefined : options.windowMax) ?? Number.POSITIVE_INFINITY;
     this.#isArbiter = options.isArbiter;
     this.#neverWaits = options.neverWaits;
+    this.#turnMs = options.turnMs;
     this.#window = windowMax;
     this.#windowMax = windowMax;
     this.#state = state;
@@ -106,7 +110,8 @@ export class LockSequence {
         locks.length > 1
           ? { type: "try-locks", transaction, locks: locks.map((lock) => ({ key: lock.key, strength: lock.strength })) }
           : { type: "lock", transaction, key, strength, waitMs, ...(this.#isArbiter ? { isArbiter: true } : {}) };
-      const request = epoch === 0 ? plain : { ...plain, epoch };
+      const yielding = this.#turnMs === undefined ? plain : { ...plain, turnMs: this.#turnMs };
+      const request = epoch === 0 ? yielding : { ...yielding, epoch };
       return { locks, call: new RetriedRequest({ key, request }, ids, options) };
     });
     const sends = this.#open.map(({ call }) => call.send());

@@ -281,7 +281,9 @@ export class StatementRun {
     const windowMax = this.#statement.bytesMax === undefined ? undefined : LIMITED_LOCKS;
     const neverWaits = this.#isIfFree;
     const isArbiter = this.#unlocksIfFound && !neverWaits && this.#state.options.level === "read-committed";
-    return this.#lockRound(new LockSequence(this.#state, requested, { windowMax, isArbiter, neverWaits }), nowMs);
+    const turnMs = this.#statement.type === "lock" ? this.#statement.turnMs : undefined;
+    const options = { windowMax, isArbiter, neverWaits, turnMs };
+    return this.#lockRound(new LockSequence(this.#state, requested, options), nowMs);
   }
 
   #lockRound(sequence: LockSequence, nowMs: number): readonly StatementEffect[] {

@@ -96,6 +96,20 @@ describe("LockTable", () => {
     expect(rig.table.releaseAll(B)).toEqual([reader]);
   });
 
+  test("a request with a turn is passed until its first blockers have ended (lock-table/yields)", () => {
+    const rig = new Rig();
+    const { table } = rig;
+    rig.call(A, "key-share");
+    rig.call(B, "update", "k", { turnMs: 10 });
+    const [, retry] = rig.call(B, "update", "k", { turnMs: 10 });
+    expect([table.acquireIfFree(C, "k", "key-share"), rig.call(D, "key-share")[0]]).toEqual([true, "granted"]);
+    expect([table.releaseAll(D), table.expired(30), table.expired(45), table.releaseAll(A)]).toEqual([[], [], [], []]);
+    const [reply, later] = rig.call(D, "key-share");
+    expect([reply, table.expired(50), table.expired(59)]).toEqual(["waiting", [], []]);
+    expect(table.expired(60)).toMatchObject([{ id: retry }]);
+    expect(table.cancel(retry)).toEqual([later]);
+  });
+
   test("key-share and no-key-update are compatible, and several shares are granted at the same time", () => {
     const rig = new Rig();
     expect(rig.call(A, "key-share")[0]).toBe("granted");
@@ -232,10 +246,11 @@ describe("LockTable", () => {
 
   test("random histories: invariants hold, every request is served in the end, and nothing is left", () => {
     const strength = fc.constantFrom(...lockStrengths);
+    const turnMs = fc.constantFrom(undefined, undefined, undefined, 10);
     const step = fc.oneof(
       {
         weight: 6,
-        arbitrary: fc.record({ type: fc.constant("ask" as const), who: fc.nat(4), key: fc.nat(1), strength }),
+        arbitrary: fc.record({ type: fc.constant("ask" as const), who: fc.nat(4), key: fc.nat(1), strength, turnMs }),
       },
       { weight: 2, arbitrary: fc.record({ type: fc.constant("release" as const), who: fc.nat(4), key: fc.nat(1) }) },
       { weight: 1, arbitrary: fc.record({ type: fc.constant("end" as const), who: fc.nat(4) }) },
@@ -259,7 +274,7 @@ describe("LockTable", () => {
           const who = "who" in each ? transactionOf(each.who) : A;
           const name = "key" in each ? `k${each.key}` : "";
           if (each.type === "ask") {
-            const [reply, id] = rig.call(who, each.strength, name);
+            const [reply, id] = rig.call(who, each.strength, name, { turnMs: each.turnMs });
             for (const before of rig.replaced.splice(0)) expect(open.delete(before)).toBe(true);
             if (reply === "waiting") open.add(id);
           } else if (each.type === "release") {

@@ -11,7 +11,9 @@
  * lock-table/fifo. Requests are served in FIFO order: a request waits if it conflicts with a holder, or with an earlier
  *     request that still waits.
  *     Only an upgrade goes before requests of transactions that hold nothing, because these may wait for what the
- *     upgrading transaction holds. The only other exception is `overtake`, which resolves a deadlock.
+ *     upgrading transaction holds. The other exceptions are `overtake`, which resolves a deadlock, and the next rule.
+ * lock-table/yields. A request with `turnMs` blocks no other while a transaction that blocked it on arrival still does.
+ *     Then its turn begins: it blocks later requests like any other, and expires after `turnMs` (ADR 211).
  * lock-table/grants-eagerly. What can be granted is granted: after each step, every waiting request conflicts with a
  *     holder or an earlier request.
  * lock-table/pin-stays. A pin ends only by `unpin`, whatever happens to the hints of its transaction.
@@ -59,6 +61,8 @@ export interface LockRequest {
   readonly untilMs: number;
   readonly sinceMs: number;
   readonly epoch?: LockEpoch;
+  /** lock-table/yields */
+  readonly turnMs?: number | undefined;
 }
 
 /** Receives a key with one character per byte. */
@@ -91,6 +95,10 @@ interface Holder {
 interface Waiter extends LockRequest {
   readonly rank: StrengthRank;
   readonly lock: Lock;
+  /** lock-table/yields: the blockers on arrival. undefined: the request does not yield, or its turn has begun. */
+  yieldsTo?: ReadonlySet<TransactionId> | undefined;
+  /** Set by the first call of `expired` in its turn. */
+  turnEndMs?: number | undefined;
 }
 
 interface Lock {
@@ -101,6 +109,11 @@ interface Lock {
 }
 
 const held = ({ hint, pin }: Holder): MaybeRank => combineRanks(hint, pin);
+
+const isInLine = ({ yieldsTo }: Waiter): boolean => yieldsTo === undefined;
+
+/** Whether a later request for `rank` has to wait behind it. */
+const blocks = (waiter: Waiter, rank: StrengthRank): boolean => isInLine(waiter) && ranksConflict(waiter.rank, rank);
 
 export class LockTable {
   readonly #entriesMax: number;
@@ -147,8 +160,7 @@ export class LockTable {
     );
     const before = first === undefined ? undefined : lock?.waiters[first];
     if (lock !== undefined && first !== undefined && before !== undefined) {
-      const { sinceMs, untilMs } = before;
-      const waiter: Waiter = { ...request, sinceMs, untilMs, rank, lock, epoch: Math.max(epoch, before.epoch ?? 0) };
+      const waiter: Waiter = { ...before, id: request.id, epoch: Math.max(epoch, before.epoch ?? 0) };
       lock.waiters[first] = waiter;
       this.#waiters.delete(before.id);
       this.#waiters.set(request.id, waiter);
@@ -172,6 +184,7 @@ export class LockTable {
     const waiter: Waiter = { ...request, rank, lock };
     lock.waiters.splice(position, 0, waiter);
     this.#waiters.set(request.id, waiter);
+    if (request.turnMs !== undefined) waiter.yieldsTo = new Set(this.blockers(request.id));
     return "waiting";
   }
 
@@ -188,7 +201,7 @@ export class LockTable {
       return true;
     }
     if (this.entries >= this.#entriesMax) return false;
-    if (lock !== undefined && (lock.waiters.length > 0 || !this.#isFree(lock, transaction, rank, 0))) return false;
+    if (lock !== undefined && (lock.waiters.some(isInLine) || !this.#isFree(lock, transaction, rank, 0))) return false;
     if (lock === undefined && this.#conflictingRuns(name, transaction, rank).length > 0) return false;
     this.#hold(lock ?? this.#lock(name), transaction, rank, epoch);
     return true;
@@ -305,7 +318,10 @@ export class LockTable {
   /** Returns the waiting requests that have timed out, without removing them. */
   expired(nowMs: number): readonly LockRequest[] {
     if (this.#waiters.size === 0) return [];
-    return [...this.#waiters.values()].filter(({ untilMs }) => untilMs <= nowMs);
+    return [...this.#waiters.values()].filter((waiter) => {
+      if (waiter.turnMs !== undefined && isInLine(waiter)) waiter.turnEndMs ??= nowMs + waiter.turnMs;
+      return Math.min(waiter.untilMs, waiter.turnEndMs ?? waiter.untilMs) <= nowMs;
+    });
   }
 
   /** The id of the transaction's first waiting request for the key. */
@@ -386,7 +402,7 @@ export class LockTable {
     for (const [other, holder] of lock.holders) if (ranksConflict(held(holder), rank)) found.add(other);
     for (const before of lock.waiters) {
       if (before === waiter) break;
-      if (ranksConflict(before.rank, rank)) found.add(before.transaction);
+      if (blocks(before, rank)) found.add(before.transaction);
     }
     found.delete(transaction);
     return [...found];
@@ -465,7 +481,7 @@ export class LockTable {
     }
     for (let i = 0; i < position; i++) {
       const waiter = lock.waiters[i];
-      if (waiter !== undefined && waiter.transaction !== transaction && ranksConflict(waiter.rank, rank)) return false;
+      if (waiter !== undefined && waiter.transaction !== transaction && blocks(waiter, rank)) return false;
     }
     return this.#conflictingRuns(lock.name, transaction, rank).length === 0;
   }
@@ -474,6 +490,9 @@ export class LockTable {
     let granted: number[] | undefined;
     for (let i = 0; i < lock.waiters.length; ) {
       const waiter = lock.waiters[i];
+      const yieldsTo = waiter?.yieldsTo;
+      if (waiter !== undefined && yieldsTo !== undefined && !this.blockers(waiter.id).some((id) => yieldsTo.has(id)))
+        waiter.yieldsTo = undefined; // lock-table/yields
       if (waiter === undefined || !this.#isFree(lock, waiter.transaction, waiter.rank, i)) {
         i++;
         continue;

@@ -210,12 +210,12 @@ export class RowLocks {
   }
 
   request(id: number, request: RowLockRequest, nowMs: number): void {
-    const { transaction, key, strength, waitMs, epoch = 0 } = request;
+    const { transaction, key, strength, waitMs, turnMs, epoch = 0 } = request;
     this.#heartbeats.heartbeat(transaction, nowMs);
     const name = this.#port.latin1(key);
     this.#pinWriter(key, name);
     const replaced: number[] = [];
-    const requested = { id, transaction, name, strength, sinceMs: nowMs, untilMs: nowMs + waitMs, epoch };
+    const requested = { id, transaction, name, strength, sinceMs: nowMs, untilMs: nowMs + waitMs, turnMs, epoch };
     const reply = this.#table.acquire(requested, replaced);
     // The sender has abandoned the replaced request, or already got this response before it retried.
     for (const each of replaced) if (this.#waiting.delete(each)) this.#port.respond(each, { type: "unknown" });

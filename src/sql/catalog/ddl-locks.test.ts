@@ -28,13 +28,14 @@ describe.each([
   describe.each([
     ["an open writer", (table: string) => `insert into ${table} values (10)`],
     ["pg_dump", (table: string) => `lock table ${table} in access share mode`],
-  ])("yielding-lock/no-stall: behind %s", (_, hold) => {
+  ])("catalog/concurrently-yields: behind %s", (_, hold) => {
     test.each(statements)("%s", async (sql, tag, table) => {
       const { server, ddl, holder, writer } = await setUp();
       await holder.run(`begin; ${hold(table)}`);
       let isDone = false;
       const running = ddl.start(sql).finally(() => (isDone = true));
-      await writer.run("set lock_timeout = '150ms'");
+      await server.cluster.pass(100);
+      await writer.run("set lock_timeout = '50ms'");
       for (let id = 20; id < 60; id++) {
         expect(await writer.run(`insert into ${table} values (${id})`)).toEqual(["INSERT 0 1"]);
         await server.cluster.pass(70);
@@ -46,7 +47,7 @@ describe.each([
     });
   });
 
-  test("yielding-lock/not-starved: some transaction of two seconds is always open", async () => {
+  test("catalog/concurrently-yields: some transaction of two seconds is always open", async () => {
     const { server, ddl, holder, writer } = await setUp();
     let isDone = false;
     const work = async (session: TestSession, id: number): Promise<void> => {
@@ -61,7 +62,7 @@ describe.each([
     await server.until(Promise.all([first, second]));
   });
 
-  test.each(statements)("yielding-lock/deadlock-seen: %s under an advisory lock", async (sql, _, table) => {
+  test.each(statements)("catalog/concurrently-yields: a deadlock of %s is detected", async (sql, _, table) => {
     const { server, ddl, holder } = await setUp();
     await holder.run(`begin; insert into ${table} values (10)`);
     await ddl.run("select pg_advisory_lock(1); set statement_timeout = '20s'");
@@ -72,6 +73,37 @@ describe.each([
     await ddl.run("select pg_advisory_unlock(1)");
     expect([...results, ...(await server.until(waiting))].join()).toContain("40P01");
     expect(results.join()).not.toContain("57014");
+  });
+
+  test("the statement gets the lock between two transactions of one client, and is shown as waiting", async () => {
+    const { server, ddl, holder, writer } = await setUp();
+    await holder.run("begin; insert into t values (10)");
+    const running = ddl.start("drop index concurrently old");
+    await server.cluster.pass(5_000);
+    expect(await writer.run("select count(*) from pg_locks where not granted")).toEqual(["1"]);
+    await holder.run("commit; begin; insert into t values (11)");
+    expect(await server.until(running)).toEqual(["DROP INDEX"]);
+  });
+
+  test("catalog/concurrently-yields: also after many attempts have found the catalog locked", async () => {
+    const { server, ddl, holder, writer } = await setUp();
+    const other = await server.connect();
+    await writer.run("set lock_timeout = '2s'");
+    await holder.run("begin; insert into t values (10)");
+    const running = ddl.start("drop index concurrently old");
+    for (let i = 1; i <= 5; i++) {
+      await server.cluster.pass(2_000);
+      await other.run(`begin; create table m${i} ()`);
+      await holder.run("commit");
+      await server.cluster.pass(2_000);
+      expect(await writer.run(`insert into t values (${20 + i})`)).toEqual(["INSERT 0 1"]);
+      await holder.run(`begin; insert into t values (${10 + i})`);
+      await other.run("commit");
+      await server.cluster.pass(2_000);
+      expect(await writer.run(`insert into t values (${30 + i})`)).toEqual(["INSERT 0 1"]);
+    }
+    await holder.run("commit");
+    expect(await server.until(running)).toEqual(["DROP INDEX"]);
   });
 
   test.each([
