@@ -101,7 +101,7 @@ export async function restore(
         throw new CliFailure("notFound", `Cannot restore ${path}: no matching file is in the trash`);
       output.record({ path, restored, skipped });
       const why = force
-        ? "have an older file, such as one that was restored before"
+        ? "have a file that is not newer, such as a restored one"
         : "have a newer file, which -f replaces";
       const others = skipped === 0 ? "" : `; skipped ${skipped} that ${why}`;
       output.line(`restored ${restored} files of ${path}${others}`);
@@ -120,7 +120,7 @@ async function restoreOne(files: Files, file: TrashedFile, force: boolean, signa
   } catch (error) {
     if (!hasCode(error, "CHECK_FAILED")) throw error;
   }
-  if (!force || (await files.stat(file.path, { signal })).modifiedMs < file.modifiedMs) return false;
+  if (!force || (await files.stat(file.path, { signal })).modifiedMs <= file.modifiedMs) return false;
   await files.restore(file.path, { replace: true, signal });
   return true;
 }
