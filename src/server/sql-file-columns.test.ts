@@ -126,6 +126,16 @@ test.each([
   expect((await failure(`select max(refund) from ${from}`)).code).toMatch(/^22/);
 });
 
+test.each([
+  ["5", "19.99", "double precision"],
+  ["F", "M", "text"],
+  ["90210", "01234", "text"],
+  ["2026-01-01", "2026-01-01 10:00", "timestamp without time zone"],
+])("a sparse column with %s and %s in later files accepts both", async (second, third, type) => {
+  for (const [i, text] of ["", second, third].entries()) await put(`mixed/${i}`, `id,v\n${i},${text}\n`);
+  expect(await columnsOf("read_csv('s3://lake/mixed/')")).toBe(`id bigint, v ${type}`);
+});
+
 test("columns that are given by position follow the header of each CSV file", async () => {
   await put("swapped/0.csv", "a,b\n1,2\n");
   await put("swapped/1.csv", "b,a\n4,3\n");

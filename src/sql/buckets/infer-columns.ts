@@ -26,8 +26,8 @@ export interface InferredColumns extends CsvOptions {
   /** The type of each column, as in a column definition. */
   readonly columns: ReadonlyMap<string, string>;
   readonly isHeaderOnly?: boolean;
-  /** The columns that had only NULLs in the sample, and are therefore `text`. */
-  readonly onlyNulls?: ReadonlySet<string>;
+  /** Of a text file. */
+  readonly candidates?: ReadonlyMap<string, Candidates>;
 }
 
 type InferOptions = ReadOptions & { readonly isAllText?: boolean | undefined };
@@ -99,18 +99,19 @@ async function withLaterTypes(
   files: readonly BucketFile[],
   options: ReadOptions,
 ): Promise<InferredColumns> {
-  const [columns, onlyNulls] = [new Map(first.columns), new Set(first.onlyNulls)];
+  const sparse = new Map([...(first.candidates ?? [])].filter(([, known]) => known === undefined));
   const { header, delimiter } = first;
-  for (const file of files) {
-    if (onlyNulls.size === 0) break;
+  for (const file of sparse.size === 0 ? [] : files) {
     // A malformed file is reported if the statement reads it.
     const later = await columnsOf(context, file, { ...options, header, delimiter }).catch((error: unknown) => {
       if (!(error instanceof SqlError) || !/^(22|54)/.test(error.sqlState)) throw error;
     });
-    for (const [name, type] of later?.columns ?? [])
-      if (later?.onlyNulls?.has(name) !== true && onlyNulls.delete(name)) columns.set(name, type);
+    for (const [name, known] of sparse) {
+      const types = later?.candidates?.get(name);
+      if (types !== undefined) sparse.set(name, common(known, types));
+    }
   }
-  return { ...first, columns, onlyNulls };
+  return { ...first, columns: new Map([...first.columns, ...typedColumns([...sparse]).columns]) };
 }
 
 export const LIST_HINT = "Give the columns after the call, as in AS t(id bigint, name text).";
@@ -196,7 +197,7 @@ async function jsonColumns(context: FileContext, file: BucketFile): Promise<Infe
 function typedColumns(types: readonly (readonly [string, Candidates])[]): InferredColumns {
   return {
     columns: new Map(types.map(([name, known]) => [name, narrowest(known)])),
-    onlyNulls: new Set(types.flatMap(([name, known]) => (known === undefined ? [name] : []))),
+    candidates: new Map(types),
   };
 }
 
