@@ -58,8 +58,16 @@ describe.each([
     const first = work(holder, 1);
     await server.cluster.pass(1_000);
     const second = work(writer, 2);
+    const short = await server.connect();
+    // The statement's first turns end long before the transaction that it waits for.
+    const probing = (async () => {
+      await short.start("set lock_timeout = '500ms'");
+      const { clock } = server.cluster.link;
+      for (const untilMs = clock.monotonicMs() + 2_500; clock.monotonicMs() < untilMs; )
+        expect(await short.start("update t set n = 0 where id = 3; select pg_sleep(0.02)")).toEqual(["UPDATE 1", ""]);
+    })();
     expect(await ddl.run("drop index concurrently old").finally(() => (isDone = true))).toEqual(["DROP INDEX"]);
-    await server.until(Promise.all([first, second]));
+    await server.until(Promise.all([first, second, probing]));
   });
 
   test.each(statements)("catalog/concurrently-yields: a deadlock of %s is detected", async (sql, _, table) => {
