@@ -1,6 +1,8 @@
 /** The names, types and values of the columns that SQL reads from files in a bucket, on a real node. */
+
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { gzipSync } from "node:zlib";
 import { afterAll, expect, test, vi } from "vitest";
 import { fileOf } from "../formats/testing/parquet-files.ts";
 import { Lake } from "./testing/lake.ts";
@@ -122,6 +124,7 @@ test.each([
   expect(await columnsOf(from)).toBe("id bigint, refund bigint, note text");
   expect(await rowsOf(`select max(refund) from ${from}`)).toEqual(["(20)"]);
   await put(`sparse-${format}/9`, '"malformed');
+  await put(`sparse-${format}/9.gz`, gzipSync("truncated").subarray(0, 15));
   expect(await rowsOf(`select id from ${from} limit 0`)).toEqual([]);
   expect((await failure(`select max(refund) from ${from}`)).code).toMatch(/^22/);
 });

@@ -104,7 +104,8 @@ async function withLaterTypes(
   for (const file of sparse.size === 0 ? [] : files) {
     // A malformed file is reported if the statement reads it.
     const later = await columnsOf(context, file, { ...options, header, delimiter }).catch((error: unknown) => {
-      if (!(error instanceof SqlError) || !/^(22|54)/.test(error.sqlState)) throw error;
+      const failure = fileError(error);
+      if (!(failure instanceof SqlError) || !/^(22|54)/.test(failure.sqlState)) throw error;
     });
     for (const [name, known] of sparse) {
       const types = later?.candidates?.get(name);
