@@ -248,11 +248,17 @@ describe("a user with permissions of the cluster", () => {
     expect(await run(root, "reassign owned by althing to althing; select f()")).toBe("true");
   });
 
-  test("gets the privileges of PUBLIC only from a GRANT that grants something, which says so", async () => {
+  test("gets the privileges of PUBLIC only from a GRANT by an owner of the database, which says so", async () => {
     await node.addUser("viewer", "connect,read database:althing");
     await admin.query("create table shown (); grant select on shown to public");
     const temporary = async (): Promise<string> => await run(await node.connectSql("viewer"), "create temp table x ()");
-    await (await newRole("bystander")).query("grant select on shown to viewer");
+    const bystander = await newRole("bystander");
+    for (const text of [
+      "grant select on shown to viewer",
+      "create temp table mine (); grant select on mine to viewer",
+      "alter default privileges grant select on tables to viewer",
+    ])
+      expect(await run(bystander, text), text).toBe("42501");
     expect(await temporary()).toBe("42501");
     expect(await noticesOf("grant select on shown to viewer")).toEqual([
       'user "viewer" now also has the privileges of PUBLIC in this database',
@@ -263,7 +269,7 @@ describe("a user with permissions of the cluster", () => {
   test("is not locked out by REVOKE CONNECT, which says so", async () => {
     await admin.query("create database locked");
     await node.addUser("admitted", "connect database:locked");
-    const warning = /^user "\w+" can still connect to database "locked"$/;
+    const warning = /^user "\w+"( and \d+ more)? can still connect to database "locked"$/;
     for (const text of ["connect on database locked from admitted", "all on database locked from public"])
       expect(await noticesOf(`revoke ${text}`)).toEqual([expect.stringMatching(warning)]);
     expect(await noticesOf("revoke temporary on database locked from admitted")).toEqual([]);

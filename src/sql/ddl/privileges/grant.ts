@@ -87,7 +87,7 @@ export function requestOf(ddl: DdlContext, statement: GrantStmt, isDefault = fal
     for (const column of namesOf(cols)) columns.push({ name: column, privileges: letter });
   }
   const [isGrant, isOption] = [statement.is_grant === true, statement.grant_option === true];
-  if (isGrant && isDefault) enrol(ddl, grantees);
+  if (isGrant) enrol(ddl, grantees);
   return { kind, privileges, columns, grantees, isGrant, isOption, isCascade: statement.behavior === "DROP_CASCADE" };
 }
 
@@ -112,11 +112,15 @@ function warnIfAdmitted(
     origin === "cluster" &&
     !isSuperuser &&
     catalog.holds(name, "connect", database);
-  const user = catalog.list().find(isAdmitted)?.name;
+  const [user, ...others] = catalog.list().filter(isAdmitted);
   if (user === undefined) return;
-  ddl.warn("01006", `user "${user}" can still connect to database "${database}"`, {
-    hint: "CONNECT does not apply to users from althing user create. Revoke the permission with althing user revoke.",
-  });
+  ddl.warn(
+    "01006",
+    `user "${user.name}"${others.length === 0 ? "" : ` and ${others.length} more`} can still connect to database "${database}"`,
+    {
+      hint: "CONNECT does not apply to users from althing user create. Revoke the permission with althing user revoke.",
+    },
+  );
 }
 
 export async function grant(ddl: DdlContext, statement: GrantStmt): Promise<string> {
@@ -300,7 +304,6 @@ class Grants {
       const [sqlState, verb] = this.#request.isGrant ? ["01007", "were granted"] : ["01006", "could be revoked"];
       this.#ddl.warn(sqlState, `${options === "" ? "no" : "not all"} privileges ${verb} for ${where}`);
     }
-    if (this.#request.isGrant && options !== "") enrol(this.#ddl, this.#request.grantees);
     const context = {
       owner: object.owner,
       grantor,
