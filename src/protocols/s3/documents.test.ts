@@ -172,6 +172,7 @@ describe("lifecycle rules", () => {
     "<Expiration><Days>1</Days><Days>100</Days></Expiration>",
     `<Filter>${tag("a")}</Filter><AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload>`,
     "<NoncurrentVersionExpiration><NewerNoncurrentVersions>1</NewerNoncurrentVersions></NoncurrentVersionExpiration>",
+    "<Expiration><Days>30</Days><Date>2020-01-01T00:00:00Z</Date></Expiration>",
     "<Expiration><Hours>1</Hours></Expiration>",
   ])("are rejected if a part would be ignored: %s", async (rule) => {
     const body = `<LifecycleConfiguration><Rule><Status>Enabled</Status>${rule}</Rule></LifecycleConfiguration>`;

@@ -108,6 +108,8 @@ function checkActions({ expiration, noncurrent, uploads }: Actions, conditions: 
   onlyChildren(noncurrent, ["NoncurrentDays", "NewerNoncurrentVersions"]);
   onlyChildren(uploads, ["DaysAfterInitiation"]);
   if (expiration?.children.length === 0) throw new S3Error("MalformedXML");
+  if (childOf(expiration, "Days") !== undefined && childOf(expiration, "Date") !== undefined)
+    throw new S3Error("MalformedXML", "An Expiration has Days or Date, but not both");
   if (noncurrent !== undefined) requiredText(noncurrent, "NoncurrentDays");
   if (uploads === undefined) return;
   requiredText(uploads, "DaysAfterInitiation");
