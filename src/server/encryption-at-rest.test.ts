@@ -194,6 +194,9 @@ test("the master key is rotated without a restart, and the old one is retired", 
   expect(await cli(node, "encryption", "retire-keys", at("keys"))).toContain("has no older key");
   expect(await cli(node, "encryption", "rotate")).toMatch(new RegExp(`^exit 0: master key ${second} .* data keys: 2`));
   expect(await cli(node, "encryption", "retire-keys", at("first-keys"))).toContain(`lacks the master key ${second}`);
+  await addKey("appended");
+  await appendFile(at("appended"), await readFile(at("keys")));
+  expect(await cli(node, "encryption", "retire-keys", at("appended"))).toMatch(/^exit 5: .*was added after it/s);
   expect(await cli(node, "encryption", "retire-keys", at("keys"))).toContain(`: ${firstKey}`);
   await node.close();
   node = await openNode("data", "old", "first-keys");

@@ -71,6 +71,18 @@ export async function retireKeys(context: CommandContext, file: string, options:
     const why = masterKey === null ? "the cluster has no master key yet" : `it lacks the master key ${masterKey}`;
     throw new CliFailure("usage", `Cannot retire keys in ${file}: ${why}; nothing was changed`);
   }
+  // An archived key may have been appended for a restore. ISO times compare as text.
+  const addedAt = (line = ""): string | undefined => /, added (\d{4}-\S+Z)/.exec(line)?.[1];
+  const since = addedAt(lines[at]);
+  const newer = ids.find(
+    (id, i) => id !== undefined && i < at && since !== undefined && (addedAt(lines[i]) ?? "") > since,
+  );
+  if (newer !== undefined) {
+    const why = `the key ${newer} comes before the master key ${masterKey}, but was added after it`;
+    throw new CliFailure("conflict", `Cannot retire keys in ${file}: ${why}; nothing was changed`, {
+      next: "order the lines from the oldest key to the newest",
+    });
+  }
   const retired = ids.slice(0, at).filter((id) => id !== undefined);
   if (retired.length > 0)
     await replaceFile(
