@@ -1,3 +1,4 @@
+import { X509Certificate } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -27,6 +28,17 @@ test("renewal keeps a key under the same CA, and replaces it under a new one", a
   expect(key()).not.toBe(stolen);
   await rotateCa(context, { dir, finish: true });
   expect(directory.trusted()).toHaveLength(1);
+});
+
+test("renewal keeps the lifetime of a user's certificate", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "althing-cert-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const directory = new ClusterDirectory(dir);
+  directory.addAuthority([]);
+  await issue(context, { dir, user: "anna", days: 2 });
+  await renew(context, { dir });
+  const { validToDate } = new X509Certificate(readFileSync(directory.issued()[0]?.certFile ?? ""));
+  expect(Math.round((validToDate.getTime() - Date.now()) / 86_400_000)).toBe(2);
 });
 
 test("a rotation that was interrupted before it stored the new key cannot be finished, and starts again", async () => {

@@ -95,7 +95,14 @@ export async function renew(
     options.newKey !== true && anchorOf([certificate], authorities) !== undefined;
   // All keys are read first, so that a missing one changes nothing.
   const keys = selected.map((one) => (keepsKey(one) ? readKey(one.keyFile) : undefined));
-  for (const [i, { subject }] of selected.entries()) directory.issue(subject, { days, key: keys[i] });
+  for (const [i, { subject, certificate }] of selected.entries()) {
+    // A user's short lifetime limits its access.
+    const before = Math.round((certificate.validToDate.getTime() - certificate.validFromDate.getTime()) / DAY_MS);
+    directory.issue(subject, {
+      days: days ?? (subject.type === "node" ? undefined : Math.max(1, before)),
+      key: keys[i],
+    });
+  }
   show(context, selected.map(read));
   if (selected.some(({ subject }) => subject.type === "node")) context.output.note(COPY_NOTE);
 }

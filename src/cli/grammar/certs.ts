@@ -4,8 +4,8 @@ import { CLUSTER_DIRECTORY } from "../choices.ts";
 import { commaList, integerIn } from "../parse.ts";
 import { common, group, oneShot } from "./command.ts";
 
-const withDays = (command: Command): Command =>
-  command.option("--days <count>", "how long certificates are valid (default: 730)", integerIn(1, 3_650));
+const withDays = (command: Command, byDefault = "730"): Command =>
+  command.option("--days <count>", `how long certificates are valid (default: ${byDefault})`, integerIn(1, 3_650));
 
 export function defineInit(program: Command): void {
   withDays(common(program.command("init")))
@@ -37,7 +37,7 @@ export function defineCert(program: Command): void {
   subcommand("list")
     .description("list the certificates and their expiry")
     .action(oneShot(async () => (await import("../commands/cert.ts")).list));
-  withDays(subcommand("renew"))
+  withDays(subcommand("renew"), "730 for a node, and as before for a user")
     .description("renew all certificates, or that of one user or node")
     .option("--user <name>", "only the certificate of this user")
     .option("--id <id>", "only the certificate of this node", integerIn(1))
