@@ -1,6 +1,7 @@
 /** `althing saga start | run | fork | export | replay`: starts runs, and checks saga code against exported journals. */
 
 import { Console } from "node:console";
+import { hash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { hasCode, messageOf } from "../../base/errors.ts";
 import { inNamespace } from "../../base/namespace-name.ts";
@@ -8,6 +9,7 @@ import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
 import { afterMicrotasks } from "../../ports/clock.ts";
 import type { StartRunOptions } from "../../saga/engine/engine-options.ts";
+import type { RunView } from "../../saga/journal.ts";
 import { DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
 import { encodePayload, plainPayload } from "../../saga/payload.ts";
 import { type ExportedRun, replayRun } from "../../saga/rehearsal/replay.ts";
@@ -91,16 +93,24 @@ export async function run(
   );
 }
 
+const FORK_ID = /^fork-[0-9a-f]{24}$/;
+
+/** `--all` gives each run one fork, so that a repeated command does not execute its steps once more. */
+const forkIdOf = ({ id, createdMs }: RunView): string => `fork-${hash("sha256", `${createdMs} ${id}`).slice(0, 24)}`;
+
 export async function fork(context: CommandContext, run: string | undefined, options: SagaForkOptions): Promise<void> {
   const { before, id, all } = options;
   if (all === true && id !== undefined) throw new CliFailure("usage", "Cannot use one id for several runs: omit --id");
   const chosen = { ...(before === undefined ? {} : { before }), ...(id === undefined ? {} : { id }) };
   await withSagas(context, options, async (engine) => {
-    const sources: string[] = []; // lists all runs first, so that the new runs are not forked too
-    for await (const source of selectRuns(engine, run, options)) sources.push(source.id);
-    for (const from of sources) {
+    const sources = new Map<string, string>(); // lists all runs first, so that the new runs are not forked too
+    for await (const source of selectRuns(engine, run, options)) {
+      const isEarlierFork = run === undefined && FORK_ID.test(source.id) && source.status !== "aborted";
+      if (!isEarlierFork) sources.set(source.id, forkIdOf(source));
+    }
+    for (const [from, forkId] of sources) {
       try {
-        const forked = await engine.fork(from, chosen);
+        const forked = await engine.fork(from, run === undefined ? { ...chosen, id: forkId } : chosen);
         context.output.record({ run: forked.id, from });
         context.output.line(run === undefined ? `${forked.id} from ${from}` : forked.id);
       } catch (error) {

@@ -150,6 +150,11 @@ test("pauses and resumes all runs that fit", async () => {
   expect((await run("resume", "--all", "--status", "paused")).code).toBe(0);
   await engine.run("t5").signal("approval", "yes");
   expect(await engine.run("t5").result()).toBe("yes");
+  await engine.start(trip, undefined, { id: "delayed", delayMs: 3_600_000 });
+  expect((await run("pause", "delayed")).stdout).toBe("delayed is queued, and will be paused when it starts\n");
+  expect((await run("resume", "--all", "--saga", "trip")).stderr).toContain("1 queued run was skipped");
+  await engine.run("delayed").cancel();
+  await expect(engine.run("delayed").result()).rejects.toMatchObject({ code: "SAGA_ABORTED" });
   expect(await run("pause")).toMatchObject({ code: 2, stderr: expect.stringContaining("--all") });
 });
 
@@ -179,7 +184,9 @@ test("skips a compensation in all runs where it fails, and forks all runs that f
     stderr: expect.stringContaining("cancel the run"),
   });
   const forks = await json("fork", "--all", "--saga", "trip", "--status", "aborted");
-  expect(forks).toMatchObject([{ from: "t2" }, { from: "u1" }, { from: "u2" }]);
+  expect(forks).toMatchObject([{ from: "delayed" }, { from: "t2" }, { from: "u1" }, { from: "u2" }]);
+  const again = await run("fork", "--all", "--saga", "trip", "--status", "aborted");
+  expect([again.code, again.stdout]).toEqual([0, expect.not.stringMatching(/ from (t2|u1|u2)\n/)]);
 });
 
 test("the trip of the README stops at Ctrl-C, and the same command resumes it", async () => {

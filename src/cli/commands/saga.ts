@@ -138,7 +138,9 @@ export async function pause(
   id: string | undefined,
   options: ClientOptions & RunFilter,
 ): Promise<void> {
-  await changeAll(context, id, options, { paused: true }, "is paused", (run) => run.pause());
+  const text = ({ status }: RunView): string =>
+    status === "queued" ? "is queued, and will be paused when it starts" : "is paused";
+  await changeAll(context, id, options, { paused: true }, text, (run) => run.pause());
 }
 
 export async function resume(
@@ -146,7 +148,14 @@ export async function resume(
   id: string | undefined,
   options: ClientOptions & RunFilter,
 ): Promise<void> {
-  await changeAll(context, id, options, { resumed: true }, "is resumed", (run) => run.resume());
+  let queued = 0;
+  await changeAll(context, id, options, { resumed: true }, "is resumed", (run, { status }) => {
+    if (status === "queued") queued++;
+    return run.resume();
+  });
+  if (queued === 0) return;
+  const skipped = `${plural(queued, "queued run")} ${queued === 1 ? "was" : "were"} skipped`;
+  context.output.note(`${skipped}. An earlier pause takes effect when such a run starts, so resume it then`);
 }
 
 export async function retry(
@@ -209,15 +218,15 @@ async function changeAll(
   id: string | undefined,
   options: ClientOptions & RunFilter,
   record: Readonly<Record<string, unknown>>,
-  text: string,
-  work: (run: Run) => Promise<unknown>,
+  text: string | ((view: RunView) => string),
+  work: (run: Run, view: RunView) => Promise<unknown>,
 ): Promise<void> {
   const { output } = context;
   await withSagas(context, options, async (engine) => {
     let [count, stuck] = [0, 0];
     for await (const view of selectRuns(engine, id, options)) {
       try {
-        if ((await work(engine.run(view.id))) === "skipped") continue;
+        if ((await work(engine.run(view.id), view)) === "skipped") continue;
       } catch (error) {
         if (id !== undefined || !hasCode(error, "CONFLICT")) throw error;
         if (view.status !== "parked" || (await engine.run(view.id).status()).status !== "parked") continue;
@@ -227,7 +236,7 @@ async function changeAll(
       }
       count++;
       output.record({ run: view.id, ...record });
-      output.line(`${view.id} ${text}`);
+      output.line(`${view.id} ${typeof text === "string" ? text : text(view)}`);
     }
     if (id === undefined) output.note(`${plural(count, "run")}`);
     if (stuck > 0)
