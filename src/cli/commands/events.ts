@@ -71,6 +71,8 @@ export async function setWebhook(
   await client.post("events/set-webhook", { name, url, token }, nothing, {}); // subscription/no-retry
   context.output.record({ name, arn: arnOf(name) });
   context.output.line(arnOf(name));
+  if (token === undefined)
+    context.output.note("It has no bearer token, even if it had one before. --bearer-file sets one");
 }
 
 export async function removeWebhook(context: CommandContext, name: string, options: ClientOptions): Promise<void> {

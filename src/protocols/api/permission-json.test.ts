@@ -39,6 +39,9 @@ test.each([
   "keyspace:[",
   "keyspace:a..b",
   "bucket:b/a*",
+  "bucket:b*",
+  "database:shop*",
+  "saga:orders/pay*",
 ])("parseResource() rejects %j", (text) => expect(() => parseResource(text)).toThrow(BytesError));
 
 test("a prefix of the keyspace covers the keys that a scan with this prefix returns", () => {

@@ -67,6 +67,8 @@ export function parseResource(given: string): Resource {
   if (given === "cluster") return CLUSTER;
   if (!given.isWellFormed()) throw new BytesError("the resource contains a lone surrogate");
   const [, type, rest = ""] = /^(\w+):(.*)$/s.exec(given) ?? [];
+  if (/^((database|saga|queue):.*[^/]\*$|bucket:[^/]+\*)/s.test(given))
+    throw new BytesError("a name cannot be a pattern; give the whole name, or only * for all");
   switch (type) {
     case "database":
     case "saga":
