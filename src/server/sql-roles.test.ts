@@ -249,7 +249,7 @@ describe("a user with permissions of the cluster", () => {
   });
 
   test("gets the privileges of PUBLIC only from a GRANT by an owner of the database, which says so", async () => {
-    await node.addUser("viewer", "connect,read database:althing");
+    await node.addUser("viewer", "connect,read database:*");
     await admin.query("create table shown (); grant select on shown to public");
     const temporary = async (): Promise<string> => await run(await node.connectSql("viewer"), "create temp table x ()");
     const bystander = await newRole("bystander");
@@ -259,9 +259,11 @@ describe("a user with permissions of the cluster", () => {
       "alter default privileges grant select on tables to viewer",
     ])
       expect(await run(bystander, text), text).toBe("42501");
+    await admin.query("grant connect on database other to viewer");
+    expect(await run(await node.connectSql("viewer", "other"), "create temp table x ()")).toBe("");
     expect(await temporary()).toBe("42501");
     expect(await noticesOf("grant select on shown to viewer")).toEqual([
-      'user "viewer" now also has the privileges of PUBLIC in this database',
+      'user "viewer" now also has the privileges of PUBLIC in database "althing"',
     ]);
     expect([await temporary(), await noticesOf("grant insert on shown to viewer")]).toEqual(["", []]);
   });

@@ -20,6 +20,7 @@ import {
   union,
 } from "../../catalog/acl.ts";
 import { Authority, permissionDenied } from "../../catalog/authority.ts";
+import type { SqlDatabase } from "../../catalog/catalog-store.ts";
 import { installedExtensions } from "../../catalog/extensions.ts";
 import type { CatalogObject, Schema, Table, View } from "../../catalog/relation.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
@@ -87,15 +88,21 @@ export function requestOf(ddl: DdlContext, statement: GrantStmt, isDefault = fal
     for (const column of namesOf(cols)) columns.push({ name: column, privileges: letter });
   }
   const [isGrant, isOption] = [statement.is_grant === true, statement.grant_option === true];
-  if (isGrant) enrol(ddl, grantees);
+  if (isGrant && kind !== "database") enrol(ddl, grantees);
   return { kind, privileges, columns, grantees, isGrant, isOption, isCascade: statement.behavior === "DROP_CASCADE" };
 }
 
-export function enrol(ddl: DdlContext, grantees: readonly string[]): void {
+/** `other`: the database of GRANT … ON DATABASE. */
+export function enrol(ddl: DdlContext, grantees: readonly string[], other?: SqlDatabase): void {
+  const authority = other === undefined ? ddl.authority : authorityIn(ddl, other);
   for (const name of grantees) {
-    if (!ddl.roles.enrol(name, ddl.change.database)) continue;
+    if (!ddl.roles.enrol(name, other?.oid ?? ddl.change.database, authority)) continue;
     const detail = "They include EXECUTE on functions and TEMPORARY by default. No REVOKE from the user undoes this.";
-    ddl.notice("00000", `user "${name}" now also has the privileges of PUBLIC in this database`, detail);
+    ddl.notice(
+      "00000",
+      `user "${name}" now also has the privileges of PUBLIC in database "${authority.scope.database.name}"`,
+      detail,
+    );
   }
 }
 
@@ -128,6 +135,7 @@ export async function grant(ddl: DdlContext, statement: GrantStmt): Promise<stri
   for (const node of statement.objects ?? []) {
     if (request.kind === "database") {
       await changeDatabase(ddl, await databaseNamed(ddl, nameOf(node)), (database) => {
+        if (request.isGrant) enrol(ddl, request.grantees, database);
         const grants = new Grants(ddl, authorityIn(ddl, database), request);
         return { ...database, acl: grants.onObject(ownedDatabase(database), "database") };
       });

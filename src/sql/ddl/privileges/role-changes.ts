@@ -196,20 +196,24 @@ export class RoleChanges {
 
   /**
    * Makes SQL privileges apply to a user of the cluster who has so far had only permissions (`usesPrivileges`).
-   * False: they have applied before. Fails with 42501.
+   * False: they have applied before. `authority` is that in the database. Fails with 42501.
    */
-  enrol(name: string, database: number): boolean {
+  enrol(name: string, database: number, authority: Authority): boolean {
     const role = this.#catalog.stored(name);
     if (role?.origin !== "cluster" || role.isAdmin || role.grantedIn.includes(database)) return false;
     // Otherwise a user with `ddl` could obtain `write` with GRANT.
-    const { database: current } = this.#authority.scope;
+    const { database: current } = authority.scope;
     this.client.requireClass("write", current.name);
     // Any role can own a temporary table, or alter its default privileges.
-    if (!this.#authority.owns(current)) {
-      throw new SqlError("42501", `permission denied to grant user "${name}" its first privilege in this database`, {
-        detail: "That also gives a user from althing user create the privileges of PUBLIC.",
-        hint: "The owner of the database can allow it with GRANT CONNECT ON DATABASE.",
-      });
+    if (!authority.owns(current)) {
+      throw new SqlError(
+        "42501",
+        `permission denied to grant user "${name}" its first privilege in database "${current.name}"`,
+        {
+          detail: "That also gives a user from althing user create the privileges of PUBLIC.",
+          hint: "The owner of the database can allow it with GRANT CONNECT ON DATABASE.",
+        },
+      );
     }
     this.#change(name, { ...role, grantedIn: [...role.grantedIn, database] });
     return true;
