@@ -30,15 +30,18 @@ test("renewal keeps a key under the same CA, and replaces it under a new one", a
   expect(directory.trusted()).toHaveLength(1);
 });
 
-test("renewal keeps the lifetime of a user's certificate", async () => {
+test.each([
+  [2, 2],
+  [5_000, 730], // the CA expires earlier
+])("a user's certificate for %i days is renewed for %i", async (days, renewed) => {
   const dir = mkdtempSync(join(tmpdir(), "althing-cert-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const directory = new ClusterDirectory(dir);
   directory.addAuthority([]);
-  await issue(context, { dir, user: "anna", days: 2 });
+  await issue(context, { dir, user: "anna", days });
   await renew(context, { dir });
   const { validToDate } = new X509Certificate(readFileSync(directory.issued()[0]?.certFile ?? ""));
-  expect(Math.round((validToDate.getTime() - Date.now()) / 86_400_000)).toBe(2);
+  expect(Math.round((validToDate.getTime() - Date.now()) / 86_400_000)).toBe(renewed);
 });
 
 test("a rotation that was interrupted before it stored the new key cannot be finished, and starts again", async () => {

@@ -96,10 +96,11 @@ export async function renew(
   // All keys are read first, so that a missing one changes nothing.
   const keys = selected.map((one) => (keepsKey(one) ? readKey(one.keyFile) : undefined));
   for (const [i, { subject, certificate }] of selected.entries()) {
-    // A user's short lifetime limits its access.
+    // A user's short lifetime limits its access, unless only the expiry of its CA has shortened it.
+    const isCapped = directory.trusted().some(({ validTo }) => validTo === certificate.validTo);
     const before = Math.round((certificate.validToDate.getTime() - certificate.validFromDate.getTime()) / DAY_MS);
     directory.issue(subject, {
-      days: days ?? (subject.type === "node" ? undefined : Math.max(1, before)),
+      days: days ?? (subject.type === "node" || isCapped ? undefined : Math.max(1, before)),
       key: keys[i],
     });
   }

@@ -80,7 +80,7 @@ export async function retireKeys(context: CommandContext, file: string, options:
   if (newer !== undefined) {
     const why = `the key ${newer} comes before the master key ${masterKey}, but was added after it`;
     throw new CliFailure("conflict", `Cannot retire keys in ${file}: ${why}; nothing was changed`, {
-      next: "order the lines from the oldest key to the newest",
+      next: "remove a line that you have added for a restore, or order the cluster's own keys from the oldest to the newest",
     });
   }
   const retired = ids.slice(0, at).filter((id) => id !== undefined);

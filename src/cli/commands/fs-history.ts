@@ -7,6 +7,7 @@ import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
 import { folderPath } from "../files/destination.ts";
 import { plural, showBytes, showTime } from "../show.ts";
+import { printable } from "../text-width.ts";
 import type { MoveOptions, RecursiveOptions } from "./fs.ts";
 
 interface SnapshotOptions extends ClientOptions {
@@ -95,7 +96,10 @@ export async function restore(
         if (file.path === last?.path) continue; // an older version of the same path
         last = file;
         if (await restoreOne(files, file, force, signal)) restored++;
-        else skipped++;
+        else {
+          skipped++;
+          if (force) output.note(`skipped ${printable(file.path)}; without -r, -f replaces it in any case`);
+        }
       }
       if (last === undefined)
         throw new CliFailure("notFound", `Cannot restore ${path}: no matching file is in the trash`);

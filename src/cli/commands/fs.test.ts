@@ -447,9 +447,10 @@ test("a folder comes back from a snapshot, deleted files from the trash, and quo
     /^restored 0 files of box; skipped 1 that have a newer file/,
   );
   expect(await ok("trash", "restore", "-rf", "box/a")).toBe("restored 1 files of box/a/\n");
-  expect(await ok("trash", "restore", "-rf", "box/a")).toMatch(
-    /^restored 0 files of box\/a\/; skipped 1 that have a file/,
-  );
+  expect(await run("trash", "restore", "-rf", "box/a")).toMatchObject({
+    stdout: expect.stringMatching(/^restored 0 files of box\/a\/; skipped 1 /),
+    stderr: "skipped box/a/one; without -r, -f replaces it in any case\n",
+  });
   expect(await ok("cat", "box/a/one")).toBe("1");
   expect(await ok("trash", "empty", "box")).toBe("permanently deleted 1 files\n");
   expect(await ok("trash", "keep", "box", "none")).toBe("box: the trash is disabled\n");

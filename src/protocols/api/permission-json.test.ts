@@ -41,6 +41,9 @@ test.each([
   "bucket:b/a*",
   "bucket:b*",
   "database:shop*",
+  "database:*_prod",
+  "database:shop/*",
+  "saga:prod*/*",
   "saga:orders/pay*",
 ])("parseResource() rejects %j", (text) => expect(() => parseResource(text)).toThrow(BytesError));
 

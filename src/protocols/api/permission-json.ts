@@ -67,8 +67,7 @@ export function parseResource(given: string): Resource {
   if (given === "cluster") return CLUSTER;
   if (!given.isWellFormed()) throw new BytesError("the resource contains a lone surrogate");
   const [, type, rest = ""] = /^(\w+):(.*)$/s.exec(given) ?? [];
-  if (/^((database|saga|queue):.*[^/]\*$|bucket:[^/]+\*)/s.test(given))
-    throw new BytesError("a name cannot be a pattern; give the whole name, or only * for all");
+  if (isPattern(type, rest)) throw new BytesError("a name cannot be a pattern; give the whole name, or only * for all");
   switch (type) {
     case "database":
     case "saga":
@@ -87,6 +86,13 @@ export function parseResource(given: string): Resource {
     default:
       throw new BytesError(`a resource is ${FORMS}`);
   }
+}
+
+/** `*` is a whole name, or the last part of one in a namespace. */
+function isPattern(type: string | undefined, rest: string): boolean {
+  if (type === "etcd" || type === "keyspace") return false;
+  const name = type === "bucket" ? rest.replace(/\/.*/s, "") : type === "database" ? rest : rest.replace(/\/\*$/, "");
+  return name !== "*" && name.includes("*");
 }
 
 type Keys = { readonly key: Uint8Array } | KeyRange;
