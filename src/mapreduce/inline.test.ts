@@ -633,3 +633,9 @@ test.each(["memoryBytes", "blockBytes", "fanIn"])("`engine.%s` may be undefined,
   expect(textWith(undefined)).toBe("a\t2\n");
   expect(() => textWith(Number.NaN)).toThrow(`\`engine.${name}\` is NaN`);
 });
+
+test("a job with its own paths needs an input, because they are not read", () => {
+  const counting = job({ input: lines("books/"), map: (line, emit: Emit<string, number>) => emit(line, 1) });
+  expect(() => runInline(counting, {})).toThrow("pass their contents");
+  expect(runInline(counting, { input: "" }).records).toEqual([]);
+});

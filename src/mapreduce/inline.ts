@@ -61,6 +61,10 @@ export function runInline<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOptio
 
 /** Fails with JOB_FAILED if a function of the job does, and with REQUEST_INVALID if the job cannot run. */
 export function* inlineSteps<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOptions<R>): TaskSteps<InlineResult> {
+  if ((options.inputs ?? options.input) === undefined && job.input.some(({ paths }) => paths.length > 0)) {
+    const reason = "it does not read the paths of the job's inputs; pass their contents as `input` or `inputs`";
+    throw new AlthingError("REQUEST_INVALID", `Cannot run the job inline: ${reason}`);
+  }
   const records: (readonly [unknown, unknown])[] = [];
   const text = new Arena();
   const keep = (key: unknown, value: unknown): void => void records.push([copyOf(key), copyOf(value)]);
