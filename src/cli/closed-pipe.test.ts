@@ -59,3 +59,16 @@ test("a command fails if a file takes only a part of its last write", () => {
   const result = spawnSync("sh", ["-c", 'ulimit -f 1 && exec "$@" > out', "sh", ...node], { cwd: directory });
   expect([result.status, result.stderr.toString()]).toEqual([exitCodes.failure, expect.stringContaining("EFBIG")]);
 });
+
+test.each([
+  ['return "completed"', 0, ""],
+  ["return", exitCodes.interrupted, ""],
+  ['throw new AlthingError("OUTCOME_UNKNOWN", "Cannot tell")', exitCodes.interrupted, "Cannot tell"],
+])("after a signal, a command that ends with %s exits with %i", (ending, expected, message) => {
+  const script = `
+    import { AlthingError } from ${urlOf("../base/errors.ts")};
+    import { runCommand } from ${urlOf("./context.ts")};
+    await runCommand("one-shot", {}, async () => { process.emit("SIGTERM"); ${ending}; });`;
+  const { status, stderr } = spawnSync(process.execPath, ["--input-type=module", "--eval", script]);
+  expect([status, String(stderr)]).toEqual([expected, expect.stringContaining(message)]);
+});

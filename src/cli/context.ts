@@ -1,5 +1,6 @@
 /** A command's output, cluster client and abort signal. What a command opens through them closes when it ends. */
 
+import { hasCode } from "../base/errors.ts";
 import type { GrpcClient } from "../client/grpc/client.ts";
 import { server } from "./closed-pipe.ts";
 import { type ExitName, exitCodes } from "./exit-codes.ts";
@@ -33,7 +34,7 @@ export interface CommandContext {
 }
 
 /** How a command ended. No result means success; `exitCode` passes on the exit code of a program that it ran. */
-export type CommandResult = ExitName | { readonly exitCode: number } | undefined | void;
+export type CommandResult = ExitName | "completed" | { readonly exitCode: number } | undefined | void;
 
 export const DEFAULT_TIMEOUT_MS = 5_000;
 
@@ -71,16 +72,19 @@ export async function runCommand(
     stop.abort(new Error("interrupted"));
   };
   process.on("SIGINT", onSignal).on("SIGTERM", onSignal);
-  let exit: Exclude<CommandResult, undefined | void>;
+  let exit: Exclude<CommandResult, "completed" | undefined | void>;
   if (kind === "server") server.hasStarted = true;
   try {
     // An empty path resolves to the working directory, but passes the checks for a missing one.
     if ("dir" in options && options.dir === "")
       throw new CliFailure("usage", "Cannot use the directory: --dir must be a non-empty string");
-    exit = (await command(context)) ?? "success";
-    if (stop.signal.aborted && kind === "one-shot") exit = "interrupted";
+    const result = (await command(context)) ?? "success";
+    // After 130 a script would repeat the work, so `completed` is a success even if a signal has come too late.
+    if (result === "completed") exit = "success";
+    else exit = stop.signal.aborted && kind === "one-shot" ? "interrupted" : result;
   } catch (error) {
     if (stop.signal.aborted && kind === "one-shot") {
+      if (hasCode(error, "OUTCOME_UNKNOWN")) output.failure(toFailure(error));
       exit = "interrupted";
     } else {
       const failure = await describeFailure(error, opened);

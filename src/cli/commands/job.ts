@@ -39,7 +39,11 @@ interface JobRunOptions extends Omit<ClientOptions, "timeout"> {
   readonly sparkConf?: readonly string[];
 }
 
-export async function run(context: CommandContext, file: string | undefined, options: JobRunOptions): Promise<void> {
+export async function run(
+  context: CommandContext,
+  file: string | undefined,
+  options: JobRunOptions,
+): Promise<"completed"> {
   const { output, env, signal } = context;
   const { input, param = [], executors, memory, taskTimeout } = options;
   const { urls, source, credentials } = endpointsOf(context, options);
@@ -85,7 +89,7 @@ export async function run(context: CommandContext, file: string | undefined, opt
   });
   if (options.detach === true) {
     output.line(result.job);
-    return;
+    return "completed";
   }
   const seconds = (performance.now() - startedMs) / 1_000;
   output.record({ event: "done", ...result, seconds });
@@ -93,6 +97,7 @@ export async function run(context: CommandContext, file: string | undefined, opt
   const rows = Object.entries(counters).map(([name, value]) => `${name.toLowerCase()} ${value}`);
   output.note(`${rows.join(", ")}; ${seconds.toFixed(1)} s`);
   output.line(result.output);
+  return "completed";
 }
 
 interface JobExportOptions extends GlobalOptions {
