@@ -228,6 +228,7 @@ describe("JsonApi", () => {
     expect(await refused(`{"a":"${'[\\"'.repeat(6_000)}"}`)).toEqual(invalid("a is not a known field"));
     expect((await get("transactions?limit=x")).json).toEqual(invalid("limit must be an integer of at least 1"));
     expect((await get("tablets?all")).json).toEqual(invalid("all is not a known field"));
+    expect((await post("tablets/4/unpin?force=1")).json).toEqual(invalid("not in the URL"));
     expect(Object.getPrototypeOf({})).toBe(Object.prototype);
   });
 

@@ -201,7 +201,16 @@ export class JsonApi {
     const base64Bytes = Math.ceil((limits.transactionBytesMax * 4) / 3);
     const bytesMax = route.carriesData === true ? base64Bytes + STATEMENT_BYTES : PLAIN_BODY_BYTES_MAX;
     receiveApiBody(response, { bytesMax, budget, what: "request" }, (bytes) => {
-      void this.#respond(route, call, () => jsonOf(verified(bytes(), response.req.headers)), path, response);
+      const read = (): unknown => {
+        // `?namespace=` or `?ttlMs=` would be ignored, and the request would do something else.
+        if (/\?./.test(response.req.url ?? ""))
+          throw new AlthingError(
+            "REQUEST_INVALID",
+            "Cannot read the request: a POST has its fields in the JSON body, not in the URL",
+          );
+        return jsonOf(verified(bytes(), response.req.headers));
+      };
+      void this.#respond(route, call, read, path, response);
     });
   }
 
