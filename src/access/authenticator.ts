@@ -303,6 +303,11 @@ export class Authenticator {
     this.#options.logins?.failed({ ...origin, method: "access-key", name: id }, "unknown access key");
   }
 
+  /** Temporary credentials that this cluster has issued are no guess, so they do not count against the address. */
+  expiredKey(id: string, origin: Origin): void {
+    this.#options.logins?.failed({ ...origin, method: "token", name: id }, "expired or revoked temporary credentials");
+  }
+
   /** The principal that a token or certificate names, whether or not it is still valid. */
   #claimed({ token, certificate, address, audience }: Client): Principal | undefined {
     if (token !== undefined) {

@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { RequestSigner } from "../client/request-signer.ts";
+import { rawCall } from "../protocols/testing/s3-rig.ts";
 import { SecuredNode } from "./testing/secured-node.ts";
 
 let node: SecuredNode;
@@ -66,4 +67,40 @@ test("metrics count logins, checks, denials and revocations", async () => {
       expect.stringMatching(/^althing_access_checks_total [1-9]/),
     ]),
   );
+});
+
+test("the audit log has object lock from the file API, and what SQL has changed in a role", async () => {
+  const admin = await node.addUser("carl", "admin");
+  await node.administer("files/create-bucket", { bucket: "locked" });
+  for (const change of [{}, { defaultRetention: null }])
+    expect((await node.post(admin, "files/object-lock", { bucket: "locked", ...change })).status).toBe(200);
+  const sql = await node.connectSql("carl");
+  for (const text of ["create role x superuser", "alter role x password 'secret-secret'", "grant pg_monitor to x"])
+    await sql.query(text);
+  const records = async (): Promise<readonly string[]> =>
+    (await node.server.node.audit.list({ limit: 100, category: "permission", outcome: "success" }))
+      .filter(({ user }) => user === "carl")
+      .map(({ action, target, details }) => `${action} ${target} ${JSON.stringify(details)}`)
+      .sort();
+  await expect
+    .poll(records)
+    .toEqual([
+      "bucket.put-object-lock locked {}",
+      'user.alter x {"memberOf":"pg_monitor"}',
+      'user.alter x {"password":true}',
+      'user.create x {"superuser":true,"login":false}',
+    ]);
+});
+
+test("revoked temporary credentials do not count as guesses of their address", async () => {
+  const key = await node.users.createKey((await node.addUser("dora", "admin")).name);
+  const { text } = await rawCall(node.endpoint, {
+    ...{ key, method: "POST", path: "/", service: "sts", body: "Action=AssumeRole&Version=2011-06-15" },
+    headers: { "content-type": "application/x-www-form-urlencoded" },
+  });
+  const value = (name: string): string => new RegExp(`<${name}>(.*?)<`).exec(text)?.[1] ?? expect.unreachable(text);
+  const temporary = { ...key, id: value("AccessKeyId"), secret: value("SecretAccessKey") };
+  const request = { key: temporary, path: "/", headers: { "x-amz-security-token": value("SessionToken") } };
+  await node.users.removeKey(key.id);
+  for (let i = 0; i < 60; i++) expect((await rawCall(node.endpoint, request)).code).toBe("ExpiredToken");
 });

@@ -143,6 +143,12 @@ export class FileGuard {
     return this.#http.access.ownerOf(principal);
   }
 
+  /** Records the change in the audit log, as S3 does. */
+  auditObjectLock<T>(principal: Principal, bucket: string, change: () => Promise<T>): Promise<T> {
+    const event = { category: "permission", action: "bucket.put-object-lock", target: bucket } as const;
+    return this.#http.access.audited(principal, event, change);
+  }
+
   /** As `InodeCaller.scope`. A digest, because every change reads the row of its session. */
   scopeOf(principal: Principal): string | undefined {
     // Any client can be a guest, and the restrictions of guests can differ between nodes.

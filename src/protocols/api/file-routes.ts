@@ -83,6 +83,8 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
 
 const linkFields = fields({ ...path, ttlMs: integer(1, LOGIN_TTL_MS) });
 
+const changesObjectLock = (request: object): request is { readonly bucket: string } => "defaultRetention" in request;
+
 export function fileRoutes(files: StoredFiles, guard: FileGuard): readonly ApiRoute[] {
   const route = <Name extends FileCallName>(name: Name): ApiRoute => ({
     method: "POST",
@@ -92,7 +94,8 @@ export function fileRoutes(files: StoredFiles, guard: FileGuard): readonly ApiRo
     handle: async ({ input, request, principal, signal }) => {
       const parsed = parseRequest(requests[name], input, `serve files/${name}`);
       const admitting = await guard.check(request, principal, accessesOf[name](parsed));
-      const result = await files.pinnedTo(admitting).call(name, parsed, { signal });
+      const call = () => files.pinnedTo(admitting).call(name, parsed, { signal });
+      const result = await (changesObjectLock(parsed) ? guard.auditObjectLock(principal, parsed.bucket, call) : call());
       return "buckets" in result ? { buckets: guard.visibleBuckets(principal, result.buckets) } : result;
     },
   });

@@ -50,10 +50,13 @@ export function sessionOfKey(
     return session;
   }
   if (!attempt.isLast) throw new S3Error("InvalidAccessKeyId"); // this node may not know the issuer yet
-  authenticator.unknownKey(id, { protocol: attempt.protocol, address: attempt.address });
-  throw session === undefined
-    ? new S3Error("InvalidToken", "This cluster did not issue the session token for this access key")
-    : new S3Error("ExpiredToken", "The temporary credentials have expired or were revoked; request new ones");
+  const origin = { protocol: attempt.protocol, address: attempt.address };
+  if (session === undefined) {
+    authenticator.unknownKey(id, origin);
+    throw new S3Error("InvalidToken", "This cluster did not issue the session token for this access key");
+  }
+  authenticator.expiredKey(id, origin);
+  throw new S3Error("ExpiredToken", "The temporary credentials have expired or were revoked; request new ones");
 }
 
 /** Joins the values of repeated headers with commas, as signatures require. */

@@ -3,6 +3,7 @@
 import type { Authorizer } from "../../access/authorizer.ts";
 import { CLUSTER, isJobToken, isUser, type Principal, type Resource } from "../../access/principal.ts";
 import type { RoleChange } from "../../access/sql-roles.ts";
+import { defaultSqlAttributes, type SqlAttributes, type SqlRole } from "../../access/sql-roles.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import type { SqlAction, SqlPermissions } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
@@ -82,7 +83,14 @@ export class SessionPermissions implements SqlPermissions {
     }
     for (const { name, before, after } of changes) {
       const action = before === undefined ? "user.create" : after === undefined ? "user.delete" : "user.alter";
-      this.#access.record(this.#principal, { category: "permission", action, target: name, outcome: "success" });
+      const details = after && changedFields(before ?? defaultSqlAttributes, after);
+      this.#access.record(this.#principal, {
+        category: "permission",
+        action,
+        target: name,
+        details,
+        outcome: "success",
+      });
     }
     return true;
   }
@@ -144,4 +152,23 @@ export class SessionPermissions implements SqlPermissions {
   get #isAdministrator(): boolean {
     return this.client === "user" && this.#access.isAdministrator({ ...this.#principal, restrictions: [] });
   }
+}
+
+/** The details of a role's audit record. Of a password, they say only that it has changed. */
+function changedFields(
+  before: SqlAttributes & Partial<SqlRole>,
+  after: SqlRole,
+): Readonly<Record<string, string | boolean>> {
+  const fieldsOf = (role: SqlAttributes) => ({
+    superuser: role.isSuperuser,
+    createRole: role.canCreateRole,
+    createDb: role.canCreateDatabase,
+    login: role.canLogin,
+    replication: role.isReplication,
+    bypassRls: role.bypassesRowSecurity,
+    memberOf: role.memberOf.map((one) => one.role).join(","),
+  });
+  const old = new Map(Object.entries(fieldsOf(before)));
+  const changed = Object.entries(fieldsOf(after)).filter(([field, value]) => old.get(field) !== value);
+  return { ...Object.fromEntries(changed), ...(before.verifier !== after.verifier && { password: true }) };
 }
