@@ -114,10 +114,11 @@ function warnIfAdmitted(
 ): void {
   if (isGrant || isOption || !privileges.includes("c")) return;
   const { catalog } = ddl.roles;
-  const isAdmitted = ({ name, origin, isSuperuser }: SqlRole): boolean =>
+  const isAdmitted = ({ name, origin, isSuperuser, isAdmin }: SqlRole): boolean =>
     (grantees.includes(name) || grantees.includes(PUBLIC)) &&
     origin === "cluster" &&
     !isSuperuser &&
+    !isAdmin &&
     catalog.holds(name, "connect", database);
   const [user, ...others] = catalog.list().filter(isAdmitted);
   if (user === undefined) return;
