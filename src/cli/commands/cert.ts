@@ -96,13 +96,14 @@ export async function renew(
   // All keys are read first, so that a missing one changes nothing.
   const keys = selected.map((one) => (keepsKey(one) ? readKey(one.keyFile) : undefined));
   for (const [i, { subject, certificate }] of selected.entries()) {
-    // A user's short lifetime limits its access, unless only the expiry of its CA has shortened it.
-    const isCapped = directory.trusted().some(({ validTo }) => validTo === certificate.validTo);
+    // A user's short lifetime limits its access.
+    const keepsDays = days === undefined && subject.type !== "node";
     const before = Math.round((certificate.validToDate.getTime() - certificate.validFromDate.getTime()) / DAY_MS);
-    directory.issue(subject, {
-      days: days ?? (subject.type === "node" || isCapped ? undefined : Math.max(1, before)),
-      key: keys[i],
-    });
+    directory.issue(subject, { days: keepsDays ? Math.max(1, before) : days, key: keys[i] });
+    if (keepsDays && directory.trusted().some(({ validTo }) => validTo === certificate.validTo))
+      context.output.note(
+        `The expiry of a CA may have shortened the certificate of ${subject.name}; --days extends it`,
+      );
   }
   show(context, selected.map(read));
   if (selected.some(({ subject }) => subject.type === "node")) context.output.note(COPY_NOTE);
