@@ -637,5 +637,6 @@ test.each(["memoryBytes", "blockBytes", "fanIn"])("`engine.%s` may be undefined,
 test("a job with its own paths needs an input, because they are not read", () => {
   const counting = job({ input: lines("books/"), map: (line, emit: Emit<string, number>) => emit(line, 1) });
   expect(() => runInline(counting, {})).toThrow("pass their contents");
+  expect(() => runInline(counting, { inputs: [] })).toThrow("pass their contents");
   expect(runInline(counting, { input: "" }).records).toEqual([]);
 });

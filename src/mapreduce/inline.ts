@@ -61,7 +61,8 @@ export function runInline<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOptio
 
 /** Fails with JOB_FAILED if a function of the job does, and with REQUEST_INVALID if the job cannot run. */
 export function* inlineSteps<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOptions<R>): TaskSteps<InlineResult> {
-  if ((options.inputs ?? options.input) === undefined && job.input.some(({ paths }) => paths.length > 0)) {
+  const given = options.inputs?.length ?? (options.input === undefined ? 0 : 1);
+  if (job.input.slice(given).some(({ paths }) => paths.length > 0)) {
     const reason = "it does not read the paths of the job's inputs; pass their contents as `input` or `inputs`";
     throw new AlthingError("REQUEST_INVALID", `Cannot run the job inline: ${reason}`);
   }
