@@ -85,9 +85,9 @@ test("the audit log has object lock from the file API, and what SQL has changed 
   await expect
     .poll(records)
     .toEqual([
-      "bucket.put-object-lock locked {}",
-      'user.alter x {"memberOf":"pg_monitor"}',
-      'user.alter x {"password":true}',
+      'bucket.put-object-lock locked {"defaultRetention":"none"}',
+      'user.alter x {"granted":"pg_monitor"}',
+      'user.alter x {"password":"set"}',
       'user.create x {"superuser":true,"login":false}',
     ]);
 });

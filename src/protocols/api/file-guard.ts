@@ -5,6 +5,7 @@
  * file-guard/authorize-first. Every call needs a permission for each path that it names, before any part of it is
  *     executed.
  */
+
 import { hash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { fileAudience } from "../../access/authenticator.ts";
@@ -17,6 +18,7 @@ import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { PinnedBucket } from "../../fs/objects/pinned-bucket.ts";
+import type { DefaultRetention } from "../../fs/objects/retention.ts";
 import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { securityOf } from "../connection-security.ts";
 import type { HttpAccess, Requirement } from "../http/http-access.ts";
@@ -129,6 +131,11 @@ export const accessesOf: Accesses = {
 export type Admitting = readonly PinnedBucket[];
 type OnAdmitted = (bucket: PinnedBucket) => void;
 
+export interface ObjectLockChange {
+  readonly bucket: string;
+  readonly defaultRetention: DefaultRetention | null;
+}
+
 export class FileGuard {
   readonly objects: ObjectStore;
   readonly #http: HttpAccess;
@@ -144,8 +151,13 @@ export class FileGuard {
   }
 
   /** Records the change in the audit log, as S3 does. */
-  auditObjectLock<T>(principal: Principal, bucket: string, change: () => Promise<T>): Promise<T> {
-    const event = { category: "permission", action: "bucket.put-object-lock", target: bucket } as const;
+  auditObjectLock<T>(
+    principal: Principal,
+    { bucket, defaultRetention: rule }: ObjectLockChange,
+    change: () => Promise<T>,
+  ): Promise<T> {
+    const details = { defaultRetention: rule === null ? "none" : `${rule.mode} ${rule.count} ${rule.unit}` };
+    const event = { category: "permission", action: "bucket.put-object-lock", target: bucket, details } as const;
     return this.#http.access.audited(principal, event, change);
   }
 

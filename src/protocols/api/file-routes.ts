@@ -8,7 +8,7 @@ import type { StoredFiles } from "../../fs/files/stored-files.ts";
 import { isOrigin } from "../../fs/files/traced-service.ts";
 import { MONITOR } from "../http/http-access.ts";
 import { fields, flag, integer, none, oneOf, parseRequest, type Schema, text } from "./fields.ts";
-import { accessesOf, type FileGuard } from "./file-guard.ts";
+import { accessesOf, type FileGuard, type ObjectLockChange } from "./file-guard.ts";
 import type { ApiRoute } from "./route.ts";
 
 /** The permission check would take the rest as a prefix, and hidden buckets have a slash in their names. */
@@ -83,7 +83,7 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
 
 const linkFields = fields({ ...path, ttlMs: integer(1, LOGIN_TTL_MS) });
 
-const changesObjectLock = (request: object): request is { readonly bucket: string } => "defaultRetention" in request;
+const changesObjectLock = (request: object): request is ObjectLockChange => "defaultRetention" in request;
 
 export function fileRoutes(files: StoredFiles, guard: FileGuard): readonly ApiRoute[] {
   const route = <Name extends FileCallName>(name: Name): ApiRoute => ({
@@ -95,7 +95,7 @@ export function fileRoutes(files: StoredFiles, guard: FileGuard): readonly ApiRo
       const parsed = parseRequest(requests[name], input, `serve files/${name}`);
       const admitting = await guard.check(request, principal, accessesOf[name](parsed));
       const call = () => files.pinnedTo(admitting).call(name, parsed, { signal });
-      const result = await (changesObjectLock(parsed) ? guard.auditObjectLock(principal, parsed.bucket, call) : call());
+      const result = await (changesObjectLock(parsed) ? guard.auditObjectLock(principal, parsed, call) : call());
       return "buckets" in result ? { buckets: guard.visibleBuckets(principal, result.buckets) } : result;
     },
   });

@@ -1,5 +1,6 @@
 /** The permissions of a SQL session, for the PostgreSQL protocol and the console. */
 
+import type { AuditEvent } from "../../access/audit/audit-log.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { CLUSTER, isJobToken, isUser, type Principal, type Resource } from "../../access/principal.ts";
 import type { RoleChange } from "../../access/sql-roles.ts";
@@ -154,11 +155,8 @@ export class SessionPermissions implements SqlPermissions {
   }
 }
 
-/** The details of a role's audit record. Of a password, they say only that it has changed. */
-function changedFields(
-  before: SqlAttributes & Partial<SqlRole>,
-  after: SqlRole,
-): Readonly<Record<string, string | boolean>> {
+/** The details of a role's audit record. They have neither its password nor the values of its settings. */
+function changedFields(before: SqlAttributes & Partial<SqlRole>, after: SqlRole): AuditEvent["details"] {
   const fieldsOf = (role: SqlAttributes) => ({
     superuser: role.isSuperuser,
     createRole: role.canCreateRole,
@@ -166,9 +164,23 @@ function changedFields(
     login: role.canLogin,
     replication: role.isReplication,
     bypassRls: role.bypassesRowSecurity,
-    memberOf: role.memberOf.map((one) => one.role).join(","),
+    inherit: role.inherits,
+    connectionLimit: role.connectionLimit,
   });
   const old = new Map(Object.entries(fieldsOf(before)));
   const changed = Object.entries(fieldsOf(after)).filter(([field, value]) => old.get(field) !== value);
-  return { ...Object.fromEntries(changed), ...(before.verifier !== after.verifier && { password: true }) };
+  const others = (["validUntil", "settings", "grantedIn"] as const).filter(
+    (field) => JSON.stringify(before[field]) !== JSON.stringify(after[field]),
+  );
+  const membershipsOf = ({ memberOf }: SqlAttributes): readonly string[] =>
+    memberOf.map(({ role, hasAdminOption }) => (hasAdminOption ? `${role} with admin option` : role));
+  const onlyIn = (a: SqlAttributes, b: SqlAttributes): string => {
+    const known = new Set(membershipsOf(b));
+    return membershipsOf(a)
+      .filter((one) => !known.has(one))
+      .join(",");
+  };
+  const password = before.verifier === after.verifier ? "" : after.verifier === undefined ? "removed" : "set";
+  const texts = { password, granted: onlyIn(after, before), revoked: onlyIn(before, after), changed: others.join(",") };
+  return Object.fromEntries([...changed, ...Object.entries(texts).filter(([, text]) => text !== "")]);
 }
