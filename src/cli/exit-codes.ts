@@ -25,7 +25,7 @@ const meanings: Readonly<Record<ExitName, string>> = {
   permission: "permission denied",
   unreachable: "no node is reachable",
   timeout: "timeout",
-  interrupted: "interrupted",
+  interrupted: "interrupted; a change that was already sent may have taken effect",
   closedPipe: "the output was closed before the command had finished",
 };
 

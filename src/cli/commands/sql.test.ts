@@ -84,7 +84,7 @@ async function copied(chunks: readonly string[], { json = false, isTTY = false }
   const message = (type: string, body: string): string => `${type}\0\0\0${String.fromCharCode(4 + body.length)}${body}`;
   const data = chunks.map((chunk) => message("d", chunk)).join("");
   socket.write(`${message("H", "\0\0\0")}${data}${message("c", "")}${message("C", "COPY 2\0")}${READY}`, "latin1");
-  expect(await ended).toBeUndefined();
+  expect(await ended).toBe("completed");
   return Buffer.concat(written).toString("latin1");
 }
 

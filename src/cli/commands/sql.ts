@@ -33,7 +33,7 @@ interface SqlOptions extends ClientOptions {
 /** Includes the time in which a node loads its SQL layer for the first connection. */
 const CONNECT_MS = 30_000;
 
-export async function sql(context: CommandContext, options: SqlOptions): Promise<void> {
+export async function sql(context: CommandContext, options: SqlOptions): Promise<"completed" | undefined> {
   const { output, signal } = context;
   const client = await connectTo(context, options);
   const shell = new SqlShell(client, context, options.csv === true);
@@ -47,6 +47,7 @@ export async function sql(context: CommandContext, options: SqlOptions): Promise
     if (scripts.length === 0) await runInteractive(shell, client, context);
     for (const text of scripts) await (isCommand(text) ? runCommand(shell, text.trim(), output) : shell.runAll(text));
     if (client.transaction === "open") output.note("The open transaction is rolled back, because it has no COMMIT");
+    return scripts.length > 0 && client.transaction !== "open" ? "completed" : undefined;
   } catch (error) {
     // An interrupted command prints no error.
     if (signal.aborted && shell.isDisconnected) output.failure(unansweredCancel());
