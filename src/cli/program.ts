@@ -44,6 +44,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   const words = commonFlagsLast(argv);
   const program = words[0] === "node" ? createNodeProgram() : createProgram();
   try {
+    if (lacksSeparator(words)) program.error("the command to run must follow --, or althing would take its flags");
     await program.parseAsync(helpAsFlag(program, words), { from: "user" });
     // A request that has timed out may still be pending, and must not keep the process alive.
     if (process.exitCode === exitCodes.timeout) setTimeout(exitAfterOutput, EXIT_GRACE_MS).unref();
@@ -73,6 +74,14 @@ export function commonFlagsLast(argv: readonly string[]): string[] {
   const end = rest.indexOf("--");
   rest.splice(end === -1 ? rest.length : end, 0, ...argv.slice(0, first));
   return rest;
+}
+
+/** Without a `--`, `kv lock NAME pg_dump -h HOST` would print this program's help, and exit with 0. */
+export function lacksSeparator([group, name, ...rest]: readonly string[]): boolean {
+  if (group !== "kv" || name !== "lock") return false;
+  const own = rest.includes("--") ? rest.slice(0, rest.indexOf("--")) : rest;
+  const isValue = (i: number): boolean => own[i - 1] === "--ttl" || FLAG_WITH_VALUE.test(own[i - 1] ?? "");
+  return own.filter((word, i) => !word.startsWith("-") && !isValue(i)).length > 1;
 }
 
 /**

@@ -12,7 +12,7 @@ import { jsonBytes, showBytesOf } from "../etcd/text.ts";
 import { exitCodes, exitCodesHelp } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { duration, hexId, integerIn, memberId } from "../parse.ts";
-import { commonFlagsLast, createProgram, helpAsFlag } from "../program.ts";
+import { commonFlagsLast, createProgram, helpAsFlag, lacksSeparator } from "../program.ts";
 import { showBytes, showDuration } from "../show.ts";
 import { parseTxn } from "./kv-txn.ts";
 import { joinCommand } from "./member.ts";
@@ -47,6 +47,14 @@ describe("keyRange()", () => {
     );
   });
 });
+
+test.each([
+  ["kv lock x pg_dump -h db", true],
+  ["kv lock x echo -- a", true],
+  ["kv lock --ttl 5 x --timeout 3s --json", false],
+  ["kv lock x -- pg_dump -h db", false],
+  ["kv put x y", false],
+])("lacksSeparator() of %s is %s", (line, expected) => expect(lacksSeparator(line.split(" "))).toBe(expected));
 
 describe("parseTxn()", () => {
   test("reads compares and both lists of operations", () => {

@@ -126,8 +126,8 @@ export async function put(
           next: "add -r to copy its contents",
         });
       }
-      const name = source.endsWith("/") ? "" : path.basename(path.resolve(source));
-      const to = destinationPath(target, source === "." ? "" : name, isFolder);
+      const name = /(^|\/)\.?$/.test(source) ? "" : path.basename(path.resolve(source));
+      const to = destinationPath(target, name, isFolder);
       const other = isFolder ? undefined : sourceOf.get(to);
       if (other !== undefined) {
         if (path.resolve(other) === path.resolve(source)) continue; // two patterns of the shell match it
@@ -261,6 +261,7 @@ export async function get(
   const [sources, target] = args.length === 1 ? [args, "."] : [args.slice(0, -1), args.at(-1) ?? "."];
   if (target === "")
     throw new CliFailure("usage", "Cannot fetch files to an empty path", { next: "the current directory is ." });
+  if (target === "-") throw new CliFailure("usage", "Cannot fetch files to stdout", { next: "use fs cat" });
   const isContainer = target.endsWith("/") || (await stat(target).catch(() => undefined))?.isDirectory() === true;
   if (!isContainer && sources.length > 1) {
     throw new CliFailure("usage", `Cannot fetch several files to ${target}: it is not a directory`, {

@@ -26,7 +26,7 @@ interface SqlOptions extends ClientOptions {
   readonly command?: readonly SqlArgument[];
   readonly file?: readonly SqlArgument[];
   readonly user?: string;
-  readonly database: string;
+  readonly database?: string;
   readonly csv?: boolean;
 }
 
@@ -80,7 +80,7 @@ async function connectTo(context: CommandContext, options: SqlOptions): Promise<
     return await PgSession.open(urls, {
       user,
       credentials: options.user === undefined ? credentials : { ...credentials, token: undefined },
-      database: options.database,
+      database: options.database ?? (context.env["PGDATABASE"] || "althing"),
       applicationName: "althing sql",
       connectTimeoutMs: options.timeout ?? CONNECT_MS,
       signal: context.signal,

@@ -6,6 +6,7 @@ test.each([
   ["photos/", "cat.jpg", false, "photos/cat.jpg"],
   ["photos/2024/", "cat.jpg", false, "photos/2024/cat.jpg"],
   ["photos/2024", "cat.jpg", false, "photos/2024"],
+  ["photos/.", "cat.jpg", false, "photos/cat.jpg"],
   ["photos", "site", true, "photos/site/"],
   ["photos", "", true, "photos/"],
   ["photos/new", "site", true, "photos/new/"],

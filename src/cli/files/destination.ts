@@ -12,7 +12,8 @@ import path from "node:path";
 import { CliFailure } from "../failure.ts";
 
 /** A path in the cluster for a source with this name. Folders end in `/`. */
-export function destinationPath(target: string, name: string, isFolder: boolean): string {
+export function destinationPath(given: string, name: string, isFolder: boolean): string {
+  const target = given.replace(/\/\.$/, "/"); // as in a shell, and not an object with the name "."
   const isContainer = target.endsWith("/") || !target.includes("/");
   const folder = target.endsWith("/") ? target : `${target}/`;
   if (name === "") return folder;
@@ -43,9 +44,9 @@ export function localPath(directory: string, key: string): string | undefined {
 
 /** Fails if data would be stored under the name of a folder, where a listing shows it as a folder. */
 export function requireFileName(verb: string, target: string): void {
-  if (!target.endsWith("/")) return;
+  if (!/\/\.?$/.test(target)) return;
   throw new CliFailure("usage", `Cannot ${verb} ${target}: it is a folder; nothing was changed`, {
-    next: `add a file name, as in ${target}NAME`,
+    next: `add a file name, as in ${target.replace(/\.$/, "")}NAME`,
   });
 }
 

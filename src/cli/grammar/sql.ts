@@ -23,6 +23,6 @@ export function defineSql(program: Command): void {
       "-U, --user <name>",
       "the user (default: that of the client certificate, else althing); the password is read from PGPASSWORD",
     )
-    .option("-d, --database <name>", "the database name", "althing")
+    .option("-d, --database <name>", "the database name (default: PGDATABASE, else althing)")
     .action(oneShot(async () => (await import("../commands/sql.ts")).sql));
 }

@@ -231,12 +231,16 @@ describe("configFromEnvironment()", () => {
   test("reports variables that look mistyped, and ignores those of other programs", () => {
     const env = {
       ALTHING_LISTN: "a:1",
+      ALTHING_DATA_DIR: "data",
       ALTHING_SERVICE_HOST: "10.0.0.1",
       ALTHING_PORT_7400_TCP: "tcp://10.0.0.1:7400",
     };
     expect(configFromEnvironment(env)).toEqual({
       config: {},
-      mistyped: [{ name: "ALTHING_LISTN", suggestion: "ALTHING_LISTEN" }],
+      mistyped: [
+        { name: "ALTHING_LISTN", suggestion: "ALTHING_LISTEN" },
+        { name: "ALTHING_DATA_DIR", suggestion: "ALTHING_DIR" },
+      ],
     });
   });
 

@@ -271,6 +271,13 @@ const variables: Readonly<
   ALTHING_JOB_CONFINEMENT: { key: "jobConfinement", read: String },
 };
 
+/** Names by analogy with other servers, such as ETCD_DATA_DIR. */
+const otherNames: Readonly<Record<string, string>> = {
+  ALTHING_DATA_DIR: "ALTHING_DIR",
+  ALTHING_CONFIG_FILE: "ALTHING_CONFIG",
+  ALTHING_NODE_ID: "ALTHING_ID",
+};
+
 /**
  * The configuration in the `ALTHING_*` variables, and the names of variables that look like a misspelled known one.
  * Other unknown variables are no error, unlike unknown keys in a file, because the environment may add its own:
@@ -288,8 +295,9 @@ export function configFromEnvironment(env: Environment): {
     if (variable !== undefined) {
       content[variable.key] = variable.read(text);
     } else {
-      const suggestion = suggest(name, Object.keys(variables));
-      if (suggestion !== undefined && editDistance(name, suggestion) <= 2) mistyped.push({ name, suggestion });
+      const similar = suggest(name, Object.keys(variables));
+      const suggestion = similar !== undefined && editDistance(name, similar) <= 2 ? similar : otherNames[name];
+      if (suggestion !== undefined) mistyped.push({ name, suggestion });
     }
   }
   return { config: parseNodeConfig(content, "the environment (ALTHING_*)", variableOf), mistyped };
