@@ -38,6 +38,8 @@ export const branchSignature: MessageSignature = new MessageSignature("saga", si
 
 /** The retry delay if the participant did not specify one. */
 const RETRY_AFTER_MS = 1_000;
+/** `Retry-After: 0` or a past date must not cause a busy loop, in which each attempt is also journaled. */
+const RETRY_AFTER_MS_MIN = 200;
 const RETRY_AFTER_MS_MAX = 86_400_000;
 const REASON_MAX = 500;
 
@@ -75,7 +77,7 @@ export type BranchResponse =
 
 export function readResponse(response: OutboundResponse): BranchResponse {
   const { status, headers, retryAfterMs } = response;
-  const afterMs = Math.min(retryAfterMs ?? RETRY_AFTER_MS, RETRY_AFTER_MS_MAX);
+  const afterMs = Math.min(Math.max(retryAfterMs ?? RETRY_AFTER_MS, RETRY_AFTER_MS_MIN), RETRY_AFTER_MS_MAX);
   if (status === 202) return { type: "pending", afterMs, poll: headers["location"] };
   if (status === 425 || (status === 503 && retryAfterMs !== undefined))
     return { type: "pending", afterMs, poll: undefined };
