@@ -200,3 +200,8 @@ test.each(["default", "other"])("`saga run` executes ctx.sql in the namespace %s
   onTestFinished(() => void vi.unstubAllEnvs());
   expect(await runInProcess(args)).toMatchObject({ code: 0, stdout: '{"sum":3}\n' });
 });
+
+test("a start time in seconds is rejected", async () => {
+  const { status, json } = await node.post(node.root, "saga-runs", { saga: "order", startAt: 1_800_000_000 });
+  expect([status, JSON.stringify(json)]).toEqual([400, expect.stringContaining("milliseconds")]);
+});

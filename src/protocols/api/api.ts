@@ -201,16 +201,7 @@ export class JsonApi {
     const base64Bytes = Math.ceil((limits.transactionBytesMax * 4) / 3);
     const bytesMax = route.carriesData === true ? base64Bytes + STATEMENT_BYTES : PLAIN_BODY_BYTES_MAX;
     receiveApiBody(response, { bytesMax, budget, what: "request" }, (bytes) => {
-      const read = (): unknown => {
-        // `?namespace=` or `?ttlMs=` would be ignored, and the request would do something else.
-        if (/\?./.test(response.req.url ?? ""))
-          throw new AlthingError(
-            "REQUEST_INVALID",
-            "Cannot read the request: a POST has its fields in the JSON body, not in the URL",
-          );
-        return jsonOf(verified(bytes(), response.req.headers));
-      };
-      void this.#respond(route, call, read, path, response);
+      void this.#respond(route, call, () => bodyOf(response.req, bytes()), path, response);
     });
   }
 
@@ -294,6 +285,14 @@ const LEVELS_MAX: number = DEPTH_MAX + 10;
 
 /** Parsing and converting a request cannot be interrupted. The limit allows 10,000 statements of 40 values. */
 const VALUES_MAX = 400_000;
+
+/** The fields of a POST. If others were ignored, such as `?namespace=` or `If-Match`, it would do something else. */
+function bodyOf({ url = "", headers }: IncomingMessage, bytes: Uint8Array): unknown {
+  const ignored = /\?./.test(url) ? "the URL" : ["if-match", "if-none-match"].find((name) => name in headers);
+  if (ignored === undefined) return jsonOf(verified(bytes, headers));
+  const reason = `a POST has its fields in the JSON body, not in ${ignored}`;
+  throw new AlthingError("REQUEST_INVALID", `Cannot read the request: ${reason}`);
+}
 
 const strict = new TextDecoder("utf-8", { fatal: true });
 

@@ -239,6 +239,8 @@ function rejectOthers(
         ),
   );
   if (ignored !== undefined) throw writeError(url.path(), `the header ${ignored.slice(0, 64)} is not supported here`);
+  if (/gzip|deflate|br|zstd/i.test(headers["content-encoding"] ?? ""))
+    throw writeError(url.path(), "its Content-Encoding would not be stored; omit the header, or use S3");
 }
 
 function targetOf(url: RequestUrl, request: IncomingMessage): WriteTarget {
@@ -252,6 +254,9 @@ function targetOf(url: RequestUrl, request: IncomingMessage): WriteTarget {
   if (origin !== undefined && !isOrigin(origin)) throw writeError(path, "x-althing-origin must be the id of a run");
   const traced = origin === undefined ? {} : { origin };
   if (token === "") throw new AlthingError("REQUEST_INVALID", `Cannot append to ${path}: its token is empty`);
+  // Every later append with `append=true` would count as a retry of the first.
+  if (/^(true|yes|on|1)$/i.test(token ?? ""))
+    throw writeError(path, "append is no flag; give each append a random token");
   if (token !== null) return { type: "append", path, token, ...traced };
   if (upload !== null) {
     const part = Number(query.get("part"));

@@ -38,10 +38,14 @@ const END = "end";
 const namespace = v.exactOptional(text);
 const json = v.exactOptional(v.unknown());
 const number = v.exactOptional(v.number("must be a number"));
+/** A time in seconds would be in 1970, and start the run at once. */
+const startAt = v.exactOptional(
+  v.pipe(v.number("must be a number"), v.minValue(1e11, "must be in milliseconds since 1970")),
+);
 const startFields = fields({
   ...{ namespace, saga: text, input: json, id: v.exactOptional(text) },
   version: v.exactOptional(integer(1, VERSION_MAX)),
-  ...{ queue: v.exactOptional(text), key: v.exactOptional(text), priority: number, delayMs: number, startAt: number },
+  ...{ queue: v.exactOptional(text), key: v.exactOptional(text), priority: number, delayMs: number, startAt },
 });
 const signalFields = fields({ namespace, name: text, data: json, id: v.exactOptional(text) });
 const cancelFields = fields({ namespace, reason: v.exactOptional(text) });

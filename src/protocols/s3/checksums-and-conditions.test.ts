@@ -234,6 +234,9 @@ test("file-http/nothing-ignored: the file API rejects a parameter or condition t
     { method: "DELETE", path, headers: { "if-match": "x" } },
     { method: "PUT", path: `${path}?part=1` },
     { method: "PUT", path: `${path}?append=t&upload=${encodeURIComponent(uploadId)}` },
+    { method: "PUT", path: `${path}?append=true` },
+    { method: "PUT", path, headers: { "content-encoding": "gzip" } },
+    { method: "POST", path: "/_althing/v1/files/buckets", headers: { "if-none-match": "*" } },
     { method: "PUT", path: `${path}?append=t`, headers: { "if-match": "x" } },
     { method: "PUT", path, headers: { "x-amz-checksum-crc32": "AAAAAQ==" } },
   ];

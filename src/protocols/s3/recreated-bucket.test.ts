@@ -81,7 +81,7 @@ const calls: Readonly<Record<string, (bucket: string) => RawCall>> = {
   }),
   "an append of the file API": (bucket) => ({
     method: "PUT",
-    path: `/_althing/v1/files/${bucket}/a?append=${count++}`,
+    path: `/_althing/v1/files/${bucket}/a?append=t${count++}`,
     headers: asUser,
     body: "new",
   }),

@@ -92,7 +92,7 @@ const tagCalls: Calls = {
   }),
   "an append of the file API": (bucket) => ({
     method: "PUT",
-    path: `/_althing/v1/files/${bucket}/a?append=${count++}`,
+    path: `/_althing/v1/files/${bucket}/a?append=t${count++}`,
     headers: asUser,
     body: "new",
   }),
