@@ -102,7 +102,7 @@ const slow: readonly string[] = [
   "src/ring/{placements,slot-table}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/saga/{admission/admitter,engine/evictor,schedules/schedules}.test.ts",
-  "src/server/{access-limits,access-matrix,access-records,inode-access,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
+  "src/server/{access-limits,access-matrix,access-records,inode-access,job-saga-access,missed-revocation,protocol-server,query-thread,sql-roles}.test.ts",
   "src/server/{sql-sagas,sql-steps}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
   "src/server/{events,file-transactions,reads-in-install}.test.ts",

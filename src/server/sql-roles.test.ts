@@ -1,7 +1,7 @@
 /** SQL's roles are the cluster's users, and grant no further permissions of the cluster. On a node in memory. */
 import { once } from "node:events";
 import type pg from "pg";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { SessionPermissions } from "../protocols/pg/sql-permissions.ts";
 import { MemoryRoles } from "../sql/catalog/memory-roles.ts";
 import { plainRole } from "../sql/catalog/roles.ts";
@@ -420,16 +420,6 @@ describe("one tenant against another", () => {
     const remote = await node.connectSql(elsewhere, "other");
     expect(await run(remote, `set role victim; ${attempts[0]}`)).toBe("42501");
     await victim.query("commit prepared 'victim'");
-  });
-
-  test("access/current-before-changing: COMMIT creates no role after a removal that the node has missed", async () => {
-    const client = await node.connectSql(await node.addUser("leaver", "admin"));
-    client.on("error", () => undefined);
-    await client.query("begin; create role heir superuser");
-    const users = node.server.node.users ?? expect.unreachable();
-    vi.spyOn(users.sqlRoles, "refresh").mockImplementationOnce(() => users.remove("leaver"));
-    await expect(client.query("commit")).rejects.toMatchObject({ code: "57P01" });
-    expect((await admin.query("select from pg_roles where rolname = 'heir'")).rowCount).toBe(0);
   });
 
   test("a demoted administrator does not stay a superuser", async () => {

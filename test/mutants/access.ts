@@ -222,8 +222,22 @@ export const accessMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "access/current-before-changing",
     test: "src/protocols/api/user-routes.test.ts",
-    edits: [{ file: "src/protocols/api/api.ts", find: 'route.rule[0] === "users" ||', replace: "" }],
+    edits: [{ file: "src/protocols/api/api.ts", find: 'action === "users" ||', replace: "" }],
     why: "a demoted administrator grants itself the role again through a node that was paused",
+  },
+  {
+    name: "lagging-node-commits-ddl",
+    engine: "unit",
+    invariant: "access/current-before-changing",
+    test: "src/server/missed-revocation.test.ts",
+    edits: [
+      {
+        file: "src/sql/session/statement-runner.ts",
+        find: " || (block.state.draft !== undefined && block === this.session.block)",
+        replace: "",
+      },
+    ],
+    why: "a demoted administrator grants a table to PUBLIC through a node that was paused",
   },
   {
     name: "narrowed-administrator-defines",

@@ -219,8 +219,7 @@ export class JsonApi {
     let result: object;
     try {
       // access/current-before-changing. Not before the body has arrived, which the client can delay.
-      if (route.method === "POST" && (route.rule[0] === "users" || route.rule[0] === "members"))
-        await this.#options.http.authenticator.users?.refresh();
+      if (changesAccess(route)) await this.#options.http.authenticator.users?.refresh();
       this.#options.http.require(principal, route.rule, operationAt(path)); // http-access/rule-first
       if (reportsOnCluster(route) && this.#options.isRemoved?.() === true) throw removedError(operationAt(path));
       const handle = (): Promise<object> =>
@@ -247,6 +246,9 @@ export class JsonApi {
 }
 
 const operationAt = (path: string): string => `use ${path.slice(0, 256)}`;
+
+const changesAccess = ({ method, rule: [action] }: ApiRoute): boolean =>
+  method === "POST" && (action === "users" || action === "members" || action === "backup");
 
 /** http-api/removed-node */
 const reportsOnCluster = ({ rule, isAboutNode }: ApiRoute): boolean =>

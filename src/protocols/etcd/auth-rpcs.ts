@@ -63,9 +63,8 @@ class AuthContext {
     targetOf: (request: Request) => string | undefined,
     work: (users: Users, request: Request) => Promise<void>,
   ): Rpc {
-    return call(request, m.HeaderResponse, { paths: [`/auth/${path}`], rule: managesUsers }, async (q, _, caller) => {
-      await this.users.refresh(); // access/current-before-changing
-      if (!caller.mayAdminister("users")) throw caller.denial();
+    const options = { paths: [`/auth/${path}`], rule: managesUsers, changesAccess: true };
+    return call(request, m.HeaderResponse, options, async (q, _, caller) => {
       await caller.audited("permission", action, targetOf(q), () => work(this.users, q)).catch(throwAsEtcd);
       return { header: await this.header() };
     });

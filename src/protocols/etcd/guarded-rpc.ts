@@ -32,6 +32,8 @@ export interface RpcOptions<Request> {
   readonly checkSize?: (bytes: Uint8Array) => void;
   /** The call may wait indefinitely (etcd-access/revocable). */
   readonly blocks?: boolean;
+  /** access/current-before-changing. Only for unary calls. */
+  readonly changesAccess?: boolean;
 }
 
 export interface Rpc extends RpcOptions<unknown> {
@@ -131,7 +133,7 @@ export class RpcGuard {
       caller = this.#callerOf(principal);
       const request = (): unknown => rpc.request.decode(bytes);
       const isCurrent = this.#authenticator.users?.isCurrent !== false || rpc.isLocal?.(request) === true;
-      if (!isCurrent || rpc.blocks === true || !rule(caller, request))
+      if (!isCurrent || rpc.blocks === true || rpc.changesAccess === true || !rule(caller, request))
         return void this.#serveLater(rpc, rule, principal, bytes.slice(), context);
     } catch (error) {
       return context.fail(statusOf(error));
@@ -151,7 +153,9 @@ export class RpcGuard {
     try {
       const known = await principal;
       const caller = this.#callerOf(rpc.blocks === true ? withoutLoginExpiry(known) : known);
-      await caller.access.whenCurrent(known, rule(caller, request));
+      const isAllowed = rule(caller, request);
+      if (isAllowed && rpc.changesAccess === true) await this.#authenticator.users?.refresh();
+      else await caller.access.whenCurrent(known, isAllowed);
       caller.hasCaughtUp = true;
       if (!rule(caller, request)) return context.fail(this.#denial(caller));
       if (!context.admit("small")) return; // the client has disconnected meanwhile

@@ -197,6 +197,7 @@ function clusterRpcs({ cluster }: EtcdBackend): Rpcs {
   const change = (name: string): RpcOptions<unknown> => ({
     paths: [`/cluster/member/${name}`],
     rule: onCluster("members"),
+    changesAccess: name === "add" || name === "update",
   });
   return {
     MemberAdd: call(m.MemberAddRequest, m.MemberAddResponse, change("add"), (q, o, caller) =>

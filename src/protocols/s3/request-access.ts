@@ -103,6 +103,8 @@ const auditedActions: ReadonlyMap<string, string> = new Map([
   ["PutObjectLegalHold", "object.put-legal-hold"],
 ]);
 
+export const changesAccess = ({ name }: S3Operation): boolean => auditedActions.has(name);
+
 const bypassers: readonly string[] = ["DeleteObject", "DeleteObjects", "PutObjectRetention"];
 
 function auditedAction(name: string, request: S3Request, settings: BucketSettings | undefined): string | undefined {

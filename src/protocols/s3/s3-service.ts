@@ -63,7 +63,15 @@ import {
   testsDeclaredValues,
 } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
-import { accessesOf, audited, creations, declaredValues, hasDocument, valueDocuments } from "./request-access.ts";
+import {
+  accessesOf,
+  audited,
+  changesAccess,
+  creations,
+  declaredValues,
+  hasDocument,
+  valueDocuments,
+} from "./request-access.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
 import { checkedAtEnd, revocableRequest, revocableResponse } from "./revocable-bodies.ts";
 import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
@@ -209,6 +217,8 @@ export class S3Service {
       if (!isWithinSession(request, { action, bucket: "", key: "" })) throw denied(request.caller, action);
       return listBuckets(this.#options, request);
     }
+    // access/current-before-changing. With a document, the node catches up when that has arrived.
+    if (changesAccess(operation) && !hasDocument(operation)) await this.#options.authenticator.users?.refresh();
     const bucket = operation.name === "CreateBucket" ? undefined : await this.#options.store.bucket(request.bucket);
     checkOwner(bucket, request.headers["x-amz-expected-bucket-owner"]);
     const settings = bucket?.settings;
@@ -321,6 +331,8 @@ export class S3Service {
     admitted: { readonly bucket: Bucket; readonly accesses: readonly Access[]; readonly checks: ObjectChecks },
   ): Promise<S3Request> {
     const authorize = async (read: S3Request): Promise<void> => {
+      // access/current-before-changing
+      if (changesAccess(operation)) await this.#options.authenticator.users?.refresh();
       const { request: now, bucket } = await this.#refreshed(read, admitted.bucket);
       const { settings } = bucket;
       const inherits = inheritsEncryption(operation.name, now.bucket, settings);

@@ -563,12 +563,13 @@ export class StatementRunner implements StatementServices {
   *commit(block: TransactionBlock, gid?: string): Coroutine<void> {
     const { services, database } = this.session;
     if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));
-    if (gid !== undefined) return yield* awaited(prepareTransaction(this.session, block, gid));
-    if (block.state.roles !== undefined) {
+    // A separate transaction also commits after a cancellation, to undo the earlier phases of its statement.
+    if (block.state.roles !== undefined || (block.state.draft !== undefined && block === this.session.block)) {
       // access/current-before-changing: a revocation that this node has missed ends the session now.
       yield* awaited(this.session.roles.refresh());
       this.session.check();
     }
+    if (gid !== undefined) return yield* awaited(prepareTransaction(this.session, block, gid));
     const actions = runCommitActions(this, block);
     if (actions !== undefined) yield* awaited(actions);
     const { notifications, channels, sagaWrites, files } = block.state;

@@ -1,0 +1,91 @@
+/** A node that was paused has not applied the demotion of an administrator, who now tries to keep some access. */
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { RequestSigner } from "../client/request-signer.ts";
+import { type Account, SecuredNode } from "./testing/secured-node.ts";
+
+let node: SecuredNode;
+beforeAll(async () => {
+  node = await SecuredNode.open();
+  await node.addUser("root", "admin");
+});
+afterAll(() => node.close());
+
+let count = 0;
+const administrator = (): Promise<Account> => node.addUser(`admin${++count}`, "admin");
+
+/** The node learns of the demotion only when it catches up. */
+function missDemotion({ name }: Account): void {
+  const refresh = vi.spyOn(node.users, "refresh").mockImplementationOnce(async () => {
+    await node.users.change(name, () => ({ isAdmin: false }));
+  });
+  onTestFinished(() => refresh.mockRestore());
+}
+
+test.each([
+  ["backups/schedules", {}],
+  ["backups/jobs", {}],
+  ["backups/restores", {}],
+  ["/v3/cluster/member/add", { peerURLs: ["http://127.0.0.1:1"] }],
+  ["/v3/cluster/member/update", { ID: "1", peerURLs: ["http://127.0.0.1:1"] }],
+  ["/v3/auth/user/add", { name: "heir", password: "secret" }],
+])("access/current-before-changing: POST %s is denied", async (path, body) => {
+  const account = await administrator();
+  missDemotion(account);
+  expect((await node.post(account, path, body)).status).toBe(403);
+});
+
+const publicRead = (bucket: string): string =>
+  JSON.stringify({
+    Version: "2012-10-17",
+    Statement: [{ Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource: `arn:aws:s3:::${bucket}/*` }],
+  });
+
+test.each([
+  ["PUT", "?policy"],
+  ["PUT", "?acl"],
+  ["PUT", "/secret?acl"],
+  ["DELETE", "?policy"],
+  ["DELETE", "?publicAccessBlock"],
+])("access/current-before-changing: S3's %s %s is denied", async (method, suffix) => {
+  const account = await administrator();
+  const signer = new RequestSigner(await node.users.createKey(account.name));
+  const bucket = `of-${account.name}`;
+  const send = async (verb: string, path: string, body: string | null = null): Promise<number> => {
+    const acl = path.endsWith("?acl") ? { "x-amz-acl": "public-read" } : {};
+    const headers = signer.signed({ method: verb, path, headers: { host: node.server.address, ...acl } });
+    return (await fetch(node.endpoint + path, { method: verb, headers, body })).status;
+  };
+  expect([await send("PUT", `/${bucket}`), await send("PUT", `/${bucket}/secret`, "text")]).toEqual([200, 200]);
+  missDemotion(account);
+  const body = method === "PUT" && suffix === "?policy" ? publicRead(bucket) : null;
+  expect(await send(method, `/${bucket}${suffix}`, body)).toBe(403);
+});
+
+test.each([
+  ["create role heir superuser", "select from pg_roles where rolname = 'heir'"],
+  ["grant select on secrets to public", "select from pg_class where relname = 'secrets' and relacl is not null"],
+  [
+    "alter table secrets disable row level security",
+    "select from pg_class where relname = 'secrets' and not relrowsecurity",
+  ],
+  ["create view leak as table secrets", "select from pg_class where relname = 'leak'"],
+])("access/current-before-changing: %s does not commit", async (statement, effect) => {
+  const [root, account] = [await node.connectSql("root"), await administrator()];
+  await root.query("create table if not exists secrets (n int); alter table secrets enable row level security");
+  const client = await node.connectSql(account);
+  client.on("error", () => undefined);
+  await client.query(`begin; ${statement}`);
+  missDemotion(account);
+  await expect(client.query("commit")).rejects.toMatchObject({ code: "57P01" });
+  expect((await root.query(effect)).rowCount).toBe(0);
+});
+
+test("access/current-before-changing: a transaction with DDL is not prepared", async () => {
+  const [root, account] = [await node.connectSql("root"), await administrator()];
+  const client = await node.connectSql(account);
+  client.on("error", () => undefined);
+  await client.query("begin; create table planted (n int)");
+  missDemotion(account);
+  await expect(client.query("prepare transaction 'later'")).rejects.toMatchObject({ code: "57P01" });
+  expect((await root.query("table pg_prepared_xacts")).rowCount).toBe(0);
+});
