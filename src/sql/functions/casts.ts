@@ -286,6 +286,8 @@ function conversion(from: SqlType, to: SqlType): Step {
         const rest = (value as Interval).micros % 86_400_000_000n;
         return Number(rest < 0n ? rest + 86_400_000_000n : rest);
       };
+    case "bpchar char": // with its padding
+      return (environment, value) => to.parse(value as string, -1, environment);
     case "json jsonb":
       return (_, value) => new Jsonb(parseJson(value as string));
     case "jsonb json":
