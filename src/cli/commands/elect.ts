@@ -54,10 +54,12 @@ async function campaign(
   const { output, signal } = context;
   const failure = (reason: string): CliFailure =>
     new CliFailure("failure", `Cannot keep the leadership of ${name}: ${reason}`, { code: "LEADERSHIP_LOST" });
-  await withLease(context, client, { ttl: options.ttl, what: "leadership", failure }, async ({ id, lost, acquire }) => {
+  const holding = { ttl: options.ttl, what: "leadership", failure } as const;
+  await withLease(context, client, holding, async ({ id, lost, acquire, monitor }) => {
     const request = { name: utf8(name), lease: id, value: utf8(value) };
     const won = await acquire(() => client.unary(election.campaign, request, { signal, timeoutMs: WAIT_MS }));
     const key = won.leader?.key ?? new Uint8Array(0);
+    monitor(key);
     output.record({
       event: "elected",
       election: name,

@@ -5,12 +5,13 @@ import { memoryEtcd } from "../../protocols/testing/memory-etcd.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer } from "../../server/testing/test-server.ts";
 import { exitCodes } from "../exit-codes.ts";
-import { type RunningCli, startCli } from "../testing/run-cli.ts";
+import { type RunningCli, runCli, startCli } from "../testing/run-cli.ts";
 
 let server: ProtocolServer;
 
 beforeAll(async () => {
   server = await openTestServer({ coordination: memoryEtcd() });
+  await runCli(["kv", "put", "free", "held", "--endpoints", server.address]); // its Lock call writes no key
 });
 
 afterAll(() => server.close());

@@ -3,7 +3,8 @@
  * and returns the command's exit code. Without one, it holds the lock until Ctrl-C.
  *
  * cli-lock/stop-if-lost. The command must not keep running if the lock may be lost. It gets SIGTERM when the lease
- *     cannot be renewed, and when this process gets SIGHUP or exits early, for example after a failed write.
+ *     cannot be renewed or the key was deleted, and when this process gets SIGHUP or exits early, for example after a
+ *     failed write.
  */
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
@@ -36,9 +37,10 @@ export async function lock(
     context,
     client,
     { ttl: options.ttl, what: "lock", failure },
-    async ({ id, lost, acquire }) => {
+    async ({ id, lost, acquire, monitor }) => {
       const request = { name: utf8(name), lease: id };
       const acquired = await acquire(() => client.unary(lockMethods.lock, request, { signal, timeoutMs: WAIT_MS }));
+      monitor(acquired.key);
       output.record({
         event: "locked",
         name,

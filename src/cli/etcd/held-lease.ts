@@ -1,7 +1,9 @@
 /** Holds a lock or a leadership through a lease, which is renewed meanwhile and revoked at the end. */
-import { lease } from "../../client/etcd/api.ts";
+import { clock } from "../../client/clock.ts";
+import { kv, lease } from "../../client/etcd/api.ts";
 import { keepLease, untilLost } from "../../client/etcd/keep-lease.ts";
 import type { GrpcClient } from "../../client/grpc/client.ts";
+import { sleep } from "../../ports/clock.ts";
 import { failureReason } from "../call-failure.ts";
 import type { CommandContext } from "../context.ts";
 import type { CliFailure } from "../failure.ts";
@@ -16,7 +18,7 @@ interface Holding {
 
 interface HeldLease {
   readonly id: bigint;
-  /** Rejects with the `failure` if the lease cannot be renewed, and never resolves. */
+  /** Rejects with the `failure` if the lease cannot be renewed or the monitored key is gone, and never resolves. */
   readonly lost: Promise<never>;
   /**
    * Sends a Lock or Campaign call, and sends it again whenever the renewals move to another endpoint. A node that is
@@ -25,7 +27,11 @@ interface HeldLease {
    * process that was suspended may read the response when its lease has expired, and another client holds the key.
    */
   readonly acquire: <R>(send: () => Promise<R>) => Promise<R>;
+  /** Reads the acquired key periodically. Deleting it admits the next client, but does not end the lease. */
+  readonly monitor: (key: Uint8Array) => void;
 }
+
+const MONITOR_MS = 1_000;
 
 export async function withLease<T>(
   { output, signal }: CommandContext,
@@ -45,7 +51,17 @@ export async function withLease<T>(
       yield seconds;
     }
   }
-  const lost = untilLost(renewals(), holding.signal).then((reason) =>
+  const deleted = Promise.withResolvers<string>();
+  const monitor = async (key: Uint8Array): Promise<void> => {
+    for (;;) {
+      await sleep(clock, MONITOR_MS, holding.signal);
+      if (holding.signal.aborted) return;
+      // Only the renewals decide whether an unavailable cluster ends the hold.
+      const found = await client.unary(kv.range, { key }, { signal: holding.signal }).catch(() => undefined);
+      if (found?.count === 0) return deleted.resolve("its key was deleted");
+    }
+  };
+  const lost = Promise.race([untilLost(renewals(), holding.signal), deleted.promise]).then((reason) =>
     Promise.reject(failure(reason ?? "the lease was revoked")),
   );
   lost.catch(() => undefined); // it also rejects after `work` has ended
@@ -71,7 +87,7 @@ export async function withLease<T>(
     }
   };
   try {
-    return await work({ id, lost, acquire });
+    return await work({ id, lost, acquire, monitor: (key) => void monitor(key) });
   } finally {
     holding.abort();
     // Revoking the lease deletes its key. The command's signal is not passed, because it may have aborted.

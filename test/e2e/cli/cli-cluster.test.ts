@@ -186,6 +186,18 @@ describe.each(makes)("against $make", ({ make, open }) => {
     expect((await run("kv", "get", "door", "--prefix", "--count-only")).stdout).toBe("0\n");
   });
 
+  test.each([
+    ["lock", "--", "sleep", "600"],
+    ["elect", "arthur"],
+  ])("kv %s fails when its key is deleted (cli-lock/stop-if-lost)", async (verb, ...args) => {
+    const holder = start("kv", verb, "broken", ...args);
+    onTestFinished(() => void holder.child.kill());
+    await holder.waitFor("broken/");
+    await run("kv", "delete", "broken/", "--prefix");
+    await expect.poll(() => holder.child.exitCode, { timeout: 15_000 }).toBe(1);
+    expect((await holder.done).stderr).toContain("its key was deleted");
+  });
+
   test("an election has one leader at a time, and --observe prints each one", async () => {
     const listening = start("kv", "elect", "king", "--observe", "--limit", "2");
     const first = start("kv", "elect", "king", "arthur", "--json");
