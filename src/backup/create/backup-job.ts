@@ -66,6 +66,7 @@ export async function prepareTarget(
   { incremental = false }: { readonly incremental?: boolean } = {},
 ): Promise<void> {
   using access = await accessOf(env, job, env.closing);
+  await access.target.checkLocation?.();
   if (incremental && !(await hasMarker(access.target)))
     throw backupError(
       "NOT_FOUND",

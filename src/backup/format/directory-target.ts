@@ -6,7 +6,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { link, mkdir, open, readdir, rename, rm, rmdir, stat, writeFile } from "node:fs/promises";
+import { link, mkdir, open, readdir, realpath, rename, rm, rmdir, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { isError } from "../../base/realm.ts";
 import { Semaphore } from "../../base/semaphore.ts";
@@ -24,6 +24,11 @@ const REJECTED = new Set(["EACCES", "EPERM", "EROFS", "ENOTDIR", "EISDIR", "ENAM
 const OPERATIONS_MAX = 2;
 /** Enough for a data file over a link of 2 Mbit/s. */
 const OPERATION_MS = 150_000;
+/** The entries that identify the data directory of a node, and one of its `blobDirs`. */
+const NODE_ENTRIES = [
+  ["identity", "wal"],
+  ["disk", "lock", "blobs"],
+];
 const operations = new Semaphore(OPERATIONS_MAX);
 const clock = new NodeClock();
 
@@ -59,6 +64,14 @@ export class DirectoryTarget implements BackupTarget {
 
   delete(name: string): Promise<void> {
     return this.#limited("delete from", () => this.#delete(name));
+  }
+
+  /** Recognizes the directories of all nodes on this machine, not only those of this process. */
+  async checkLocation(): Promise<void> {
+    const directory = await this.#limited("read", () => enclosingNodeDirectory(this.url));
+    if (directory === undefined) return;
+    const message = `Cannot write backups to ${this.url}: it is in the data directory ${directory}; nothing was changed`;
+    throw backupError("REQUEST_INVALID", message, "choose a directory that is not deleted or lost with a node");
   }
 
   /** directory-target/bounded-threads. Work that times out in the queue is dropped, with the bytes that it holds. */
@@ -168,6 +181,18 @@ export class DirectoryTarget implements BackupTarget {
     const next = "check that the directory is mounted on every node, and that the node's user may write to it";
     return backupError(REJECTED.has(error.code) ? "REQUEST_INVALID" : "UNREACHABLE", message, next, error);
   }
+}
+
+/** `directory` need not exist. Errors are left to the first read or write, which reports them. */
+async function enclosingNodeDirectory(directory: string): Promise<string | undefined> {
+  const real = await realpath(directory).catch(() => directory);
+  for (const names of NODE_ENTRIES) if (await hasAll(real, names)) return real;
+  return path.dirname(real) === real ? undefined : await enclosingNodeDirectory(path.dirname(real));
+}
+
+async function hasAll(directory: string, names: readonly string[]): Promise<boolean> {
+  for (const name of names) if ((await stat(path.join(directory, name)).catch(() => null)) === null) return false;
+  return true;
 }
 
 async function renameIfAbsent(from: string, to: string): Promise<void> {

@@ -2,6 +2,8 @@
  * A backup target: a flat store of immutable files, such as a directory or a prefix in an S3 bucket.
  *
  * backup-target/atomic-put. A file is visible with all its bytes or not at all, and is durable when `put` resolves.
+ * backup-target/outside-data. No backup is started in the data directory of a node, or in one of its `blobDirs`. It
+ *     would be deleted with that directory, as when the node is removed or its disk is replaced.
  * backup-target/bounded-reads. Others may write to a target, so no size in it is trusted: one read, and the content of
  *     one frame, have at most `READ_BYTES_MAX`. Node.js aborts the process at a read of 2 GiB.
  */
@@ -45,6 +47,8 @@ export interface BackupTarget {
   list(folder: string): AsyncIterable<TargetFile>;
   /** Succeeds if there is no such file. */
   delete(name: string): Promise<void>;
+  /** backup-target/outside-data. Absent: the target is not on the node's machine. */
+  checkLocation?(): Promise<void>;
   close(): void;
 }
 

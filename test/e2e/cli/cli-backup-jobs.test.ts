@@ -1,6 +1,6 @@
 /** Backup and restore jobs on three processes, with a second Althing as the S3 server and signed requests. */
 import { randomBytes } from "node:crypto";
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import pg from "pg";
@@ -93,6 +93,17 @@ test("verify names a damaged file, and unusable targets are rejected", async () 
   await writeFile(path.join(folder, "used", "notes"), "");
   expect(await failure("backup", "create", "used")).toContain("it is not empty, and has no backups");
   expect(await failure("backup", "create", "s3://absent/x")).toContain("NoSuchBucket");
+});
+
+test("a target in the data directory of any node is rejected (backup-target/outside-data)", async () => {
+  const data = path.join(source.node(2).plan.folder, "data");
+  await symlink(path.join(data, "wal"), path.join(folder, "inside"));
+  const before = await readdir(data);
+  for (const target of [path.join(data, "new", "backups"), "inside/backups"]) {
+    expect(await failure("backup", "create", target)).toContain("it is in the data directory");
+    expect(await failure("backup", "schedule", "create", "in", target, "--cron", "@daily")).toContain("data directory");
+  }
+  expect(await readdir(data)).toEqual(before);
 });
 
 test("an unreachable target is not a usage error, unlike one that rejects the request", async () => {
