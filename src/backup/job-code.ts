@@ -4,7 +4,7 @@ import type { Calendar } from "../ports/calendar.ts";
 import type { BackupEnvironment } from "./backup-environment.ts";
 import { backupKind, prepareTarget } from "./create/backup-job.ts";
 import { doWork } from "./create/backup-worker.ts";
-import { nodeCodec, openTarget } from "./format/node-backends.ts";
+import { isSameDirectory, nodeCodec, openTarget } from "./format/node-backends.ts";
 import type { JobKind } from "./jobs/job-run.ts";
 import { restoreKind } from "./restore/restore-job.ts";
 
@@ -12,10 +12,11 @@ export interface JobCode extends Awaited<ReturnType<BackupEnvironment["backends"
   readonly kinds: Readonly<Record<string, (env: BackupEnvironment) => JobKind>>;
   readonly prepareTarget: typeof prepareTarget;
   readonly doWork: typeof doWork;
+  readonly isSameDirectory: typeof isSameDirectory;
   readonly calendar: Calendar;
 }
 
 export const jobCode: JobCode = {
   kinds: { backup: backupKind, restore: restoreKind },
-  ...{ prepareTarget, doWork, openTarget, codec: nodeCodec, calendar: cronCalendar },
+  ...{ prepareTarget, doWork, isSameDirectory, openTarget, codec: nodeCodec, calendar: cronCalendar },
 };

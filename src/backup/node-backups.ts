@@ -91,6 +91,7 @@ export class NodeBackups {
       ...{ ports, time, rows, hasKeyspace },
       isDiskFull: () => keyspace.service.isFull?.() === true,
       calendar: async () => (await load()).calendar,
+      isSameDirectory: async (a, b) => await (await load()).isSameDirectory(a, b),
       wakeRunner: () => {
         if (meta.leader !== undefined) calls.notify(meta.leader, CallService.backups, EMPTY_BYTES);
       },

@@ -74,6 +74,12 @@ export class DirectoryTarget implements BackupTarget {
     throw backupError("REQUEST_INVALID", message, "choose a directory that is not deleted or lost with a node");
   }
 
+  /** The same for all paths of a directory on this machine. Undefined: it is missing, or has not responded in time. */
+  async identity(): Promise<string | undefined> {
+    const found = await this.#limited("read", () => stat(this.url, { bigint: true })).catch(() => undefined);
+    return found && `${found.dev}:${found.ino}`;
+  }
+
   /** directory-target/bounded-threads. Work that times out in the queue is dropped, with the bytes that it holds. */
   #limited<T>(verb: string, work: () => Promise<T>): Promise<T> {
     const queued = [work];

@@ -15,6 +15,9 @@ const compress = promisify(zstdCompress);
 const decompress = promisify(zstdDecompress);
 const params = { [constants.ZSTD_c_compressionLevel]: 1 };
 
+/** The job runner waits this long, so a directory that hangs must not stop it. */
+const IDENTITY_MS = 5_000;
+
 const plain = (bytes: Buffer): Uint8Array => new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 
 /** Zstandard runs in libuv's threads. With one output buffer for the whole result, it needs one round trip. */
@@ -43,3 +46,10 @@ export const openTarget: OpenTarget = (spec, signal) => {
   const url = canonicalUrl(spec.url);
   return url.startsWith("s3://") ? new S3Target({ ...spec, url }, signal) : new DirectoryTarget(url, signal);
 };
+
+/** Whether two results of `canonicalUrl` name one directory. False if that is not known within `IDENTITY_MS`. */
+export async function isSameDirectory(...urls: readonly [string, string]): Promise<boolean> {
+  if (urls.some((url) => url.startsWith("s3://"))) return false;
+  const [a, b] = await Promise.all(urls.map((url) => new DirectoryTarget(url, undefined, IDENTITY_MS).identity()));
+  return a !== undefined && a === b;
+}

@@ -2,7 +2,7 @@
  * Creates, lists and cancels jobs and schedules, on any node. `job-runner.ts` executes them.
  *
  * backup-jobs/one-per-target. At most one job uses a target at a time. So chains do not fork, and retention never
- *     removes a backup that a job of this cluster reads.
+ *     removes a backup that a job of this cluster reads. A directory may have several paths, through symbolic links.
  */
 import * as v from "valibot";
 import { hexOf } from "../../base/bytes.ts";
@@ -51,9 +51,12 @@ export interface BackupJobsOptions {
   /** False: there are no rows, and reading them would create the keyspace. */
   readonly hasKeyspace: () => boolean;
   readonly isDiskFull: () => boolean;
+  readonly isSameDirectory: (a: string, b: string) => Promise<boolean>;
   /** Asks the leader of the meta group to read the rows. */
   readonly wakeRunner: () => void;
 }
+
+type IsSameTarget = (a: string, b: string) => Promise<boolean>;
 
 const HOUR_MS = 3_600_000;
 export const DAY_MS: number = 24 * HOUR_MS;
@@ -95,7 +98,8 @@ export class BackupJobs {
     schedule: string | null = null,
   ): Promise<JobView> {
     const row = this.#newJob({ kind, target, request, schedule, sealed: this.#rows.seal(secrets, target) });
-    const other = await retryIdempotent(() => this.#rows.db.transaction((tx) => this.#insert(tx, row)));
+    const isSame = this.#targetComparison();
+    const other = await retryIdempotent(() => this.#rows.db.transaction((tx) => this.#insert(tx, row, isSame)));
     if (other !== undefined) {
       const message = `Cannot start the ${kind}: job ${other.id} is using ${target}; nothing was changed`;
       throw backupError("CONFLICT", message, `wait for it, or stop it with \`althing backup cancel ${other.id}\``);
@@ -189,6 +193,7 @@ export class BackupJobs {
   /** Starts the backup of a schedule that is due, unless its target is in use. Missed runs are not repeated. */
   async startScheduled(name: string): Promise<boolean> {
     const calendar = await this.#options.calendar();
+    const isSame = this.#targetComparison();
     return await this.#rows.db.transaction(async (tx) => {
       const nowMs = this.#options.time.nowMs();
       const schedule = rowOf(scheduleSchema, await tx.get(scheduleKey(name)));
@@ -199,14 +204,29 @@ export class BackupJobs {
       const keepHistoryMs = schedule.keepHistoryMs ?? Math.max(DAY_MS, afterNextMs - nowMs + HOUR_MS);
       const request: BackupRequest = { mode: "auto", fullEveryMs, retainMs, keepHistoryMs };
       const job = this.#newJob({ kind: "backup", target, request, schedule: name, sealed });
-      if ((await this.#insert(tx, job)) !== undefined) return false;
+      if ((await this.#insert(tx, job, isSame)) !== undefined) return false;
       tx.put(scheduleKey(name), { ...schedule, nextAtMs, startedAtMs: nowMs });
       return true;
     });
   }
 
+  /** Remembers its results. A slow comparison in each attempt would always conflict with the progress of a job. */
+  #targetComparison(): IsSameTarget {
+    const results = new Map<string, boolean>();
+    return async (a, b) => {
+      const key = `${a}\0${b}`;
+      const result = a === b || (results.get(key) ?? (await this.#options.isSameDirectory(a, b)));
+      results.set(key, result);
+      return result;
+    };
+  }
+
   /** backup-jobs/one-per-target. Returns the job that uses the target, and then writes nothing. */
-  async #insert(tx: DatabaseTransaction<JsonCompatible>, row: JobRow): Promise<JobRow | undefined> {
+  async #insert(
+    tx: DatabaseTransaction<JsonCompatible>,
+    row: JobRow,
+    isSame: IsSameTarget,
+  ): Promise<JobRow | undefined> {
     const jobs = await this.#rows.jobs(tx);
     if (jobs.some(({ id }) => id === row.id)) return undefined; // a retry
     // A full disk admits the rows of jobs only so that running ones can end.
@@ -214,9 +234,9 @@ export class BackupJobs {
       const message = `Cannot start the ${row.kind}: the disk of a node is full; nothing was changed`;
       throw backupError("DISK_FULL", message, "find the node with `althing status`, and free space on it");
     }
-    const other = jobs.find((job) => isActive(job) && job.target === row.target);
-    if (other === undefined) tx.put(jobKey(row.id), row);
-    return other;
+    for (const job of jobs) if (isActive(job) && (await isSame(job.target, row.target))) return job;
+    tx.put(jobKey(row.id), row);
+    return undefined;
   }
 
   #newJob(fields: Pick<JobRow, "kind" | "target" | "request" | "schedule" | "sealed">): JobRow {

@@ -1,6 +1,7 @@
 /** Backup and restore jobs on three processes, with a second Althing as the S3 server and signed requests. */
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, open, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import pg from "pg";
@@ -93,6 +94,23 @@ test("verify names a damaged file, and unusable targets are rejected", async () 
   await writeFile(path.join(folder, "used", "notes"), "");
   expect(await failure("backup", "create", "used")).toContain("it is not empty, and has no backups");
   expect(await failure("backup", "create", "s3://absent/x")).toContain("NoSuchBucket");
+});
+
+test("a directory in use is not used through a symbolic link (backup-jobs/one-per-target)", async () => {
+  const { id } = await json("backup", "create", "busy", "--keep-history", "1h");
+  await symlink("busy", path.join(folder, "alias"));
+  // An increment reads this manifest, and opening a pipe blocks until it has a writer.
+  const manifest = path.join(folder, "busy", "backups", String(id));
+  await rm(manifest);
+  execFileSync("mkfifo", [manifest]);
+  const blocked = await json("backup", "create", "busy", "--incremental", "--detach");
+  try {
+    expect(await failure("backup", "create", "alias")).toContain(`job ${String(blocked["id"])} is using`);
+    await json("backup", "create", "unrelated");
+  } finally {
+    await using _writer = await open(manifest, "r+");
+    await rm(manifest);
+  }
 });
 
 test("a target in the data directory of any node is rejected (backup-target/outside-data)", async () => {
