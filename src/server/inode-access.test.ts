@@ -6,6 +6,7 @@ import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { clock } from "../client/clock.ts";
 import { HttpInodes } from "../client/http-inodes.ts";
 import { collected } from "../database/testing/memory-database.ts";
+import { withKey } from "../fs/encryption/encrypted-writes.ts";
 import type { EntryRef, FileLock, InodeRef } from "../fs/inodes/inode-service.ts";
 import type { ObjectStore } from "../fs/objects/object-store.ts";
 import { ClientSession } from "../fs/sessions/client-session.ts";
@@ -317,6 +318,44 @@ describe("permissions", () => {
         statuses.push((await node.post(anna.account, `files/${call}`, body)).status);
       }
     expect(statuses).toEqual([403, 403, 200, 200]);
+  });
+
+  test("file-guard/customer-key-moves: a Deny for SSE-C applies to copies, renames and links", async () => {
+    await using _ = await withPolicy({
+      ...{ Effect: "Deny", Principal: "*", Action: "s3:PutObject", Resource: "arn:aws:s3:::box/anna/keyless/*" },
+      Condition: { Null: { "s3:x-amz-server-side-encryption-customer-algorithm": "false" } },
+    });
+    await node.administer("files/create-bucket", { bucket: "far" });
+    await node.administer("users/anna/grant", { permissions: permissionsOf(["read bucket:far"]) });
+    const create = (key: string, hasKey: boolean, name = bucket): Promise<unknown> =>
+      store().put({
+        ...{ bucket: name, key, content: { type: "blobs", byteCount: 0, extents: [] }, etag: "0".repeat(32) },
+        ...{ headers: {}, metadata: {}, tags: {} },
+        ...withKey(store(), hasKey ? { type: "customer", key: new Uint8Array(32) } : undefined),
+      });
+    const post = async (call: string, from: string, to: string): Promise<void> => {
+      const { json } = await node.post(anna.account, `files/${call}`, { from, to: `box/${to}` });
+      if ("error" in json) throw Object.assign(new Error(call), json["error"]);
+    };
+    const ways: Record<string, (from: string, to: string) => Promise<unknown>> = {
+      copy: (from, to) => post("copy", `box/${from}`, to),
+      "copy from another bucket": (from, to) => post("copy", `far/${from}`, to),
+      rename: (from, to) => post("rename", `box/${from}`, to),
+      "rename an inode": (from, to) => rename(anna, from, to),
+      link: async (from, to) => await anna.session.change("link", { ...(await entry(to)), file: await ref(from) }),
+      exchange: (from, to) => put(to).then(() => rename(anna, to, from, "exchange")),
+    };
+    for (const path of ["anna/keyless/first", "anna/any/first"]) await put(path);
+    for (const [name, way] of Object.entries(ways)) {
+      for (const one of [bucket, "far"]) {
+        await create(`anna/keyed ${name}`, true, one);
+        await create(`anna/plain ${name}`, false, one);
+      }
+      await expect.soft(way(`anna/keyed ${name}`, `anna/keyless/${name}`), name).rejects.toMatchObject(DENIED);
+      await create(`anna/keyed ${name}`, true);
+      await way(`anna/keyed ${name}`, `anna/any/${name}`);
+      await way(`anna/plain ${name}`, `anna/keyless/plain ${name}`);
+    }
   });
 
   test("pinned-bucket/same-bucket: the cached policy of a deleted bucket admits nothing in its successor", async () => {

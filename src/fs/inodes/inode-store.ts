@@ -25,9 +25,9 @@ export interface ChangeGuard {
 
 /**
  * `stat` reveals attributes, `list` the entries of a directory, and `read` contents and extended attributes. `tag`
- * gives a name the tags of an existing object.
+ * gives a name the tags of an existing object, and `customer-key` contents that are encrypted with SSE-C.
  */
-export type InodeAction = "stat" | "list" | "read" | "write" | "delete" | "tag";
+export type InodeAction = "stat" | "list" | "read" | "write" | "delete" | "tag" | "customer-key";
 
 export interface InodeOptions {
   readonly guard?: ChangeGuard | undefined;

@@ -4,7 +4,7 @@
  *
  * inode/atomic-rename. One transaction removes the target and moves the source. No reader finds the target missing.
  */
-import { MANAGED_MARK } from "../encryption/object-encryption.ts";
+import { isCustomerMark, MANAGED_MARK } from "../encryption/object-encryption.ts";
 import { moveFolder, moveObject, newVersionOf, shareVersion } from "../objects/copies.ts";
 import { InodeIndex } from "../objects/inode-index.ts";
 import { ObjectStoreError } from "../objects/object-store.ts";
@@ -26,6 +26,7 @@ import {
   TARGET_BYTES_MAX,
 } from "./inode-requests.ts";
 import { errnoError, type Found, type InodeCalls, type InodeRef } from "./inode-service.ts";
+import type { InodeAction } from "./inode-store.ts";
 import { checkWritable, type FoundEntry, type InodeWork } from "./inode-work.ts";
 import { keeping } from "./kept-inodes.ts";
 
@@ -79,10 +80,16 @@ function inherited({ posix = {} }: DirectoryInode, { type, mode }: Request<"crea
   return { ...(posix.gid !== undefined && { gid: posix.gid }), ...(isPassedOn && { mode: mode | SET_GROUP_ID }) };
 }
 
+/** What a new name of this inode needs. */
+function actionsToName(inode: Inode): readonly InodeAction[] {
+  const hasCustomerKey = !inode.isDirectory && isCustomerMark(inode.found.newest.attributes.encryption);
+  return hasCustomerKey ? ["write", "tag", "customer-key"] : ["write", "tag"];
+}
+
 export async function link(work: InodeWork, request: Request<"link">): Promise<Found> {
   const { versions } = work.parts;
   const source = await work.open(request.file, "read", "write");
-  const entry = await work.entry(request, ["write", "tag"]);
+  const entry = await work.entry(request, actionsToName(source));
   checkFree(entry);
   checkWritable(source);
   const action = `Cannot link ${entry.path} to ${request.file.path}`;
@@ -157,8 +164,8 @@ export async function rename(work: InodeWork, request: Request<"rename">): Promi
   const source = existing(from.inode, from.path);
   const to = await work.entry(request.to, isExchange ? ["read", "delete"] : ["write"], source.isDirectory);
   const target = isExchange ? existing(to.inode, to.path) : to.inode;
-  await work.authorize(keyLike(source, to.path), ["write", "tag"]);
-  if (isExchange && target !== undefined) await work.authorize(keyLike(target, from.path), ["write", "tag"]);
+  await work.authorize(keyLike(source, to.path), actionsToName(source));
+  if (isExchange && target !== undefined) await work.authorize(keyLike(target, from.path), actionsToName(target));
   checkWritable(from.parent, to.parent, source, target);
   const action = `Cannot rename ${from.path} to ${to.path}`;
   if (target !== undefined && request.mode === "no-replace") throw errnoError("EEXIST", `${action}: that exists`);

@@ -4,6 +4,8 @@
  *
  * file-guard/authorize-first. Every call needs a permission for each path that it names, before any part of it is
  *     executed.
+ * file-guard/customer-key-moves. A file with SSE-C that is copied, renamed or linked needs the permission to upload it
+ *     with SSE-C under its new name. The transaction checks the source. A rename of a folder does not check its files.
  */
 
 import { hash } from "node:crypto";
@@ -14,15 +16,17 @@ import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { GUEST, type Principal } from "../../access/principal.ts";
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { isCustomerMark } from "../../fs/encryption/object-encryption.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
-import type { ObjectStore } from "../../fs/objects/object-store.ts";
+import { type ObjectCheck, type ObjectStore, ObjectStoreError } from "../../fs/objects/object-store.ts";
 import type { PinnedBucket } from "../../fs/objects/pinned-bucket.ts";
 import type { DefaultRetention } from "../../fs/objects/retention.ts";
 import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { securityOf } from "../connection-security.ts";
 import type { HttpAccess, Requirement } from "../http/http-access.ts";
 import { confirmsEtag } from "../s3/conditions.ts";
+import { withCustomerKey } from "../s3/encryption.ts";
 import {
   type Access,
   hasOwnPermission,
@@ -32,6 +36,7 @@ import {
   type Listing,
   type ObjectChecks,
   type RequestContext,
+  testsEncryption,
   testsTags,
 } from "../s3/permission.ts";
 import { s3CallerOf } from "../s3/s3-request.ts";
@@ -47,6 +52,8 @@ export type FileAccess = readonly [
       readonly ifVersioned?: boolean;
       /** Needed only if the bucket's policy tests tags, which a copy or a rename takes along. */
       readonly ifTagsMatter?: boolean;
+      /** The policy sees an upload with SSE-C. */
+      readonly hasCustomerKey?: boolean;
     },
 ];
 
@@ -303,8 +310,29 @@ export async function fileDenial(
   const context: RequestContext = { ...sender(), caller: s3CallerOf(authorizer, principal), nowMs: Date.now() };
   const decide = accesses.length > FEW_ACCESSES ? isAllowedInTurn : isAllowed; // s3-access/bounded-work
   const checksByBucket = new Map<string, ObjectChecks>();
+  const checksOf = (bucket: string): ObjectChecks => {
+    const checks: ObjectChecks = checksByBucket.get(bucket) ?? new Map();
+    checksByBucket.set(bucket, checks);
+    return checks;
+  };
+  /** file-guard/customer-key-moves */
+  const rejectCustomerKey = async (from: string, to: string): Promise<void> => {
+    const { bucket, key } = bucketAndPrefix("use", from);
+    const verify: ObjectCheck["verify"] = (info) => {
+      if (!isCustomerMark(info?.encryption)) return;
+      const { message } = authorizer.denial(
+        principal,
+        `write ${to} (s3:PutObject)`,
+        "the bucket's policy denies SSE-C",
+      );
+      throw new ObjectStoreError("access-denied", message);
+    };
+    const [{ id }, checks] = [await objects.bucket(bucket), checksOf(bucket)];
+    checks.set(key, [...(checks.get(key) ?? []), { verify }]);
+    onAdmitted?.({ name: bucket, id, checks });
+  };
   for (const [action, path, options = {}] of accesses) {
-    const { isPrefix, versionId, copySource, ifVersioned, ifTagsMatter, delimiter, maxKeys } = options;
+    const { isPrefix, versionId, copySource, ifVersioned, ifTagsMatter, hasCustomerKey, delimiter, maxKeys } = options;
     const { bucket, key } = bucketAndPrefix("use", path);
     const { on, permission } = s3Actions[action];
     const found = on === "service" ? undefined : await objects.bucket(bucket);
@@ -322,9 +350,12 @@ export async function fileDenial(
       listing,
       isOfUpload: ifTagsMatter === true,
     };
-    const checks: ObjectChecks = checksByBucket.get(bucket) ?? new Map();
-    checksByBucket.set(bucket, checks);
-    if (await decide(objects, context, access, settings, checks)) {
+    const checks = checksOf(bucket);
+    if (await decide(objects, hasCustomerKey === true ? withCustomerKey(context) : context, access, settings, checks)) {
+      if (copySource !== undefined && testsEncryption(bucket, settings)) {
+        const allowsKey = await decide(objects, withCustomerKey(context), access, settings, checks);
+        if (!allowsKey) await rejectCustomerKey(copySource, path);
+      }
       if (found !== undefined && (checks.size > 0 || !hasOwnPermission(context.caller, access)))
         onAdmitted?.({ name: bucket, id: found.id, checks });
       continue;

@@ -75,6 +75,8 @@ function choicesOf({
       return [on("s3:PutObject")];
     case "tag":
       return [[["s3:PutObjectTagging", path, { isPrefix: isTree, ifTagsMatter: true }]]]; // inode-guard/tags-move
+    case "customer-key":
+      return [[["s3:PutObject", path, { hasCustomerKey: true }]]]; // file-guard/customer-key-moves
     case "delete":
       return [on("s3:DeleteObject", "s3:DeleteObjectVersion")];
   }

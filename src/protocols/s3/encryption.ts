@@ -16,7 +16,7 @@ import { S3Error } from "../aws/s3-error.ts";
 import { childOf, childrenOf, onlyChildren, readXml, textOf } from "../aws/xml-reader.ts";
 import { element, field, xmlDocument } from "../aws/xml-writer.ts";
 import { receiveText } from "./body.ts";
-import { testsEncryption } from "./permission.ts";
+import { type RequestContext, testsEncryption } from "./permission.ts";
 import {
   noContent,
   type S3Context,
@@ -128,6 +128,11 @@ export async function withUploadEncryption({ store }: S3Context, request: S3Requ
     [ALGORITHM]: isCustomerMark(mark) ? AES256 : undefined,
   };
   return { ...request, headers: { ...headers, ...declared } };
+}
+
+/** The request as a policy would see an upload with SSE-C. */
+export function withCustomerKey(context: RequestContext): RequestContext {
+  return { ...context, headers: { ...context.headers, [ALGORITHM]: AES256 } };
 }
 
 // ---------------------------------------------------------------- default encryption
