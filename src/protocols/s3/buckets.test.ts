@@ -267,3 +267,18 @@ test("many objects are deleted in one request, each with its own result", async 
   expect(quiet.Deleted).toBeUndefined();
   expect(quiet.Errors).toMatchObject([{ Code: "KeyTooLongError" }]);
 });
+
+test.each([false, true])(
+  "an empty version id among many objects deletes nothing (versioned: %s)",
+  async (isVersioned) => {
+    const Bucket = await newBucket("blank", "empty", "other");
+    const VersioningConfiguration = { Status: "Enabled" } as const;
+    if (isVersioned) await client.send(new s3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration }));
+    const Objects = [{ Key: "blank", VersionId: " " }, { Key: "empty", VersionId: "" }, { Key: "other" }];
+    const { Deleted, Errors } = await client.send(new s3.DeleteObjectsCommand({ Bucket, Delete: { Objects } }));
+    expect(Deleted).toMatchObject([{ Key: "other" }]);
+    expect(Errors).toMatchObject(["blank", "empty"].map((Key) => ({ Key, Code: "NoSuchVersion" })));
+    const { Contents } = await client.send(new s3.ListObjectsV2Command({ Bucket }));
+    expect(Contents).toMatchObject([{ Key: "blank" }, { Key: "empty" }]);
+  },
+);

@@ -79,10 +79,11 @@ async function deleteOne(
   { isQuiet, bypassGovernance, authorize, failureOf }: DeleteRules & { readonly isQuiet: boolean },
 ): Promise<Xml> {
   const key = childOf(object, "Key")?.text ?? "";
-  const version = textOf(object, "VersionId") ?? "";
-  const versionId = version === "" ? undefined : version === "null" ? null : version;
+  const version = textOf(object, "VersionId");
+  const versionId = version === "null" ? null : version;
   const etag = textOf(object, "ETag");
   try {
+    if (versionId === "") throw new Failure("NoSuchVersion", "Version id cannot be the empty string");
     const checks = await authorize(key, versionId, etag);
     const conditions = {
       ...(etag === undefined ? {} : { ifMatch: bareEtag(etag) }),
