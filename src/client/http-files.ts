@@ -242,8 +242,11 @@ function queryAndHeadersOf(target: WriteTarget): {
         query: `?${new URLSearchParams({ upload: target.upload, part: String(target.part) }).toString()}`,
         headers: {},
       };
-    case "append":
-      return { query: `?${new URLSearchParams({ append: target.token }).toString()}`, headers: {} };
+    case "append": {
+      // A node takes a literal `append=1` for a mistake, but here it is a token, such as a sequence number.
+      const query = `?${new URLSearchParams({ append: target.token }).toString()}`;
+      return { query: query.replace(/(?<==)\w/, (first) => `%${first.charCodeAt(0).toString(16)}`), headers: {} };
+    }
     case "file": {
       const { contentType, metadata, ifMatch, createNew } = target;
       return {

@@ -121,6 +121,14 @@ test("a signature with another secret, for another body or from an unknown key i
   });
 });
 
+test("the token of an append may be a sequence number, or any other text", async () => {
+  const files = filesOf(rig.admin);
+  const tokens = ["0", "1", "2", "true", "%31", "a b+ü"];
+  for (const token of [...tokens, ...tokens]) await files.append("closed/log", token, { token });
+  expect(await files.text("closed/log")).toBe(tokens.join(""));
+  await files.remove("closed/log");
+});
+
 test("http-access/no-presigned-urls: a URL that was presigned for S3 calls no route of the API", async () => {
   const calls = [
     { method: "POST", path: "/_althing/v1/files/create-bucket?uploads", body: '{"bucket":"planted"}' },

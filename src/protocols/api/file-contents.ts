@@ -254,8 +254,8 @@ function targetOf(url: RequestUrl, request: IncomingMessage): WriteTarget {
   if (origin !== undefined && !isOrigin(origin)) throw writeError(path, "x-althing-origin must be the id of a run");
   const traced = origin === undefined ? {} : { origin };
   if (token === "") throw new AlthingError("REQUEST_INVALID", `Cannot append to ${path}: its token is empty`);
-  // Every later append with `append=true` would count as a retry of the first.
-  if (/^(true|yes|on|1)$/i.test(token ?? ""))
+  // Every later append with `append=true` would count as a retry of the first. A percent-encoded token is meant as one.
+  if (/\?append=(true|yes|on|1)(&|$)/i.test(request.url ?? ""))
     throw writeError(path, "append is no flag; give each append a random token");
   if (token !== null) return { type: "append", path, token, ...traced };
   if (upload !== null) {
