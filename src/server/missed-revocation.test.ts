@@ -69,6 +69,10 @@ test.each([
     "select from pg_class where relname = 'secrets' and not relrowsecurity",
   ],
   ["create view leak as table secrets", "select from pg_class where relname = 'leak'"],
+  // These change the row of a database, and no catalog.
+  ["grant create on database postgres to public", "select from pg_database where datacl is not null"],
+  ["alter database postgres set search_path = planted", "table pg_db_role_setting"],
+  ["alter default privileges for role root grant select on tables to public", "table pg_default_acl"],
 ])("access/current-before-changing: %s does not commit", async (statement, effect) => {
   const [root, account] = [await node.connectSql("root"), await administrator()];
   await root.query("create table if not exists secrets (n int); alter table secrets enable row level security");
@@ -88,4 +92,14 @@ test("access/current-before-changing: a transaction with DDL is not prepared", a
   missDemotion(account);
   await expect(client.query("prepare transaction 'later'")).rejects.toMatchObject({ code: "57P01" });
   expect((await root.query("table pg_prepared_xacts")).rowCount).toBe(0);
+});
+
+test("access/current-before-changing: a database is not copied", async () => {
+  const [root, account] = [await node.connectSql("root"), await administrator()];
+  await root.query("create database original");
+  const client = await node.connectSql(account);
+  client.on("error", () => undefined);
+  missDemotion(account);
+  await expect(client.query("create database stolen template original")).rejects.toMatchObject({ code: "57P01" });
+  expect((await root.query("select from pg_database where datname = 'stolen'")).rowCount).toBe(0);
 });

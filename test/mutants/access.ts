@@ -233,7 +233,7 @@ export const accessMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/session/statement-runner.ts",
-        find: " || (block.state.draft !== undefined && block === this.session.block)",
+        find: " || (hasDdl && block === this.session.block)",
         replace: "",
       },
     ],

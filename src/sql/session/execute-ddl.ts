@@ -10,6 +10,7 @@ import { CatalogChange, CatalogLockNeeded } from "../catalog/catalog-change.ts";
 import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
 import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
 import { DdlContext } from "../ddl/ddl-context.ts";
+import { hasChangedDatabases } from "../ddl/privileges/databases.ts";
 import { RoleChanges } from "../ddl/privileges/role-changes.ts";
 import { lockingRoles } from "../ddl/privileges/role-uses.ts";
 import { hasReindexOption } from "../ddl/reindex.ts";
@@ -53,6 +54,7 @@ interface DdlAttempt<T> {
   readonly sequences: NewSequences;
   readonly execution: SessionExecution;
   readonly roles: RoleChanges;
+  readonly changesDatabases: boolean;
 }
 
 export async function executeDdl<T>(
@@ -67,7 +69,8 @@ export async function executeDdl<T>(
   if (namesRoles(statement.node)) await runner.session.roles.refresh();
   const attempt = (lock: DdlLock | undefined): Promise<DdlAttempt<T>> =>
     attemptDdl(runner, statement, block, work, { announced, lock });
-  const { result, change, sequences, execution, roles } = await withRetries(runner, statement.node, block, attempt);
+  const attempted = await withRetries(runner, statement.node, block, attempt);
+  const { result, change, sequences, execution, roles, changesDatabases } = attempted;
   if (isSingleStatement) sequences.writeWith(change.statement);
   else await sequences.commit();
   await change.finish();
@@ -78,6 +81,7 @@ export async function executeDdl<T>(
     draft: change.draft,
     temporary: change.temporary,
     roles: roles.draft ?? block.state.roles,
+    ...(changesDatabases && { changesDatabases }),
   };
   await runner.constraints.afterStatement(execution.work.takeChecks(), block);
   return result;
@@ -228,5 +232,5 @@ async function attemptDdl<T>(
   const result = await lockingRoles(ddl, () => session.roles.refresh(), run);
   const command = nameOfDdl(statement.node).replace("TRUNCATE TABLE", "TRUNCATE");
   if (routines !== undefined) checkTablesUnchanged(routines.activeRelations(), before, change.catalog, command);
-  return { result, change, sequences, execution, roles };
+  return { result, change, sequences, execution, roles, changesDatabases: hasChangedDatabases(ddl) };
 }

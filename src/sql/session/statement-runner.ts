@@ -563,8 +563,9 @@ export class StatementRunner implements StatementServices {
   *commit(block: TransactionBlock, gid?: string): Coroutine<void> {
     const { services, database } = this.session;
     if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));
+    const hasDdl = block.state.draft !== undefined || block.state.changesDatabases === true;
     // A separate transaction also commits after a cancellation, to undo the earlier phases of its statement.
-    if (block.state.roles !== undefined || (block.state.draft !== undefined && block === this.session.block)) {
+    if (block.state.roles !== undefined || (hasDdl && block === this.session.block)) {
       // access/current-before-changing: a revocation that this node has missed ends the session now.
       yield* awaited(this.session.roles.refresh());
       this.session.check();

@@ -36,6 +36,8 @@ export interface BlockState {
   readonly draft: CatalogDraft | undefined;
   /** The roles that the transaction has created, changed or dropped. */
   readonly roles?: RoleDraft | undefined;
+  /** The transaction has changed the row of a database, which is not part of `draft`. */
+  readonly changesDatabases?: boolean;
   readonly temporary: TemporaryObjects;
   /** Sent after the commit, each channel and payload once. */
   readonly notifications: PendingNotifications;

@@ -52,7 +52,8 @@ export async function createDatabase(session: SessionContext, node: CreatedbStmt
     else if (!Object.hasOwn(supportedOptions, defname) || supportedOptions[defname]?.test(value) !== true)
       throw notSupported(`CREATE DATABASE with ${defname.toUpperCase()} ${value}`);
   }
-  if (owner !== session.user) await session.roles.refresh();
+  await session.roles.refresh(); // access/current-before-changing. Also, the owner may be a new role.
+  session.check();
   const { authority } = session.roles;
   checkRole(owner, [session.user], authority);
   if (!authorityIn(session, { name: dbname, owner }).managesDatabase) {

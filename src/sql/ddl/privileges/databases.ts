@@ -71,6 +71,8 @@ export async function changeDatabase(
   added.set(ddl, [...rolesAddedToDatabases(ddl), ...rolesNamedBy(database).filter((role) => !known.has(role))]);
 }
 
+export const hasChangedDatabases = (ddl: DdlContext): boolean => changed.has(ddl);
+
 export const rolesAddedToDatabases = (ddl: DdlContext): readonly string[] => added.get(ddl) ?? [];
 
 /** Call once, at the end of the statement. */
