@@ -1,4 +1,6 @@
 /** A node that was paused has not applied the demotion of an administrator, who now tries to keep some access. */
+import { once } from "node:events";
+import { type IncomingMessage, request } from "node:http";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { RequestSigner } from "../client/request-signer.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
@@ -59,6 +61,19 @@ test.each([
   missDemotion(account);
   const body = method === "PUT" && suffix === "?policy" ? publicRead(bucket) : null;
   expect(await send(method, `/${bucket}${suffix}`, body)).toBe(403);
+});
+
+test("access/current-before-changing: an ACL without a Content-Length, as curl sends it, is denied", async () => {
+  const account = await administrator();
+  await node.administer("files/create-bucket", { bucket: "bodiless" });
+  const signer = new RequestSigner(await node.users.createKey(account.name));
+  const [method, path] = ["PUT", "/bodiless?acl"];
+  const headers = signer.signed({ method, path, headers: { host: node.server.address, "x-amz-acl": "public-read" } });
+  missDemotion(account);
+  const sent = request(node.endpoint + path, { method, headers });
+  for (const name of ["content-length", "transfer-encoding"]) sent.removeHeader(name);
+  const [response] = (await once(sent.end(), "response")) as [IncomingMessage];
+  expect(response.resume().statusCode).toBe(403);
 });
 
 test.each([

@@ -157,9 +157,11 @@ export async function receiveText(kernels: Kernels, request: BodyRequest, bytesM
 
 /** Like `receiveText`, for an operation whose body is optional. A request without a length has an empty body. */
 export async function receiveOptionalText(kernels: Kernels, request: BodyRequest, bytesMax: number): Promise<string> {
-  const { "content-length": length, "transfer-encoding": encoding } = request.headers;
-  return (length ?? encoding) === undefined ? "" : await receiveText(kernels, request, bytesMax);
+  return hasBody(request) ? await receiveText(kernels, request, bytesMax) : "";
 }
+
+export const hasBody = ({ headers }: Pick<BodyRequest, "headers">): boolean =>
+  (headers["content-length"] ?? headers["transfer-encoding"]) !== undefined;
 
 const isDigest = (payload: string): boolean => /^[0-9a-f]{64}$/i.test(payload);
 

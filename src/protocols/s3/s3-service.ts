@@ -42,6 +42,7 @@ import { aclOfUpload } from "./access-operations.ts";
 import { checkNewAcl } from "./access-settings.ts";
 import { isPublicAcl, ownerId } from "./acl.ts";
 import { Authentication } from "./authentication.ts";
+import { hasBody } from "./body.ts";
 import { listBuckets } from "./bucket-operations.ts";
 import { confirmsEtag } from "./conditions.ts";
 import { copySourceOf } from "./copy-operations.ts";
@@ -218,7 +219,8 @@ export class S3Service {
       return listBuckets(this.#options, request);
     }
     // access/current-before-changing. With a document, the node catches up when that has arrived.
-    if (changesAccess(operation) && !hasDocument(operation)) await this.#options.authenticator.users?.refresh();
+    if (changesAccess(operation) && !(hasDocument(operation) && hasBody(request)))
+      await this.#options.authenticator.users?.refresh();
     const bucket = operation.name === "CreateBucket" ? undefined : await this.#options.store.bucket(request.bucket);
     checkOwner(bucket, request.headers["x-amz-expected-bucket-owner"]);
     const settings = bucket?.settings;
