@@ -76,11 +76,12 @@ async function connectTo(context: CommandContext, options: SqlOptions): Promise<
   const { output } = context;
   const { urls, credentials } = endpointsOf(context, options);
   const { user = credentials.user ?? "althing" } = options;
+  const { PGDATABASE: database = "" } = context.env;
   try {
     return await PgSession.open(urls, {
       user,
       credentials: options.user === undefined ? credentials : { ...credentials, token: undefined },
-      database: options.database ?? (context.env["PGDATABASE"] || "althing"),
+      database: options.database ?? (database === "" ? "althing" : database),
       applicationName: "althing sql",
       connectTimeoutMs: options.timeout ?? CONNECT_MS,
       signal: context.signal,

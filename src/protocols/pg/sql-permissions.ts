@@ -182,5 +182,6 @@ function changedFields(before: SqlAttributes & Partial<SqlRole>, after: SqlRole)
   };
   const password = before.verifier === after.verifier ? "" : after.verifier === undefined ? "removed" : "set";
   const texts = { password, granted: onlyIn(after, before), revoked: onlyIn(before, after), changed: others.join(",") };
-  return Object.fromEntries([...changed, ...Object.entries(texts).filter(([, text]) => text !== "")]);
+  const present = Object.entries(texts).filter(([, text]) => text !== "");
+  return { ...Object.fromEntries(changed), ...Object.fromEntries(present) };
 }
