@@ -50,7 +50,7 @@ export function splitOfGivenUpTablet(consensus: ConsensusEngine): KeyspaceRunOpt
   };
   return {
     consensus,
-    durationMs: 14_500,
+    durationMs: 17_500,
     loads: ["counter"],
     clients: 1,
     operations: async (client) => {
@@ -75,8 +75,8 @@ export function splitOfGivenUpTablet(consensus: ConsensusEngine): KeyspaceRunOpt
       while (!(await holds(client, child))) await client.sleep(20);
       await toFirst(client, right, (admin, tablet) => admin.merge(tablet));
       while (await holds(client, child)) await client.sleep(20);
-      assert(client.nowMs < beganMs + 10_000, "all this must happen while the link is down");
-      await client.sleep(beganMs + 11_500 - client.nowMs);
+      assert(client.nowMs < beganMs + 13_000, "all this must happen while the link is down");
+      await client.sleep(beganMs + 14_500 - client.nowMs);
       await split("b");
       // The halves of splits are opened together. Giving a tablet up comes after that, and must not wait either.
       await toFirst(client, right, (admin, tablet) => admin.merge(tablet));
@@ -93,7 +93,7 @@ export function splitOfGivenUpTablet(consensus: ConsensusEngine): KeyspaceRunOpt
           [late, left],
           [left, late],
         ],
-        forMs: 9_500,
+        forMs: 12_500,
       },
     ],
   };
