@@ -104,6 +104,17 @@ export const catalogLeaseMutants: readonly Mutant[] = [
     readTest,
   ),
   mutant(
+    "key-is-a-witness-twice",
+    "locked-read/one-witness",
+    {
+      file: lockedRead,
+      find: "setWitness(lock, isProved, state);",
+      replace: "state.witnesses.push({ lock, isProved });",
+    },
+    "after a wait for a stronger lock, the next query is retried until it times out",
+    readTest,
+  ),
+  mutant(
     "failed-proof-counts-for-a-locked-read",
     "locked-read/witness-validated",
     {

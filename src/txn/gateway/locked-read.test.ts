@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { Lease, PlainTransaction, PlainWrite, StepResult } from "../transaction-service.ts";
@@ -193,6 +194,29 @@ describe("under a lease", () => {
     expect([textOf(await rig.cluster.until(waiting)), rig.sent()]).toEqual(["new", "one-phase-commit"]);
     await rig.cluster.until(second.commit([put("z", "newer")]));
     expect(rig.link.sent.find(({ type }) => type === "decide")).toMatchObject({ anchor: utf8("z") });
+  });
+
+  it("locked-read/one-witness: any sequence of lock strengths and waits can be validated and committed", async () => {
+    const strengths = ["key-share", "share", "no-key-update", "update"] as const;
+    for (let seed = 1; seed <= 200; seed++) {
+      const random = new Prng(seed);
+      const rig = await Rig.filled();
+      const transaction = rig.begin();
+      for (let step = 0; step < 4; step++) {
+        const [key, lock] = [random.pick(["a", "b", "z"]), { shared: utf8("h"), strength: random.pick(strengths) }];
+        // It gets the lock only if that is compatible with the transaction's.
+        const rival = rig.begin();
+        const strength = random.pick(strengths);
+        await rig.cluster.until(rival.run([], { type: "lock", keys: [utf8(key)], strength, waitMs: 0 }));
+        const result = transaction.run([], leased(key, { lock, isClientVisible: random.chance(0.3) }));
+        await rig.cluster.pass(20);
+        rival.abort();
+        expect((await rig.cluster.until(result)).type, `seed ${seed}`).toMatch(/^(values|declined)$/);
+      }
+      const next = await rig.cluster.until(transaction.run([], { type: "read", keys: [] }));
+      const outcome = await rig.cluster.until(transaction.commit([put("y", "Y")]));
+      expect([next.type, outcome.type], `seed ${seed}`).toEqual(["values", "committed"]);
+    }
   });
 
   it("locked-read/one-leader: does not use a value whose grant the commit would not check", async () => {

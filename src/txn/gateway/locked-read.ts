@@ -12,6 +12,8 @@
  * locked-read/witness-validated. Before the client sees a value that may come from a locked read, the leader of that
  *     read proves its leadership: with its response, or by validating the witness. All witnesses are validated before
  *     the next snapshot of the transaction is used, and before the client sees one of its own writes.
+ * locked-read/one-witness. A key is a witness at most once, also after an upgrade of its lock. A tablet rejects a
+ *     validation that repeats a key.
  * locked-read/existing-rows. Only rows that exist are read in this way. "There is no such row" would leave no lock that
  *     the commit could check.
  * locked-read/kept-value. The value that a query has read under a lock serves a later change of that row, which the
@@ -32,7 +34,7 @@ import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { RetriedKeysRequest } from "../retried-request.ts";
-import type { LockedReadRequest, LockGrant, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
+import type { GrantedLock, LockedReadRequest, LockGrant, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import type { Statement } from "../transaction-service.ts";
 import type { TransactionState } from "./transaction-state.ts";
@@ -151,10 +153,15 @@ function keepValue(key: Uint8Array, value: Uint8Array, state: TransactionState):
 function useKeptValue(key: Uint8Array, state: TransactionState): { readonly value: Uint8Array } {
   const [value, lock] = [state.keptValues?.get(keyName(key)), state.locks.granted(key)];
   assert(value !== undefined && lock !== undefined, "locked-read/kept-value: a row that was not requested is known");
-  const known = state.witnesses.find((witness) => equalBytes(witness.lock.key, key));
-  if (known === undefined) state.witnesses.push({ lock, isProved: false });
-  else known.isProved = false;
+  setWitness(lock, false, state);
   return { value };
+}
+
+/** locked-read/one-witness. An earlier witness of the key has the same grant (held-locks/first-grant). */
+function setWitness(lock: GrantedLock, isProved: boolean, { witnesses }: TransactionState): void {
+  const known = witnesses.find((witness) => equalBytes(witness.lock.key, lock.key));
+  if (known === undefined) witnesses.push({ lock, isProved });
+  else known.isProved = isProved;
 }
 
 /**
@@ -200,7 +207,7 @@ function addWitness(request: LockedReadRequest, response: LockedValues, state: T
   const key = request.shared ?? request.keys[0];
   const lock = key && state.locks.granted(key);
   if (lock === undefined || lock.grant !== (response.shared ?? response.rows[0])?.grant) return false;
-  state.witnesses.push({ lock, isProved });
+  setWitness(lock, isProved, state);
   return true;
 }
 
