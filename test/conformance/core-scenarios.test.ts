@@ -2,7 +2,7 @@
  * Runs the stories of `core-scenarios.ts` on Raft and on Paxos. A safety checker follows every step, and in the end the
  * cluster must serve again.
  */
-import { describe } from "vitest";
+import { describe, test } from "vitest";
 import type { CoreFactory } from "../../src/consensus/contract/core.ts";
 import { recoverPaxos } from "../../src/consensus/paxos/core-factory.ts";
 import { recoverRaft } from "../../src/consensus/raft/raft.ts";
@@ -32,6 +32,10 @@ describe.each(engines)("$name, in stories", ({ factory, adapter }) => {
       runCoreScenarios({ factory, adapter, seed, nodes: 3 + 2 * (seed % 2), only });
     });
   }
+});
+
+test("raft, in stories: a new leader learns a commit index of the previous term from a late snapshot", () => {
+  runCoreScenarios({ factory: recoverRaft, adapter: raftAdapter, seed: 420_013, nodes: 5, only: "detour" });
 });
 
 testSeeds("raft, in stories: a lease never allows a stale read", { usual: SEEDS }, (seed) => {

@@ -470,7 +470,9 @@ export class RaftSafetyChecker implements SafetyChecker {
     });
     this.#checkCommitted(id, node, after.commit);
     if (after.role === "leader") this.#checkLeader(id, node, after);
-    if (after.commit > node.commit && after.role === "leader") this.#checkCommitQuorum(id, node, before, after);
+    // A leader can also learn a commit index from its predecessor's late snapshot, which `installing` has checked.
+    const isCounted = after.role === "leader" && after.commit > Math.max(node.commit, node.installed);
+    if (isCounted) this.#checkCommitQuorum(id, node, before, after);
     node.commit = after.commit;
   }
 
