@@ -367,6 +367,19 @@ test("scrub/findings-stay: without a majority that agrees, a tablet is reported,
   });
 });
 
+test("a tablet with one corrupt replica is checked again if an intact one gives no result", () =>
+  play("raft", async (client, disks) => {
+    expect(disks.damage(3, "checksum", named("y"))).toBe(true);
+    await call(client, 2, async ({ keyspace }) => {
+      const { tablet } = keyspace.map.at(keyOf("y")).descriptor;
+      const { store } = [...keyspace.replicas].find((one) => one.tablet === tablet) ?? expect.unreachable();
+      vi.spyOn(store, "freezeState").mockImplementationOnce(() => {
+        throw new AlthingError("GROUP_OVERLOADED", "Cannot freeze the state");
+      });
+    });
+    expect(await scrub(client)).toMatchObject({ ...clean, rebuilt: 1 });
+  }));
+
 test.for(["merge", "split"])("scrub/findings-stay: a finding outlasts a %s of its tablet", (change) => {
   const story = async (client: Client, disks: DamagedDisks): Promise<void> => {
     expect([disks.damage(3, "checksum", named("y")), disks.damage(2, "silent", named("y"))]).toEqual([true, true]);

@@ -165,20 +165,22 @@ export class TabletScrub {
   async #visit(cursor: string, pass: ScrubPass, signal: AbortSignal): Promise<{ pass: ScrubPass; end: string | null }> {
     const { meta, map, ports } = this.#options;
     const key = Uint8Array.from(cursor.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+    let isInconsistent = false;
     for (let attempt = 1; ; attempt++) {
       const { descriptor } = map().at(key);
       const { tablet, range } = descriptor;
       const outcome = await this.#check(descriptor, signal);
       // scrub/covers-all-keys. Hexadecimal keys sort as their bytes do. A split may have taken the cursor's key away.
       const covers = outcome !== undefined && (outcome.end === null || outcome.end > cursor);
-      const hasFinding = outcome !== undefined && (outcome.isInconsistent || outcome.outvoted.length > 0);
       const isComplete = covers && outcome.isComplete;
+      // A voter without a result may be all that a majority lacks, so only a majority ends the attempts early.
+      const isDecided = isComplete || (covers && outcome.outvoted.length > 0);
+      isInconsistent = outcome?.isInconsistent === true || (isInconsistent && !isDecided);
       // A check cancels that of another node, so a deposed leader starts no further one.
-      if (!isComplete && !(covers && hasFinding) && attempt < ATTEMPTS_MAX && meta.isReadyLeader) {
+      if (!isDecided && attempt < ATTEMPTS_MAX && meta.isReadyLeader) {
         await sleep(ports.clock, POLL_MS, signal);
         continue;
       }
-      const isInconsistent = outcome?.isInconsistent === true;
       if (isInconsistent) ports.observer.observe({ type: "tablet-inconsistent", level: "error", tablet });
       return {
         end: covers ? outcome.end : range.to === undefined ? null : hexOf(range.to),
