@@ -178,7 +178,8 @@ testSeeds(
       catalogLeases: seed % 4 < 2 ? { checksMin: 1, pauseMs: 0, leaseMs: 1_500 } : {},
       ...(seed % 3 === 1 && { writeBufferRowsMax: 3 }),
     });
-    await runSimulation(scenario);
+    // Over the slowest links, the commits that are required after the faults take most of the default minute.
+    await runSimulation({ ...scenario, clientsEndWithinMs: 120_000 });
     return load.tally.committed;
   },
   (committed) => expect(Math.max(...committed)).toBeGreaterThan(0),
