@@ -41,6 +41,7 @@ import type { SqlServer } from "../../../src/sql/contract/sql-session.ts";
 import { LocalSqlServer } from "../../../src/sql/session/sql-server.ts";
 import type { EngineOpener } from "../../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../../src/storage/engine/memory-engine.ts";
+import type { TabletLink } from "../../../src/txn/tablet-link.ts";
 import type { IsolationLevel, ReadResponse } from "../../../src/txn/transaction-service.ts";
 import { type Load, type LoadName, loadNames, makeLoad } from "./keyspace-loads.ts";
 
@@ -485,6 +486,18 @@ function untidy(tablets: readonly Declared[], views: readonly ReplicaView[]): st
 
 // ── Nodes ──
 
+/** sim/well-formed-requests. The gateway retries a malformed request, so its timeout would pass for a fault's effect. */
+function wellFormed(link: TabletLink): TabletLink {
+  const send = link.send.bind(link);
+  link.send = (key, request, timeoutMs, done) =>
+    send(key, request, timeoutMs, (response) => {
+      const isMalformed = response.type === "unavailable" && response.why.startsWith("malformed");
+      assert(!isMalformed, "sim/well-formed-requests: no tablet rejects a request's form", { request, response });
+      done(response);
+    });
+  return link;
+}
+
 async function startNode(
   ports: Ports,
   config: NodeConfig,
@@ -499,7 +512,8 @@ async function startNode(
   answered: () => void,
 ): Promise<KeyspaceNode> {
   const controller = { splitBytes: 12 * 1024, splitRequestsPerSecond: 400, mergeBytes: 0, ...tuning.controller };
-  const node = await AlthingNode.open(ports, engines(ports, config.id), config, { ...tuning, controller });
+  const watchedLink = (link: TabletLink): TabletLink => (tuning.watchedLink ?? ((same) => same))(wellFormed(link));
+  const node = await AlthingNode.open(ports, engines(ports, config.id), config, { ...tuning, controller, watchedLink });
   const { keyspace } = node;
   assert(keyspace !== undefined, "a node with a keyspace");
   // Does nothing before the first session.
