@@ -20,7 +20,7 @@ import { simKernels } from "../../src/sim/sim-kernels.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { INDEX_PARTS } from "../../src/storage/blobs/blob-index.ts";
-import { type FilesNode, startNode } from "./lib/files-scenario.ts";
+import { type FilesNode, remains, startNode } from "./lib/files-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
 
 const BUCKET = "bucket";
@@ -122,10 +122,12 @@ testSeeds(
       for (let node = 1; node <= NODES; node++) await until(c, node, excess);
       await until(c, 1, ({ objects }) => requests.removeAll(objects));
       for (let node = 1; node <= NODES; node++) await until(c, node, excess);
-      await until(c, 2, async ({ objects, files }) => {
-        const left = { ...(await objects.usage(BUCKET)), blobs: (await files.state()).blobs };
-        return Object.values(left).every((count) => count === 0) ? undefined : JSON.stringify(left);
-      });
+      for (let node = 1; node <= NODES; node++) {
+        await until(c, node, async (at) => {
+          const left = await remains(at, BUCKET);
+          return Object.values(left).every((count) => count === 0) ? undefined : JSON.stringify(left);
+        });
+      }
     };
     await runSimulation<FilesNode>({
       ...{ seed, nodes: NODES, durationMs: DURATION_MS, clients: CLIENTS, client, faults, host: nodeSimHost },

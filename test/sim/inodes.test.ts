@@ -20,7 +20,7 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import { simKernels } from "../../src/sim/sim-kernels.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
-import { type FilesNode, startNode } from "./lib/files-scenario.ts";
+import { type FilesNode, remains, startNode } from "./lib/files-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
 
 const BUCKET = "bucket";
@@ -93,9 +93,9 @@ function inodesOf(client: Client): Pick<InodeStore, "call" | "write" | "read"> {
   };
 }
 
-async function leftOver({ database, files, objects }: FilesNode): Promise<string | undefined> {
-  const { problems, kinds: rows } = await referenceCounts(database, BLOB_BYTES);
-  const left = { ...(await objects.usage(BUCKET)), blobs: (await files.state()).blobs };
+async function leftOver(node: FilesNode): Promise<string | undefined> {
+  const { problems, kinds: rows } = await referenceCounts(node.database, BLOB_BYTES);
+  const left = await remains(node, BUCKET);
   const own = ["e", "i", "l", "n"].filter((kind) => rows.has(kind));
   const isClean = problems.length + own.length === 0 && Object.values(left).every((count) => count === 0);
   return isClean ? undefined : JSON.stringify({ problems, own, ...left });

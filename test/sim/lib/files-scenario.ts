@@ -486,6 +486,16 @@ function bytesOf(seed: number, from: number, to: number): Uint8Array {
 
 // ── Nodes ──
 
+/**
+ * What a cleared bucket still takes on a node. `pendingBytes` is the node's own count: the report of a crashed node
+ * outlasts a run if the reader's wall clock is behind (pending-space/report-expires).
+ */
+export async function remains({ objects, files }: FilesNode, bucket: string): Promise<Record<string, number>> {
+  const usage = await objects.usage(bucket);
+  const { blobs } = await files.state();
+  return { ...usage, pendingBytes: files.contents.pendingBytes(0).get(bucket) ?? 0, blobs };
+}
+
 export async function startNode(
   ports: Ports,
   id: number,
