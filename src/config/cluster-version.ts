@@ -13,6 +13,8 @@ import { AlthingError } from "../base/errors.ts";
 export const featureVersions = {
   /** ALTER TABLE and CREATE INDEX do not block writers, which must record their keys in the table's change log. */
   "change-log": 2,
+  /** The records, commands and calls that 0.2.0 adds. docs/guide/upgrades.md lists what depends on them. */
+  "safe-defaults": 3,
 } as const;
 
 export type Feature = keyof typeof featureVersions;
