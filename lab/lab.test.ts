@@ -1,4 +1,5 @@
 /** The laboratory's permalinks, tours and links to code, and that the browser bundle runs exactly like Node.js. */
+// @slow
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
 import { build } from "vite";

@@ -1,4 +1,5 @@
 /** Tests that the check can fail: each way in which a step can go wrong must be counted as a failure. */
+// @slow
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

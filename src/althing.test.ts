@@ -1,6 +1,7 @@
 /**
  * What `start()` and `replicate()` take, reject, and return after `close()`. The node itself: `test/e2e`, `examples`.
  */
+// @slow
 
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,5 @@
 /** The entry point, with real nodes. The protocol is tested in `test/sim/tm-*.test.ts`. */
+// @slow
 import { existsSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,4 +1,5 @@
 /** Snapshot files of etcd: `etcdctl` reads ours, and we read what etcd has made of them. */
+// @slow
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -4,6 +4,7 @@
  * processes:
  * `test/e2e/recover.test.ts`.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";

@@ -2,6 +2,7 @@
  * Backs up a keyspace with `althing backup` and restores it into new directories, with real nodes in this process.
  * Backups under load and with separate processes: `test/e2e/cli/cli-backup.test.ts`.
  */
+// @slow
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";

@@ -1,3 +1,4 @@
+// @slow
 // What restored directories contain: timestamps (restore/kept-state), users (restore/same-state), and nothing of the old cluster's machines (restore/no-stale-tablets).
 
 import { mkdtemp, rm, writeFile } from "node:fs/promises";

@@ -1,4 +1,5 @@
 /** Saves files with `althing backup` and restores them, with real nodes in this process. */
+// @slow
 import { mkdir, mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";

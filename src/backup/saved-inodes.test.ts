@@ -1,4 +1,5 @@
 /** Files with holes, slices and links on a real node: through S3, in a job, and after both kinds of restore. */
+// @slow
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -2,6 +2,7 @@
  * The file API over HTTP: routes, streams and headers of a node, and what the client does when nodes fail. Over real
  * sockets.
  */
+// @slow
 import {
   createServer,
   request as httpRequest,

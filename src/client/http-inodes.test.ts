@@ -2,6 +2,7 @@
  * `InodeService` and file handles over HTTP, and what the client does when nodes fail. The "nodes" are TCP proxies in
  * front of one real node.
  */
+// @slow
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../base/bytes.ts";

@@ -1,4 +1,5 @@
 /** What `HttpLink` reports about a call when a server is slow or hangs. Over real sockets. */
+// @slow
 import { hash } from "node:crypto";
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";

@@ -1,4 +1,5 @@
 /** The rows of files, tables and sagas on a real node, and all the ways in which programs reach its database. */
+// @slow
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type EmbeddedNode, start } from "../althing.ts";
 import { fromUtf8 } from "../base/bytes.ts";

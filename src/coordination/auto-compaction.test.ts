@@ -1,3 +1,4 @@
+// @slow
 import { describe, expect, test } from "vitest";
 import { simKernels } from "../sim/sim-kernels.ts";
 import { Fixture, type FixtureOptions } from "./testing/fixture.ts";

@@ -1,3 +1,4 @@
+// @slow
 // The services as the etcd protocol calls them: etcd's error codes and messages, members and maintenance.
 import { describe, expect, test } from "vitest";
 import { BytesError, concatBytes, utf8 } from "../base/bytes.ts";

@@ -1,3 +1,4 @@
+// @slow
 // Leases: expiry on the leader's monotonic clock, changes of the leader, pauses, and jumps of the wall clock.
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { utf8 } from "../base/bytes.ts";

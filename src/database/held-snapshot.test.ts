@@ -1,3 +1,4 @@
+// @slow
 import { expect, test } from "vitest";
 import { fromUtf8 } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";

@@ -1,4 +1,5 @@
 /** `db.transaction` beyond the size of a call and of the write buffer, embedded and through a remote gateway. */
+// @slow
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";

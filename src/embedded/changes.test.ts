@@ -1,4 +1,5 @@
 /** `node.sql.changes()`. Node failures are in `test/e2e/sql/change-feed.test.ts`. */
+// @slow
 import { expect, test } from "vitest";
 import { type Change, type ChangeFeedOptions, start } from "../althing.ts";
 

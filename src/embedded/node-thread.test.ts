@@ -1,4 +1,5 @@
 /** A node serves its application in the same way whether it runs in a thread of its own or in the application's. */
+// @slow
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** The connection pool of `node.sql` and of `connect().sql`. */
+// @slow
 import { afterAll, describe, expect, test } from "vitest";
 import { until } from "../../test/e2e/lib/until.ts";
 import { type Sql, start } from "../althing.ts";

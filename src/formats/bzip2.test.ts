@@ -1,4 +1,5 @@
 /** The bzip2 decoder against the `bzip2` program. */
+// @slow
 import { execFileSync, spawnSync } from "node:child_process";
 import { Readable } from "node:stream";
 import { expect, test } from "vitest";

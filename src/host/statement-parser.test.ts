@@ -1,3 +1,4 @@
+// @slow
 import { ChildProcess } from "node:child_process";
 import { describe, expect, test, vi } from "vitest";
 import { openStatements } from "../sql/syntax/packed-statements.ts";

@@ -1,4 +1,5 @@
 /** Jobs over the files and rows of a real node. What functions may do to a task: `run-job.test.ts`. */
+// @slow
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

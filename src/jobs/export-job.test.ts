@@ -1,4 +1,5 @@
 /** Exports that fail, and the streams of an exported job. The examples: `examples/jobs.test.ts`. */
+// @slow
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";

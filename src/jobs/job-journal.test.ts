@@ -1,4 +1,5 @@
 /** Jobs whose command is killed, and is run again. The job itself kills it, so that it happens at a known task. */
+// @slow
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, symlink, utimes, writeFile } from "node:fs/promises";

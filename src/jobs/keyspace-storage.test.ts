@@ -2,6 +2,7 @@
  * Rows as the input of jobs, with a cluster that does not respond. With one that does:
  * `test/e2e/jobs/jobs-cluster.test.ts`.
  */
+// @slow
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";

@@ -1,4 +1,5 @@
 /** Parquet in jobs: splits, conditions and output rows inline, and whole jobs in real processes compared with DuckDB. */
+// @slow
 import { existsSync } from "node:fs";
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,4 +1,5 @@
 /** Files of zstd, cut at their frames as the planner does it. With real processes: `run-job.test.ts`. */
+// @slow
 import { constants, zstdCompressSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { Prng } from "../base/prng.ts";

@@ -1,4 +1,5 @@
 /** Jobs in real processes, with functions that misbehave. The decisions of the master: `src/mapreduce/master/`. */
+// @slow
 
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";

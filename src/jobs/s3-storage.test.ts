@@ -1,4 +1,5 @@
 /** Objects of an S3 as the input of jobs: from the S3 of a node, and from a server that fails. */
+// @slow
 import { once } from "node:events";
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";

@@ -1,4 +1,5 @@
 /** Jobs that read queries and write tables, on a real node. Their masters' crashes: `test/sim/job-sinks.test.ts`. */
+// @slow
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";

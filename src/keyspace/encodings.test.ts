@@ -2,6 +2,7 @@
  * Keys, ranges, timestamps and tuples: the bytes sort as the values do, decoding returns what was encoded, and
  * anything else is rejected.
  */
+// @slow
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../base/assert.ts";

@@ -2,6 +2,7 @@
  * The map compared with a search through all descriptors, and the steps of splits and merges: whatever update is lost,
  * late or repeated, the ranges tile the keys.
  */
+// @slow
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, equalBytes, utf8 } from "../base/bytes.ts";

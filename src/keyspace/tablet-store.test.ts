@@ -2,6 +2,7 @@
  * The tablet store compared with its naive twin: random commands, checkpoints and snapshots at random moments, crashes,
  * splits, merges and garbage collection, on both engines. Then cases that random runs seldom reach.
  */
+// @slow
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -2,6 +2,7 @@
  * The whole engine against a naive run in a few lines, with memory so small that everything is spilled and merged
  * several times.
  */
+// @slow
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";

@@ -1,3 +1,4 @@
+// @slow
 import { expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";

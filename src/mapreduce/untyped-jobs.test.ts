@@ -1,4 +1,5 @@
 /** Jobs run without a type check. A mistake that the compiler would find must fail the job, not change its output. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { collect, count, distinct, first, max, mean, min, sum, topK } from "./aggregates.ts";
 import { bytes, desc, f64, json, str, tuple, u32 } from "./codecs.ts";

@@ -1,3 +1,4 @@
+// @slow
 import { setImmediate as turn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import type { InodeAttributes } from "../fs/inodes/inode-service.ts";

@@ -1,4 +1,5 @@
 /** Buffered writes against a file whose transactions commit, and whose responses arrive, in random order. */
+// @slow
 import { setImmediate as turn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { Prng } from "../base/prng.ts";

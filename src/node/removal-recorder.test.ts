@@ -1,4 +1,5 @@
 /** Removed members and the credentials of acceptors, between complete nodes on a network that delivers immediately. */
+// @slow
 import { describe, expect, onTestFinished, test } from "vitest";
 import type { Client } from "../access/authenticator.ts";
 import { NODE } from "../access/principal.ts";

@@ -1,4 +1,5 @@
 /** Nodes that start from an old copy of their data directory. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { AlthingError } from "../base/errors.ts";
 import { groupId, incarnation, nodeId } from "../base/ids.ts";

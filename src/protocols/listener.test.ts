@@ -1,4 +1,5 @@
 /** The listener over real sockets: every first byte, slow and silent clients, rejections, limits. */
+// @slow
 import { connect, type Socket } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
 import { AlthingError } from "../base/errors.ts";

@@ -2,6 +2,7 @@
  * Rules for every kind of placement: one suite, with a row for each kind (`testing/placements.ts`). Frozen results:
  * `golden.test.ts`.
  */
+// @slow
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { analyze } from "./analyze.ts";

@@ -2,6 +2,7 @@
  * The invariants of the slot table over random histories of changes, with the moves checked against an exact oracle.
  * ALTHING_LONG=1 runs ten thousand histories, otherwise a few hundred run.
  */
+// @slow
 import { describe, expect, it } from "vitest";
 import { Prng } from "../base/prng.ts";
 import { analyze } from "./analyze.ts";

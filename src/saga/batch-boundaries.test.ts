@@ -2,6 +2,7 @@
  * Nothing depends on where a run falls in a page or a batch: more runs than each internal threshold, sizes down to 1,
  * and a crash in the middle of each background task.
  */
+// @slow
 import { describe, expect, it } from "vitest";
 import { Deferred } from "../base/deferred.ts";
 import { sleep } from "../ports/clock.ts";

@@ -1,4 +1,5 @@
 /** Garbage in each row of a journal that is in use: it may fail the run that the row belongs to, and nothing else. */
+// @slow
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";

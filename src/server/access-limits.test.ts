@@ -1,4 +1,5 @@
 /** No permission can be widened, and a revoked one ends what has used it. On a complete node in memory. */
+// @slow
 import { createHmac, hash } from "node:crypto";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";

@@ -6,6 +6,7 @@
  * A request counts as allowed unless it fails with an authentication or permission error. A denied one must leave the
  * whole state unchanged. Stored values are the word "canary", which only those who may read them may receive.
  */
+// @slow
 import { readFile } from "node:fs/promises";
 import { connect } from "node:http2";
 import type pg from "pg";

@@ -1,4 +1,5 @@
 /** What a node records about access: changes of ACLs in the audit log, and metrics. */
+// @slow
 import { once } from "node:events";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { RequestSigner } from "../client/request-signer.ts";

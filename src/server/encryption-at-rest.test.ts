@@ -1,4 +1,5 @@
 /** Real nodes in this process: what their disks and backups contain, and the life of a master key on the command line. */
+// @slow
 import { createHash, randomBytes } from "node:crypto";
 import { appendFile, chmod, copyFile, mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

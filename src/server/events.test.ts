@@ -1,4 +1,5 @@
 /** Sagas and webhooks that subscribe to tables and buckets, on a whole node with real clients. */
+// @slow
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";

@@ -1,4 +1,5 @@
 /** Rows and files in one transaction, through the PostgreSQL protocol and the client library. */
+// @slow
 import { createHash, randomBytes } from "node:crypto";
 import { PassThrough, Readable } from "node:stream";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";

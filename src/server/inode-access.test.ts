@@ -1,4 +1,5 @@
 /** Permissions for paths in `InodeService`, the validation of its requests, and what operators see of its sessions. */
+// @slow
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { jsonLines } from "../cli/testing/run-cli.ts";

@@ -2,6 +2,7 @@
  * No permission can be widened through a job, a saga or a held snapshot, and the audit log records the attempts.
  * `test/e2e/jobs/job-confinement.test.ts` runs hostile jobs.
  */
+// @slow
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { fromUtf8 } from "../base/bytes.ts";

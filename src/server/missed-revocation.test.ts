@@ -1,4 +1,5 @@
 /** A node that was paused has not applied the demotion of an administrator, who now tries to keep some access. */
+// @slow
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";

@@ -1,4 +1,5 @@
 /** The complete protocol server with a store in memory: gRPC, JSON gateway, health, metrics, origins, closing. */
+// @slow
 
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from "node:http";
 import { connect as connectHttp2 } from "node:http2";

@@ -1,4 +1,5 @@
 /** Real query threads, behind the wire protocol. `sql/threads/query-threads.test.ts` has the rules. */
+// @slow
 import pg from "pg";
 import { expect, onTestFinished, test } from "vitest";
 import { NodeClock } from "../host/node-clock.ts";

@@ -5,6 +5,7 @@
  * The node must survive. A read may wait for the end of the installation or fail with a retryable error. Otherwise it
  * must have the same status as before the installation, and contain the "canary" names and values that it did then.
  */
+// @slow
 import { connect } from "node:http2";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";

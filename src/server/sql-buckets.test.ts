@@ -1,4 +1,5 @@
 /** COPY with buckets, and the versions, limits and permissions of `read_csv`, `read_json` and `read_parquet`. */
+// @slow
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { gzipSync, zstdCompressSync } from "node:zlib";

@@ -1,4 +1,5 @@
 /** The names, types and values of the columns that SQL reads from files in a bucket, on a real node. */
+// @slow
 
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";

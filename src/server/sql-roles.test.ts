@@ -1,4 +1,5 @@
 /** SQL's roles are the cluster's users, and grant no further permissions of the cluster. On a node in memory. */
+// @slow
 import { once } from "node:events";
 import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";

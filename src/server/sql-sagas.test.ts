@@ -1,4 +1,5 @@
 /** The functions and views of the schema `althing`, on a complete node with a real PostgreSQL client. */
+// @slow
 import { randomBytes } from "node:crypto";
 import type pg from "pg";
 import * as v from "valibot";

@@ -1,4 +1,5 @@
 /** `ctx.sql` and `engine.start(…, { tx })` through a remote client, with real Drizzle, Kysely, pg and postgres.js. */
+// @slow
 import { drizzle } from "drizzle-orm/node-postgres";
 import { integer, jsonb, pgTable, text, timestamp } from "drizzle-orm/pg-core";
 import { Kysely, PostgresDialect } from "kysely";

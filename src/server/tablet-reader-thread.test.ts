@@ -1,4 +1,5 @@
 /** Row programs in a real thread, over LMDB. `sql/query/programs/row-program.test.ts` has what they compute. */
+// @slow
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** A user's own state machine in a simulated cluster. A complete example: examples/lock-service. */
+// @slow
 import { describe, expect, it } from "vitest";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { type GroupSimNode, replicatedGroup, type SimulationPlan, type StateMachine, simulate } from "../sim.ts";

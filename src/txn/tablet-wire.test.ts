@@ -1,4 +1,5 @@
 /** The bytes between nodes: decoding returns what was encoded, and other bytes are a `BytesError`. */
+// @slow
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BytesError } from "../base/bytes.ts";

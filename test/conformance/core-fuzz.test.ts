@@ -2,6 +2,7 @@
  * Random runs of Raft in clusters of one to seven nodes, each from its own seed (`core-fuzz.ts`). The invariants of
  * `safety.ts` are checked after every step. When the faults end, the cluster must make progress.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import type { CoreFactory } from "../../src/consensus/contract/core.ts";
 import { recoverRaft } from "../../src/consensus/raft/raft.ts";

@@ -2,6 +2,7 @@
  * Runs the stories of `core-scenarios.ts` on Raft and on Paxos. A safety checker follows every step, and in the end the
  * cluster must serve again.
  */
+// @slow
 import { describe, test } from "vitest";
 import type { CoreFactory } from "../../src/consensus/contract/core.ts";
 import { recoverPaxos } from "../../src/consensus/paxos/core-factory.ts";

@@ -3,6 +3,7 @@
  * are checked after every step. When the faults end, the cluster must make progress. There are runs with majorities and
  * changing members, with other quorums, and with members that only accept.
  */
+// @slow
 
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";

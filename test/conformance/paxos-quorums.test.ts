@@ -3,6 +3,7 @@
  * with `quorums`). `PaxosSafetyChecker` reads the quorums of each era from its chosen stop entry. Some changes
  * ask for quorums that do not overlap; if a core accepted one, paxos-safety/chosen-is-found would fail.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../src/base/ids.ts";
 import type { CoreEvent } from "../../src/consensus/contract/core.ts";

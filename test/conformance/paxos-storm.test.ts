@@ -3,6 +3,7 @@
  * `PaxosSafetyChecker`. They share no code with `paxos-fuzz.ts`. Some have majorities, changing members, damaged logs
  * and lost promises; some other quorums; some members that only accept.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../src/base/ids.ts";
 import { incomingVoters } from "../../src/consensus/contract/configuration.ts";

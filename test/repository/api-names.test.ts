@@ -1,4 +1,5 @@
 /** The list of public names is current, and the public types expose no internal members. Needs `tsc -b` first. */
+// @slow
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";

@@ -2,6 +2,7 @@
  * The code of the guide to the simulator compiles as it stands there, with every type that it needs. A reader who copies it should not have to look
  * for the rest.
  */
+// @slow
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -2,6 +2,7 @@
  * The layer fence: that the compiler's projects follow the table of layers, and that the fence holds, by planting imports
  * that must not compile. Inside `sql/` and `protocols/` the imports are checked against a second table.
  */
+// @slow
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { layerOf, projects, upwardImports, worldly } from "./lib/layers.ts";
 import { PlantedTree } from "./lib/planted-tree.ts";

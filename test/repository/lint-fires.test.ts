@@ -2,6 +2,7 @@
  * Each lint rule that we rely on is seen to fail: a fault is planted for it, and the linter, run with the repository's own
  * settings, must name that rule in that file. The innocent twins must pass, so that no rule fires on everything.
  */
+// @slow
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { PlantedTree } from "./lib/planted-tree.ts";
 

@@ -1,3 +1,4 @@
+// @slow
 import { afterAll, describe, expect, it } from "vitest";
 import { root } from "../../scripts/lib/repository.ts";
 import { Control } from "../mutants/control.ts";

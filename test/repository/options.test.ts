@@ -2,6 +2,7 @@
  * Every public function that takes options rejects an unknown one. The list of functions comes from the package's types,
  * so a new function fails here until it has a probe. Needs `npm run build` first.
  */
+// @slow
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

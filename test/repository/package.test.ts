@@ -1,4 +1,5 @@
 /** What npm would publish: the built files that package.json points at, all of them and nothing else. Needs `npm run build` first. */
+// @slow
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";

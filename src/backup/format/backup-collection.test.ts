@@ -1,4 +1,5 @@
 /** The format of backups, with data that is written by hand. `test/sim/backup.test.ts` backs up real tablets. */
+// @slow
 import { randomBytes } from "node:crypto";
 import { describe, expect, test, vi } from "vitest";
 import { ByteWriter, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";

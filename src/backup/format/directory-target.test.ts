@@ -1,3 +1,4 @@
+// @slow
 import { execFileSync } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { stat } from "node:fs/promises";

@@ -2,6 +2,7 @@
  * Restores through the command line, with real nodes in this process. A random history of a table is backed up in a
  * chain, and a restore at any recorded time must equal the state at that time.
  */
+// @slow
 import { chmod, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";

@@ -1,3 +1,4 @@
+// @slow
 import { spawnSync } from "node:child_process";
 import { describe, expect, test } from "vitest";
 import { createProgram } from "../program.ts";

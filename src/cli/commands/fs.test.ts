@@ -1,4 +1,5 @@
 /** `althing fs` against a real protocol server over an object store in memory. */
+// @slow
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {

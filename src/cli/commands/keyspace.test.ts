@@ -2,6 +2,7 @@
  * `db`, `tablet`, `tx`, `ring list`, `ring place` and `member
  * drain` against a real protocol server over tablets in memory.
  */
+// @slow
 import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";

@@ -1,4 +1,5 @@
 /** An operator finds and ends a blocking session of a complete node, with real PostgreSQL clients. */
+// @slow
 import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import type { ObservedEvent } from "../../ports/observer.ts";

@@ -1,4 +1,5 @@
 /** An operator handles transactions in doubt on a complete node: the commands, their routes and the metrics. */
+// @slow
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -2,6 +2,7 @@
  * When a node is started again after its process ended; small programs take the place of nodes. Real nodes:
  * `test/e2e/cli/cli-dev.test.ts`.
  */
+// @slow
 import { access, mkdtemp, rm, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";

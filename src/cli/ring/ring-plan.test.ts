@@ -1,4 +1,5 @@
 /** `althing ring plan`: how it parses lists, whether its numbers match the slot table, and what it prints. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { SlotTable } from "../../ring/slot-table.ts";
 import { planAlgorithms } from "../choices.ts";

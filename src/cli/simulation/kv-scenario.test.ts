@@ -2,6 +2,7 @@
  * The standard simulated run, and the features of `althing sim`: a kill at every write, shrinking, replay of chosen
  * faults, and the files that it writes. A plain passing run: `test/e2e/cli/cli-sim.test.ts`.
  */
+// @slow
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

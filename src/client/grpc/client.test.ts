@@ -1,4 +1,5 @@
 /** The client against real HTTP/2 servers on loopback that respond correctly, wrongly, late or not at all. */
+// @slow
 import http2 from "node:http2";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { afterEach, describe, expect, test, vi } from "vitest";

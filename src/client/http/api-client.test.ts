@@ -2,6 +2,7 @@
  * The JSON API's client against servers that misbehave:
  * which endpoint it calls, what it never sends twice, what it reports.
  */
+// @slow
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";

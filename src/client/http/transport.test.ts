@@ -1,4 +1,5 @@
 /** How the transport classifies failures, over real sockets. */
+// @slow
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";

@@ -2,6 +2,7 @@
  * The writer and the reader of bbolt files against each other. `backup/etcd-file.test.ts` compares both with etcd's
  * tools.
  */
+// @slow
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { BytesError, ByteWriter, concatBytes, hexOf } from "../../base/bytes.ts";

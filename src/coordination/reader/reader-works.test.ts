@@ -2,6 +2,7 @@
  * What a reader thread finds is what the store had when the read was planned, whatever happens before and while it
  * reads.
  */
+// @slow
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { concatBytes, utf8 } from "../../base/bytes.ts";

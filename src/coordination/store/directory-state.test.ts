@@ -1,3 +1,4 @@
+// @slow
 // The directory in the replicated store: limits, versions, and that checkpoints, restarts and snapshots do not change
 // it. A plain map serves as the model.
 import * as fc from "fast-check";

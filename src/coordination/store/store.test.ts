@@ -1,3 +1,4 @@
+// @slow
 // The store compared with a naive model, through restarts, checkpoints, snapshots and compactions.
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// @slow
 // Watches of revisions with many changes (watch/large-revision), and of streams without space (watch/pause-without-memory).
 import * as fc from "fast-check";
 import { expect, test } from "vitest";

@@ -3,6 +3,7 @@
  * client, which Kubernetes uses: after a response with revision 12 they have everything up to 12, and a new connection
  * starts at 13. If a progress response overtook an event, the client would never see that event.
  */
+// @slow
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";

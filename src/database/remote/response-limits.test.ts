@@ -1,4 +1,5 @@
 /** txn-session/bounded-response: a small call never makes the node load or encode much more than the limit. */
+// @slow
 import { beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";

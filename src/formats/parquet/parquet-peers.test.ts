@@ -1,4 +1,5 @@
 /** Reads the files of DuckDB and pyarrow, and they read ours. pyarrow runs if `python3` has it, with ALTHING_LONG=1. */
+// @slow
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,5 @@
 /** Parquet on its own: round trips, statistics, and corrupt and hostile files. Other programs: `parquet-peers.test.ts`. */
+// @slow
 import { crc32, zstdCompressSync } from "node:zlib";
 import fc from "fast-check";
 import { ByteWriter } from "hyparquet-writer/src/bytewriter.js";

@@ -1,6 +1,7 @@
 /**
  * Contents over nodes in memory, whose failures the test chooses. Whole nodes under faults: `test/sim/files.test.ts`.
  */
+// @slow
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";

@@ -1,4 +1,5 @@
 /** Encryption in the object store and the file API, with blobs of four bytes. */
+// @slow
 import { describe, expect, test, vi } from "vitest";
 import { concatBytes, fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";

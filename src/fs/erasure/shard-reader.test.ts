@@ -1,4 +1,5 @@
 /** Shards that `encodeShard` has computed are read back from nodes that the test takes away. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { BufferPool } from "../../base/buffer-pool.ts";
 import { AlthingError } from "../../base/errors.ts";

@@ -1,3 +1,4 @@
+// @slow
 import { describe, expect, it, vi } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { sleep } from "../../ports/clock.ts";

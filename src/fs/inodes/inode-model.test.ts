@@ -1,3 +1,4 @@
+// @slow
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import type { BucketSettings } from "../objects/object-store.ts";

@@ -1,3 +1,4 @@
+// @slow
 import { expect, it, vi } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";

@@ -1,4 +1,5 @@
 /** The features of buckets on files with holes, slices and links. On a real node: `backup/saved-inodes.test.ts`. */
+// @slow
 import { expect, it } from "vitest";
 import { type InodePaths, outcomeOf } from "../testing/inode-paths.ts";
 import { type InodeWorld, inWorld } from "../testing/inode-world.ts";

@@ -1,4 +1,5 @@
 /** The tree compared with a flat map of paths, and renames that meet. */
+// @slow
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";

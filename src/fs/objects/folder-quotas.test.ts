@@ -1,4 +1,5 @@
 /** Quotas of folders. `object-model.test.ts` compares what they count with flat lists, after any requests. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { SnapshotHolds } from "../../database/held-snapshot.ts";

@@ -1,4 +1,5 @@
 /** The background tasks of the file system with interruptions, with concurrent calls, and with invalid rows. */
+// @slow
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { HOLD_GRACE_MS } from "../../database/held-snapshot.ts";

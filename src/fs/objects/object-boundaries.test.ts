@@ -1,4 +1,5 @@
 /** The same results for every size of a page or step, and beyond every internal threshold. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { ObjectWorld } from "../testing/object-world.ts";

@@ -1,3 +1,4 @@
+// @slow
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { ChangeLogs } from "../../database/changes/change-logs.ts";

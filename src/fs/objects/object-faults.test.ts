@@ -2,6 +2,7 @@
  * Requests and responses between the nodes and the database get lost. What was acknowledged stays, appends that are
  * repeated until they succeed are there once, and no row ever names a blob that was released.
  */
+// @slow
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";

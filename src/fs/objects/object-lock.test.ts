@@ -1,4 +1,5 @@
 /** Object lock in the store: every way to remove or change a version, with right and wrong clocks. */
+// @slow
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";

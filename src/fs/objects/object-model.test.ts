@@ -2,6 +2,7 @@
  * The object store compared with flat lists in memory (`testing/plain-objects.ts`), with random requests that also travel
  * together.
  */
+// @slow
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";

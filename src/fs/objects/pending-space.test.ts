@@ -1,4 +1,5 @@
 /** Quotas while deletions are delayed. */
+// @slow
 import { beforeEach, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import type { Database } from "../../database/database.ts";

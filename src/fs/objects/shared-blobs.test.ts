@@ -2,6 +2,7 @@
  * Everything that lets rows share blobs, concurrently and through two nodes, with drawn batch and row sizes. In half of
  * the runs messages to the database are lost. At the end the blobs are exactly those that rows name.
  */
+// @slow
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";

@@ -2,6 +2,7 @@
  * Snapshots and the trash in the orders of events that are dangerous. `object-model.test.ts` compares them with flat
  * lists, after any requests.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";

@@ -1,6 +1,7 @@
 /**
  * Uploads in parts, and many writers at the end of one object. `object-model.test.ts` has them with everything else.
  */
+// @slow
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";

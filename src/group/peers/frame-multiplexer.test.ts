@@ -1,4 +1,5 @@
 /** Two ends of a connection that delivers only when the test says so. `slow-link.test.ts` measures real links. */
+// @slow
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";

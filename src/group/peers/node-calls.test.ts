@@ -1,4 +1,5 @@
 /** Calls between nodes over a network that delivers immediately. `pending-calls.test.ts` tests how errors are encoded. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";

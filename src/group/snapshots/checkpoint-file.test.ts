@@ -2,6 +2,7 @@
  * Checkpoint files on a disk that tears writes, flips bits and fills up. The simulator tests crashes at each point of a
  * write.
  */
+// @slow
 import { describe, expect, test, vi } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";

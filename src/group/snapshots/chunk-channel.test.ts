@@ -1,4 +1,5 @@
 /** Chunks of snapshots over a stream. `snapshot-transfer.test.ts` has whole transfers. */
+// @slow
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { STREAM_WINDOW_BYTES } from "../../config/limits.ts";

@@ -2,6 +2,7 @@
  * LMDB in the test suite that every engine must pass. `lmdb-engine.test.ts` and `lmdb-damage.test.ts` test what is
  * special about it.
  */
+// @slow
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** LmdbEngine after a process was killed, and with damaged files. `lmdb-engine.test.ts` tests the ordinary cases. */
+// @slow
 import { spawn } from "node:child_process";
 import {
   cpSync,

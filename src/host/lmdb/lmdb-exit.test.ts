@@ -1,6 +1,7 @@
 /**
  * A process that ends in the middle of a write: after a fault of ours, or because its application calls `process.exit`.
  */
+// @slow
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -3,6 +3,7 @@
  * past the end of its buffer, and the process aborted some time later, in `malloc` or `free`. The text holds two
  * numbers from an unused part of the stack, so it happened only now and then.
  */
+// @slow
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

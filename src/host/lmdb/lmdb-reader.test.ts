@@ -1,4 +1,5 @@
 /** Real reader threads, and what happens when they are lost. */
+// @slow
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** Two nodes over real sockets, with a connection that is much slower than the data that is sent over it. */
+// @slow
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { groupId, incarnation, nodeId } from "../../base/ids.ts";

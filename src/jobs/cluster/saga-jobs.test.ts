@@ -1,4 +1,5 @@
 /** `ctx.job` with real jobs on an embedded node. A crash at every point: `saga/run/job-step.test.ts`. */
+// @slow
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

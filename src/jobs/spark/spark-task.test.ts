@@ -1,4 +1,5 @@
 /** The parts of the Spark engine that need no Spark. `test/e2e/jobs/spark.test.ts` runs whole jobs. */
+// @slow
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";

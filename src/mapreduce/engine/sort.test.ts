@@ -1,6 +1,7 @@
 /**
  * The sort of record numbers against a naive one, with so many keys that begin alike that each way through it is taken.
  */
+// @slow
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";

@@ -1,4 +1,5 @@
 /** Record formats: however a file is cut into splits, and the splits into pages, each record comes once. */
+// @slow
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";

@@ -1,3 +1,4 @@
+// @slow
 import { beforeEach, describe, expect, it } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { FIRST_RUN } from "../../fs/contents/content-blobs.ts";

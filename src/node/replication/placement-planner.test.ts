@@ -1,4 +1,5 @@
 /** The planner on a model of a cluster. `test/sim/repair.test.ts` runs it on whole nodes. */
+// @slow
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../base/ids.ts";

@@ -1,4 +1,5 @@
 /** Responses over HTTP have a size limit. The limits of etcd are tested in `coordination/coordination.test.ts`. */
+// @slow
 import { describe, expect, it, vi } from "vitest";
 import { connect } from "../../client.ts";
 import { byteValues } from "../../database/value-codec.ts";

@@ -2,6 +2,7 @@
  * Transactions of the JSON API, in one request and over several, on real tablets in memory. Also both protocols on one
  * node.
  */
+// @slow
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { nodeId } from "../../base/ids.ts";
 import { connect } from "../../client.ts";

@@ -2,6 +2,7 @@
  * Our gRPC server with `@grpc/grpc-js`, the client library of `etcd3`: sizes, bidirectional streams, deadlines,
  * cancellation.
  */
+// @slow
 
 import { createServer, type Server } from "node:net";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";

@@ -1,4 +1,5 @@
 /** The gRPC server over a real socket: the response to every kind of call, correct or not. */
+// @slow
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";

@@ -3,6 +3,7 @@
  * sends GOAWAY, or ignores them. Tested elsewhere: header compression (`hpack-*.test.ts`), the rules for single fields
  * (`request-head.test.ts`), floods (`floods.test.ts`), real clients (`interop.test.ts`).
  */
+// @slow
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { blockBytes, frameBytes, Http2Peer, settingsBytes, uint32Bytes } from "../testing/http2-peer.ts";
 import { Http2Rig } from "../testing/http2-rig.ts";

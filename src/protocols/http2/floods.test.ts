@@ -3,6 +3,7 @@
  * are served meanwhile.
  * Source  CVE-2019-9511 to -9518, CVE-2023-44487, CVE-2024-27316, CVE-2025-8671; RFC 9113 section 10.5.
  */
+// @slow
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { blockBytes, frameBytes, Http2Peer, settingsBytes, uint32Bytes } from "../testing/http2-peer.ts";
 import { Http2Rig } from "../testing/http2-rig.ts";

@@ -1,4 +1,5 @@
 /** Staged frames arrive unchanged and in order, also with slow readers and shared buffers. */
+// @slow
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { frameBytes } from "../testing/http2-peer.ts";

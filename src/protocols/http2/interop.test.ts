@@ -1,4 +1,5 @@
 /** Our server with other clients: `node:http2`, and h2load, nghttp and curl where they are installed. */
+// @slow
 import { execFile, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from "node:http2";

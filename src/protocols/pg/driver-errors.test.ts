@@ -1,6 +1,7 @@
 /**
  * Errors, cancellation and COPY through each npm driver of `docs/reference/sql.md`. After each, the connection works.
  */
+// @slow
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { sql as drizzleSql } from "drizzle-orm";

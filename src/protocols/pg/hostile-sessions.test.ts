@@ -1,4 +1,5 @@
 /** Whatever a client can make the node keep is charged and freed again, and no message takes long to reject. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { NodeWatchdog } from "../../host/node-watchdog.ts";
 import { MemoryPool } from "../../sql/budget/memory-pool.ts";

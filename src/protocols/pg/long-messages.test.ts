@@ -1,4 +1,5 @@
 /** Values of a few megabytes, with the default sizes: every way in and out of the protocol converts them in pieces. */
+// @slow
 import { createHash } from "node:crypto";
 import pg from "pg";
 import { expect, test } from "vitest";

@@ -2,6 +2,7 @@
  * Clients that break the protocol, leave in the middle, or never read. Ordinary use is in
  * `test/e2e/sql/sql-clients.test.ts`.
  */
+// @slow
 import pg from "pg";
 import { describe, expect, test, vi } from "vitest";
 import { type MemoryAccess, memoryAccess } from "../../access/testing/memory-access.ts";

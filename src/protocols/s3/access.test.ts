@@ -1,6 +1,7 @@
 /**
  * Who may do what: signatures in headers, presigned URLs and forms; permissions, policies and ACLs; pages of other origins.
  */
+// @slow
 import { createHmac, hash } from "node:crypto";
 import { connect } from "node:net";
 import * as s3 from "@aws-sdk/client-s3";

@@ -2,6 +2,7 @@
  * What broken and hostile clients send. Each has S3's own code, and nothing of it stays. Signatures are in
  * `access.test.ts`.
  */
+// @slow
 import { connect, type Socket } from "node:net";
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

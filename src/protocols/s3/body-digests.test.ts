@@ -1,3 +1,4 @@
+// @slow
 import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
 import { nodeKernels } from "../../host/node-kernels.ts";

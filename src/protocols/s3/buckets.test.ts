@@ -1,4 +1,5 @@
 /** Buckets, their settings, listings and versions over HTTP, with `@aws-sdk/client-s3`. */
+// @slow
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { S3Rig } from "../testing/s3-rig.ts";

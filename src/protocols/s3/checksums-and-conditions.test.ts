@@ -1,4 +1,5 @@
 /** The checksums, sizes and conditions that a request declares are enforced. */
+// @slow
 import { hash } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";

@@ -1,4 +1,5 @@
 /** ACLs, forms and XML documents are obeyed or rejected as a whole, and listings are the same in pages of any size. */
+// @slow
 import { createHmac, hash } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

@@ -1,4 +1,5 @@
 /** SSE-S3 and SSE-C over HTTP, with `@aws-sdk/client-s3`. A trusted proxy's header stands for TLS. */
+// @slow
 import { createHash, randomBytes } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";

@@ -1,4 +1,5 @@
 /** Host names, proxies and browsers: which requests are for S3, who is behind them, and what foreign pages get. */
+// @slow
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type MemoryKeyspace, memoryKeyspace } from "../testing/memory-keyspace.ts";
 import { type RawCall, type RawResponse, rawCall, S3Rig } from "../testing/s3-rig.ts";

@@ -3,6 +3,7 @@
  * copies, ACLs, uploads in parts, listings in pages. The database and the contents are in memory; parts, blobs and
  * pages are tiny. The bucket has default encryption in one run.
  */
+// @slow
 
 import { createHash } from "node:crypto";
 import fc from "fast-check";

@@ -1,4 +1,5 @@
 /** Uploads in parts and copies, with `@aws-sdk/client-s3` and `lib-storage`. */
+// @slow
 import { createHash } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";

@@ -1,4 +1,5 @@
 /** Copies, conditions, snapshots and unsigned payloads do not bypass a permission. */
+// @slow
 import { createHmac, hash } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, expect, test } from "vitest";

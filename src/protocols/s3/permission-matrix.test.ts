@@ -2,6 +2,7 @@
  * Each operation of S3 and each call of the file API × versioning state × version id × policy action and user right.
  * The expected actions are written down here, independently of `actions.ts`.
  */
+// @slow
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type ActionOn, actionsOn } from "../../access/principal.ts";
 import type { AccessKey } from "../../access/users.ts";

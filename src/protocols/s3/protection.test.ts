@@ -1,4 +1,5 @@
 /** Object lock, public access blocks, ownership, ACL grants and the conditions of policies on them, through the SDK. */
+// @slow
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { parsePolicy } from "../../access/policy/policy.ts";

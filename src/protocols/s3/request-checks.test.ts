@@ -2,6 +2,7 @@
  * Every operation of the AWS SDK's model, and every header and parameter of those that we implement: each has an effect
  * or is rejected. A new SDK version brings new cases automatically.
  */
+// @slow
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { keyForUpload } from "../../fs/encryption/encrypted-writes.ts";

@@ -1,4 +1,5 @@
 /** Details of responses on which clients of Amazon S3 rely. */
+// @slow
 import { createHmac } from "node:crypto";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type RawCall, type RawResponse, rawCall, S3Rig } from "../testing/s3-rig.ts";

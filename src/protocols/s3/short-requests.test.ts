@@ -1,3 +1,4 @@
+// @slow
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

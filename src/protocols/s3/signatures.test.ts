@@ -1,4 +1,5 @@
 /** A signature binds a request to its target, its method and its headers. */
+// @slow
 import { createHmac } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";

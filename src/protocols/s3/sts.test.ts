@@ -1,4 +1,5 @@
 /** Temporary credentials over HTTP. The SDK signs the requests, and its S3 client uses the credentials. */
+// @slow
 import * as s3 from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";

@@ -1,4 +1,5 @@
 /** Delays, priorities and keys. Queues without them: `engine/locks.test.ts`. With crashes: `test/sim/saga-waits.test.ts`. */
+// @slow
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { assert } from "../../base/assert.ts";
 import { DatabaseTransaction, type ScanOptions } from "../../database/database-transaction.ts";

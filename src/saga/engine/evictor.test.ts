@@ -1,4 +1,5 @@
 /** Waiting runs leave memory, and wake up. With crashes: `test/sim/saga-waits.test.ts`. */
+// @slow
 import { describe, expect, it } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { sleep } from "../../ports/clock.ts";

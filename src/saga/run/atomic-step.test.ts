@@ -1,4 +1,5 @@
 /** `ctx.atomic` with real transaction managers, and resources in memory. */
+// @slow
 import { describe, expect, it } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { internalDatabase } from "../../database/database.ts";

@@ -1,4 +1,5 @@
 /** `ctx.job` with a crash at every call of the journal and of the cluster. Real jobs: `saga-jobs.test.ts`. */
+// @slow
 import { expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";

@@ -1,4 +1,5 @@
 /** Schedules that are created at run time. Declared ones: `scheduler.test.ts`. */
+// @slow
 import { describe, expect, it } from "vitest";
 import type { StandardSchema } from "../context.ts";
 import type { SagaEngine } from "../engine/saga-engine.ts";

@@ -1,4 +1,5 @@
 /** Histories that may need too many steps. If the steps are limited, the verdict must be `unknown`, never `ok`. */
+// @slow
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { checkLinearizability } from "./linearizability.ts";

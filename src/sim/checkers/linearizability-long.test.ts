@@ -2,6 +2,7 @@
  * Long histories with many clients: how many steps the search needs. Its behaviour at the limit:
  * `linearizability-box.test.ts`.
  */
+// @slow
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import type { Operation } from "./history.ts";

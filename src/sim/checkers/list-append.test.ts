@@ -1,3 +1,4 @@
+// @slow
 import { describe, expect, it } from "vitest";
 import { type AnomalyName, anomalyNames, type Level, levels, weakestLevelWithout } from "./anomalies.ts";
 import { checkListAppend } from "./list-append.ts";

@@ -1,3 +1,4 @@
+// @slow
 import { describe, expect, it } from "vitest";
 import { type AnomalyName, type Level, levels, weakestLevelWithout } from "./anomalies.ts";
 import { checkRwRegister, type VersionSources } from "./rw-register.ts";

@@ -1,4 +1,5 @@
 /** Both transaction checkers against the definition of serializability: every order of a small history. */
+// @slow
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";

@@ -1,4 +1,5 @@
 /** The checkers on stores that each provide exactly one isolation level. Over many seeds they must find this level. */
+// @slow
 import { describe, expect, it } from "vitest";
 import { type AnomalyName, anomalyNames, forbids, type Level, levels, strongestPossibleLevel } from "./anomalies.ts";
 import { checkListAppend } from "./list-append.ts";

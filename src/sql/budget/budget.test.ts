@@ -1,3 +1,4 @@
+// @slow
 import { describe, expect, test } from "vitest";
 import { defaultTimings } from "../../config/limits.ts";
 import { MemoryDisk } from "../../host/memory-disk.ts";

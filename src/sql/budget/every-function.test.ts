@@ -3,6 +3,7 @@
  * a result or a SQL error within twice its timeout, which is also the shortest election timeout. Time is CPU time.
  * By default a sample; `ALTHING_LONG=1` runs all statements, in about ten minutes.
  */
+// @slow
 import { expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { defaultTimings } from "../../config/limits.ts";

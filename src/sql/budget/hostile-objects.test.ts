@@ -2,6 +2,7 @@
  * Statements whose work grows with the roles, routines and settings that a client has defined. Each ends with a result
  * or a SQL error within twice its timeout, as in `every-function.test.ts`. Time is CPU time.
  */
+// @slow
 import { expect, test } from "vitest";
 import { defaultTimings } from "../../config/limits.ts";
 import { BudgetServer, measuredAgainIf, outlastsElection } from "./testing/budget-server.ts";

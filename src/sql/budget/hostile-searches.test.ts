@@ -2,6 +2,7 @@
  * Searches whose documents, queries and patterns are huge, deep or ambiguous. Each ends with a result or a SQL error
  * within twice its timeout, as in `every-function.test.ts`. Time is CPU time.
  */
+// @slow
 import { expect, test } from "vitest";
 import { defaultTimings } from "../../config/limits.ts";
 import { BudgetServer, measuredAgainIf, outlastsElection } from "./testing/budget-server.ts";

@@ -2,6 +2,7 @@
  * A violation or a conflict is found at every position of every batch, whatever the batch size, and the same whether
  * this node leads the tablet (the fast paths) or not.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { MemoryServer, type TestSession, withBatchesOf } from "../session/testing/memory-server.ts";
 

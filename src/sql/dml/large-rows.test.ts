@@ -1,4 +1,5 @@
 /** Rows whose values are stored out of line, in chunks of a few bytes, against the same rows stored inline. */
+// @slow
 import { describe, expect, test, vi } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { MemoryPool } from "../budget/memory-pool.ts";

@@ -2,6 +2,7 @@
  * Statements that sort, stream and ingest their writes, against the same statements with their writes in memory: the
  * same results, and the same stored bytes. `batch-boundaries.test.ts` has violations and conflicts at each position.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";

@@ -1,4 +1,5 @@
 /** Foreign keys of statements that change many rows: the same outcome as row by row, in few requests. */
+// @slow
 import { expect, test } from "vitest";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
 import { defaultBatchSizes } from "../storage/batch-sizes.ts";

@@ -1,4 +1,5 @@
 /** Triggers on the paths that recorded statements do not reach: COPY, large values, streams and temporary files. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { MemoryServer, withBatchesOf } from "../session/testing/memory-server.ts";

@@ -1,4 +1,5 @@
 /** The slow-query log, on a simulated clock. */
+// @slow
 import { describe, expect, it } from "vitest";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";

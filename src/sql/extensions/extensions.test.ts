@@ -1,4 +1,5 @@
 /** What `test/sql/statements/` cannot check: pgvector, which PostgreSQL lacks, and extensions outside the session. */
+// @slow
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";

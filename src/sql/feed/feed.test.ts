@@ -1,4 +1,5 @@
 /** Capture, publications and slots on in-memory tablets. Real subscribers are in `test/e2e/sql/change-feed.test.ts`. */
+// @slow
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { ChangeLogs } from "../../database/changes/change-logs.ts";

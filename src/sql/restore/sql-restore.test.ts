@@ -1,3 +1,4 @@
+// @slow
 // Restores on in-memory tablets. The backup is a copy of all rows of another, or the same, server.
 import { beforeAll, expect, test, vi } from "vitest";
 import { AlthingError } from "../../base/errors.ts";

@@ -1,4 +1,5 @@
 /** Routines that never end, recurse without end, or fill the memory. None may block the event loop. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { defaultTimings } from "../../config/limits.ts";
 import { BudgetServer, hasLongStep, measuredAgainIf } from "../budget/testing/budget-server.ts";

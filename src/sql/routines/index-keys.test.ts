@@ -1,4 +1,5 @@
 /** Calls that need the session, as the keys of index scans. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 

@@ -1,4 +1,5 @@
 /** A statement that the engine retries has the effects of its functions and triggers once. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { MemoryServer, withBatchesOf } from "../session/testing/memory-server.ts";
 

@@ -1,4 +1,5 @@
 /** Which forms of ALTER TABLE keep writers waiting, and what is left of checks that were announced. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { CatalogStore } from "../catalog/catalog-store.ts";

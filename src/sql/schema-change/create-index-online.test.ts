@@ -1,3 +1,4 @@
+// @slow
 import { describe, expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";

@@ -2,6 +2,7 @@
  * ALTER TABLE and CREATE INDEX with concurrent writers (ADR 49), in batches of one row. Their twin is the
  * form that keeps writers waiting.
  */
+// @slow
 
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";

@@ -1,4 +1,5 @@
 /** The activity views and signals, with sessions on two nodes. */
+// @slow
 import { describe, expect, it } from "vitest";
 import type { ActivityRequest } from "../contract/activity.ts";
 import { ENTRIES_MAX, normalizedOf, StatementStatistics } from "../services/statement-statistics.ts";

@@ -1,3 +1,4 @@
+// @slow
 // AS OF SYSTEM TIME on in-memory tablets, whose timestamps are the monotonic clock.
 import { beforeAll, describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";

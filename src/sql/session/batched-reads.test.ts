@@ -1,4 +1,5 @@
 /** Requests with many ranges or many locks. Results are compared in `query/differential.test.ts`. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { timestamp } from "../../base/timestamp.ts";
 import type { TabletRequest } from "../../txn/tablet-protocol.ts";

@@ -1,4 +1,5 @@
 /** Catalog leases (ADR 94) with two nodes. Node 1 runs the DDL, and node 2 has the lease. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";

@@ -2,6 +2,7 @@
  * An ICU collation gives the same results on every execution path (collation/never-ignored). The reference is a table
  * of integers whose order is that of the strings, and which differs from the order of their bytes.
  */
+// @slow
 import { expect, it } from "vitest";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { ExecutionPath } from "./testing/execution-paths.ts";

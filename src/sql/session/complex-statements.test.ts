@@ -1,4 +1,5 @@
 /** planning/work-spends-steps: statements that are too costly to plan are rejected; those of ORMs are not. */
+// @slow
 import { expect, test } from "vitest";
 import { MemoryServer } from "./testing/memory-server.ts";
 

@@ -1,4 +1,5 @@
 /** Concurrent sessions, on one node and on two: what each statement sees, waits for and leaves behind. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { StorageCleaner } from "../catalog/dropped-storages.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";

@@ -1,4 +1,5 @@
 /** Domains beside concurrent writers. `test/sql/statements/domains.slt` has the rest. */
+// @slow
 import { expect, test } from "vitest";
 import { MemoryServer } from "./testing/memory-server.ts";
 

@@ -2,6 +2,7 @@
  * EXCLUDE constraints under random concurrent transactions, on three nodes and at all isolation levels
  * (exclusion/no-conflict). `test/sql/isolation/exclusion.txt` has scripted cases with PostgreSQL's results.
  */
+// @slow
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { levels } from "./testing/isolation-script.ts";

@@ -2,6 +2,7 @@
  * GIN indexes under random changes and searches. A search through the index has to return what a full scan returns
  * (gin/superset, gin/overflow).
  */
+// @slow
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";

@@ -2,6 +2,7 @@
  * An index finds the rows that a scan finds, for every type and comparison. Among the values are those whose keys begin
  * with each other.
  */
+// @slow
 import { expect, test } from "vitest";
 import { MemoryServer } from "./testing/memory-server.ts";
 

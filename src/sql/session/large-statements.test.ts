@@ -1,4 +1,5 @@
 /** An INSERT whose rows are parsed in chunks is still one statement. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { packStatements } from "../syntax/packed-statements.ts";
 import { MemoryServer } from "./testing/memory-server.ts";

@@ -1,4 +1,5 @@
 /** The isolation scripts and the statement scripts give PostgreSQL's results under catalog leases, on eight tablets. */
+// @slow
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";

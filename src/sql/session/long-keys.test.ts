@@ -1,4 +1,5 @@
 /** Values that are too long for an index: they cannot be stored there, but queries may search for them. */
+// @slow
 import { expect, test } from "vitest";
 import { MemoryServer } from "./testing/memory-server.ts";
 

@@ -1,4 +1,5 @@
 /** Partitioned tables: pruning, locks and large statements. `test/sql/statements/partitions.slt` has the rest. */
+// @slow
 import { expect, test } from "vitest";
 import { eagerLeases, eightTablets, MemoryServer, type TestSession } from "./testing/memory-server.ts";
 

@@ -1,4 +1,5 @@
 /** PREPARE TRANSACTION and its second phase, on two nodes. The tags and errors are those of PostgreSQL 15. */
+// @slow
 import { beforeAll, describe, expect, test } from "vitest";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { loadParser } from "../syntax/parse-statement.ts";

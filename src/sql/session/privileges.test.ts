@@ -1,4 +1,5 @@
 /** What a role cannot see. `privileges.slt` and `row-security.slt` in `test/sql/statements/` have the rest. */
+// @slow
 import { expect, test } from "vitest";
 import { MemoryDisk } from "../../host/memory-disk.ts";
 import { MemoryServer } from "./testing/memory-server.ts";

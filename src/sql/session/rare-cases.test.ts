@@ -2,6 +2,7 @@
  * Two rare events together: an error, a cancel, a timeout, a client that leaves, another session, each in the middle of
  * something else.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";

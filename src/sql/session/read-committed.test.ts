@@ -2,6 +2,7 @@
  * READ COMMITTED beyond the scripts of `test/sql/isolation/read-committed.txt`: more conflicts than any internal limit,
  * late messages, and background work with concurrent writers (isolation/no-retry).
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { timestamp } from "../../base/timestamp.ts";

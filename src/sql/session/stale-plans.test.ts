@@ -1,4 +1,5 @@
 /** sql-session/verified-plan: after DDL on another node, with plans that read no row. */
+// @slow
 import { expect, test } from "vitest";
 import { eagerLeases, MemoryServer } from "./testing/memory-server.ts";
 

@@ -2,6 +2,7 @@
  * Statements of all kinds by topic, in `test/sql/statements/`, one after the other in one session. Their results are
  * PostgreSQL's.
  */
+// @slow
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";

@@ -1,6 +1,7 @@
 /**
  * The modes of LOCK TABLE against each other and against writers. The results are PostgreSQL 15's, except where noted.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { MemoryServer } from "./testing/memory-server.ts";
 

@@ -1,4 +1,5 @@
 /** Temporary tables with several sessions and nodes. `test/sql/statements/temporary-tables.slt` has one session. */
+// @slow
 import { expect, test } from "vitest";
 import { databaseRange, garbageDatabase } from "../catalog/catalog-store.ts";
 import { asShared } from "../catalog/temporary-objects.ts";

@@ -1,4 +1,5 @@
 /** ANALYZE and automatic ANALYZE, through sessions. The clock is simulated. */
+// @slow
 import { expect, test } from "vitest";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";

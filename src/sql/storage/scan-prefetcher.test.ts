@@ -1,4 +1,5 @@
 /** A table in seven tablets: scans with programs read several in parallel, and return the same rows as plain scans. */
+// @slow
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";

@@ -1,4 +1,5 @@
 /** `test/sql/statements/system-catalog.slt` compares the rows with PostgreSQL's. */
+// @slow
 import { expect, test } from "vitest";
 import { systemRelations } from "../catalog/system-relations.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";

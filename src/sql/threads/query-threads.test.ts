@@ -2,6 +2,7 @@
  * Queries in threads that run on the test's thread. `protocols/pg/over-the-wire.test.ts` runs the corpus and the random
  * queries in them, `test/sim/sql.test.ts` has them under faults, and `server/query-thread.test.ts` has real threads.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { MemoryDisk } from "../../host/memory-disk.ts";
 import { MemoryPool } from "../budget/memory-pool.ts";

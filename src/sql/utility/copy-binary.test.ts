@@ -1,4 +1,5 @@
 /** COPY in binary format. The expected bytes are PostgreSQL 15's. */
+// @slow
 import { expect, test } from "vitest";
 import { concatBytes, hexOf } from "../../base/bytes.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";

@@ -1,4 +1,5 @@
 /** CREATE DATABASE … TEMPLATE. */
+// @slow
 import { expect, test } from "vitest";
 import { MemoryServer, withBatchesOf } from "../session/testing/memory-server.ts";
 

@@ -1,4 +1,5 @@
 /** The encoders that skip values, against those that do not. */
+// @slow
 import { isUtf8 } from "node:buffer";
 import fc from "fast-check";
 import { expect, test } from "vitest";

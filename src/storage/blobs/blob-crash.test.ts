@@ -3,6 +3,7 @@
  * full disks and compactions at any time. What was acknowledged must be there whole; what was deleted must stay away.
  * Some processes run on a disk that misreads pages. What they cannot see must be back when the disk has recovered.
  */
+// @slow
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,3 +1,4 @@
+// @slow
 import { beforeEach, describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";

@@ -1,4 +1,5 @@
 /** Something happens at each disk operation of a compaction, then blobs are deleted, and the power fails. */
+// @slow
 import { expect, test } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";

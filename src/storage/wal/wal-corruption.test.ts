@@ -2,6 +2,7 @@
  * Changes every byte of a small idle log, one at a time. Each change must be harmless or reported; the log must never
  * become shorter silently. Without `ALTHING_LONG=1` it changes every third byte, which hits every field of four bytes.
  */
+// @slow
 import { describe, expect, it } from "vitest";
 import { logIndex } from "../../base/ids.ts";
 import { type LogRecord, RecordKind } from "../../consensus/contract/record.ts";

@@ -3,6 +3,7 @@
  * killed processes. Everything acknowledged must be there; everything that comes back must have been appended; the
  * order must be right; only the tail may be missing. Groups 1 to 3 write entries, groups 4 and 5 slots.
  */
+// @slow
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { hasCode } from "../../base/errors.ts";

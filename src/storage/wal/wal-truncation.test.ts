@@ -3,6 +3,7 @@
  * and at later ones. A cut in unused space does no harm. `wal-crash.test.ts` and `test/sim/wal.test.ts` show that no
  * crash looks like a cut: they expect no damage.
  */
+// @slow
 import { beforeEach, describe, expect, it } from "vitest";
 import { logIndex } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";

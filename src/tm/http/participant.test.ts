@@ -1,4 +1,5 @@
 /** The helper's background work and its handling of bad requests. `conformance.test.ts` has the protocol. */
+// @slow
 import { once } from "node:events";
 import { connect } from "node:net";
 import { expect, it } from "vitest";

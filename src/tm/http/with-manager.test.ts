@@ -1,4 +1,5 @@
 /** HTTP participants under real managers, over real sockets. */
+// @slow
 import { expect, it } from "vitest";
 import { start } from "../../althing.ts";
 import { NodeClock } from "../../host/node-clock.ts";

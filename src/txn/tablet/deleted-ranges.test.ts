@@ -1,6 +1,7 @@
 /**
  * tablet-leader/deleted-ranges: scans that jump over deleted keys see what scans of the state see. And they do jump.
  */
+// @slow
 import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";

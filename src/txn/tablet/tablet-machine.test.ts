@@ -2,6 +2,7 @@
  * The state machine over real stores. Replicas of the same log agree on every result and on the state, whether they
  * applied the whole log, were restored from a snapshot, or started from a checkpoint.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { groupId, logIndex, sessionId, term } from "../../base/ids.ts";

@@ -3,6 +3,7 @@
  * a store that is restored from snapshots, and over plain maps. Meanwhile steps are repeated or late, transactions run,
  * horizons rise, and a node crashes. Then each rejection in isolation.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { assert } from "../../base/assert.ts";
 import { utf8 } from "../../base/bytes.ts";

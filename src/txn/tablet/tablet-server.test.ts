@@ -2,6 +2,7 @@
  * A tablet's server on real groups of three nodes: each of its duties, and leaders that change in the middle. Random
  * faults are in `test/sim/txn/tablet-faults.test.ts`, the leader's decisions in `tablet-leader.test.ts`.
  */
+// @slow
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { groupId, type NodeId, nodeId, term } from "../../base/ids.ts";

@@ -1,4 +1,5 @@
 /** One node's blobs on several disks. `test/sim/disks.test.ts` has whole clusters. */
+// @slow
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { Deferred } from "../../../base/deferred.ts";
 import { AlthingError } from "../../../base/errors.ts";

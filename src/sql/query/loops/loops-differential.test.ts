@@ -4,6 +4,7 @@
  *
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
+// @slow
 import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { Prng } from "../../../base/prng.ts";
 import { loadParser } from "../../syntax/parse-statement.ts";

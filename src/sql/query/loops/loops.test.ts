@@ -1,4 +1,5 @@
 /** The limits and the work of generated loops. `loops-differential.test.ts` compares their results with closures. */
+// @slow
 import { beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { assert } from "../../../base/assert.ts";
 import { Budget } from "../../budget/budget.ts";

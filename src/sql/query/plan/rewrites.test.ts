@@ -1,4 +1,5 @@
 /** Plans that would otherwise cost the product of two tables, and the estimates behind them. Reads are counted. */
+// @slow
 import { beforeAll, describe, expect, it } from "vitest";
 import type { ColumnStatistics } from "../../catalog/relation.ts";
 import { loadParser } from "../../syntax/parse-statement.ts";

@@ -1,4 +1,5 @@
 /** A merge join gives the rows of a hash join, which `+ 0` forces, and needs next to no memory. */
+// @slow
 import { beforeAll, expect, it } from "vitest";
 import { loadParser } from "../../syntax/parse-statement.ts";
 import type { OperatorPlan } from "../plan-query.ts";

@@ -1,4 +1,5 @@
 /** Operators whose rows do not fit into memory give the same rows, and leave no files behind. */
+// @slow
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
