@@ -5,7 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { check, settle, type Tally } from "./check.ts";
-import { closestTests } from "./lib/changes.ts";
+import { repositoryTree } from "../test/repository/lib/tree.ts";
+import { testSelector } from "./lib/changes.ts";
 import { root } from "./lib/repository.ts";
 import { runStep, type Step, type StepResult } from "./lib/step.ts";
 import { missingPackages, missingPackagesText } from "./lib/system-packages.ts";
@@ -153,16 +154,35 @@ describe("check()", () => {
   });
 });
 
-it("closestTests() prefers a module's own test, then its importers, then its directory", () => {
-  const tests = new Map([
-    ["src/a/one.test.ts", 'import { two } from "./two.ts";'],
-    ["src/a/other.test.ts", 'import { one } from "./one.ts";'],
-    ["src/b/far.test.ts", 'import { two } from "../a/two.ts";'],
-  ]);
-  expect(closestTests(["src/a/one.ts", "README.md"], tests)).toEqual(["src/a/one.test.ts"]);
-  expect(closestTests(["src/a/two.ts"], tests)).toEqual(["src/a/one.test.ts", "src/b/far.test.ts"]);
-  expect(closestTests(["src/b/deep/three.ts"], tests)).toEqual(["src/b/far.test.ts"]);
-  expect(closestTests(["src/b/far.test.ts", "src/b/slow.test.ts"], tests)).toEqual(["src/b/far.test.ts"]);
+describe("testSelector()", () => {
+  it("prefers a module's own test, then the nearest importers, then tests that are costly", () => {
+    const select = testSelector(
+      new Map([
+        ["src/a/two.ts", 'import { three } from "./three.ts";'],
+        ["src/a/one.test.ts", '// @slow\nimport { two } from "./two.ts";'],
+        ["src/a/other.test.ts", 'import { one } from "./one.ts";'],
+        ["src/a/three.test.ts", `${"when"}Installed(); import { three } from "./three.ts";`],
+        ["src/b/far.test.ts", 'import { two } from "../a/two.ts";'],
+        ["test/sim/a.test.ts", 'import "../../src/a/three.ts"; import { four } from "../../src/a/four.ts";'],
+      ]),
+    );
+    expect(select("README.md")).toEqual([]);
+    expect(select("src/a/one.ts")).toEqual(["src/a/one.test.ts"]);
+    expect(select("src/a/two.ts")).toEqual(["src/a/one.test.ts", "src/b/far.test.ts"]);
+    expect(select("src/a/three.ts")).toEqual(["src/a/one.test.ts", "src/b/far.test.ts"]);
+    expect(select("src/a/four.ts")).toEqual(["test/sim/a.test.ts"]);
+    expect(select("src/b/far.test.ts")).toEqual(["src/b/far.test.ts"]);
+    expect(select("src/a/three.test.ts")).toEqual([]);
+    expect(select("src/sql/any.ts")).toEqual(["src/sql/session/statements.test.ts"]);
+  });
+
+  it("selects a test that reaches it for every module of the product", () => {
+    const tree = repositoryTree();
+    const select = testSelector(tree);
+    const modules = [...tree.keys()].filter((path) => /^src\/.*(?<!\.test|\.d)\.ts$/.test(path));
+    const scripts = (path: string) => (path.startsWith("src/sql/") ? 1 : 0);
+    expect(modules.filter((path) => select(path).length <= scripts(path))).toEqual([]);
+  });
 });
 
 it("missing system packages are named with the command that installs them", () => {

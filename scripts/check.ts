@@ -10,11 +10,12 @@
  * line is `N passed, N failed`: it counts tests, and a step that fails in another way counts as one. The failed files
  * are listed above it, and the slowest files of each step in `tmp/durations-COMMAND.log`.
  */
-import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { repositoryTree } from "../test/repository/lib/tree.ts";
 import { type Project, type Tier, testFiles } from "../test/tiers.ts";
-import { changedFiles, closestTests } from "./lib/changes.ts";
+import { changedFiles, testSelector } from "./lib/changes.ts";
 import { root } from "./lib/repository.ts";
 import { killRunningSteps, runStep, type Step, type StepResult } from "./lib/step.ts";
 import { missingPackages, missingPackagesText, neededPackages } from "./lib/system-packages.ts";
@@ -56,11 +57,9 @@ function tests(reports: string, tier: Tier, project: Project): Step {
 function changedSteps(reports: string): readonly Step[] {
   const changed = changedFiles();
   const modules = changed.filter((path) => /\.tsx?$/.test(path));
-  const candidates = [...testFiles("unit", "quick"), ...testFiles("scenario", "quick")];
-  const sources = new Map(candidates.map((path) => [path, readFileSync(join(root, path), "utf8")]));
-  const files = [...closestTests(changed, sources), "test/repository/tidy.test.ts"];
+  const files = [...new Set([...changed.flatMap(testSelector(repositoryTree())), "test/repository/tidy.test.ts"])];
   return [
-    tool("types", ["tsc", "-b"]),
+    tool("types", ["npm", "run", "--silent", "types"]),
     { ...vitest(reports, "tests", files), fileCount: files.length },
     tool("format", ["biome", "format", "."]),
     ...(modules.length === 0 ? [] : [tool("lint", ["oxlint", ...modules], ["types"])]),
@@ -87,7 +86,7 @@ const plans: Readonly<Record<string, (reports: string) => readonly Step[]>> = {
     tests(reports, "full", "unit"),
     tool("lint", ["oxlint"], ["build"]),
     tests(reports, "full", "repository"),
-    tool("mutants", ["node", "scripts/mutants.ts", "--sample", "3", "--seed", "1"]),
+    tool("mutants", ["node", "scripts/mutants.ts", "--sample", "3"]),
     tool("format", ["biome", "format", "."]),
     tests(reports, "full", "e2e"),
     tests(reports, "full", "sim"),

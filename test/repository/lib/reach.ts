@@ -66,7 +66,7 @@ function reach(modules: Tree, starts: readonly string[]): ReadonlySet<string> {
  * Relative modules that a module names: static, re-exporting and dynamic imports, and for workers and children
  * `new URL("./x.ts", …)` and `siblingModule(import.meta.url, "x")`.
  */
-function importsOf(path: string, text: string): readonly string[] {
+export function importsOf(path: string, text: string): readonly string[] {
   const beside = [...text.matchAll(/siblingModule\(import\.meta\.url, "([^"]+)"\)/g)].map((match) =>
     posix.join(posix.dirname(path), `${match[1] ?? ""}.ts`),
   );
