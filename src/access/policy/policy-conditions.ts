@@ -85,8 +85,10 @@ const parseNumber = (text: string): number | undefined => (/^-?\d+(\.\d+)?$/.tes
 /** ISO 8601. A time needs an offset, or its meaning would depend on the node's time zone. */
 export function parseDate(text: string): number | undefined {
   const day = /^(\d{4}-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/.exec(text)?.[1];
+  /* oxlint-disable no-restricted-globals -- parses text, and reads no clock */
   if (day === undefined || Number.isNaN(Date.parse(text))) return undefined;
   return new Date(day).toISOString().startsWith(day) ? Date.parse(text) : undefined; // February 30 would be March 2
+  /* oxlint-enable no-restricted-globals */
 }
 
 const strings = (matches: (value: string, expected: string) => boolean): Operator => ({

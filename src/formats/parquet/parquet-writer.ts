@@ -157,6 +157,7 @@ function stored(name: string, type: ColumnType, value: unknown, size: { bytes: n
       value: stored(name, type.value, one, size),
     }));
   }
+  // oxlint-disable-next-line no-restricted-globals -- tests a type, and reads no clock
   const isDate = value instanceof Date && type.type === "timestamp" && !Number.isNaN(value.getTime());
   const converted = isDate ? int64Of(BigInt(value.getTime()) * 1_000n) : scalar(type, value);
   if (converted !== undefined) return converted;

@@ -95,7 +95,9 @@ test("a constant that is not a value of the type has no comparison", () => {
 // Files by hand. Fields are named by their ids in parquet.thrift.
 
 const byId = <T>(fields: Readonly<Record<string, T>>): Record<string, T> =>
-  Object.fromEntries(Object.entries(fields).sort(([a], [b]) => a.localeCompare(b, "en", { numeric: true })));
+  Object.fromEntries(
+    Object.entries(fields).sort(([a], [b]) => new Intl.Collator("en", { numeric: true }).compare(a, b)),
+  );
 
 function thrift(fields: Parameters<typeof serializeTCompactProtocol>[1]): Uint8Array {
   const out = new ByteWriter();

@@ -17,7 +17,7 @@ async function call(method, path, body) {
   const response = await fetch(`http://127.0.0.1:${server.address().port}/api/admin/${path}`, {
     method,
     headers: { "content-type": "application/json" },
-    body: JSON.stringify(body),
+    ...(body !== undefined && { body: JSON.stringify(body) }),
   });
   const text = await response.text();
   assert.ok(response.ok, `${method} ${path}: ${response.status} ${text}`);
