@@ -1,7 +1,17 @@
 /** `npm run freeze`: writes the fixtures and the list of public names of the version in `package.json`. */
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { basename, join, relative } from "node:path";
@@ -90,10 +100,8 @@ async function freeze(version: string): Promise<void> {
 }
 
 const { version } = manifest();
-if (execFileSync("git", ["tag", "--list", `v${version}`], { cwd: root }).length > 0) {
-  process.stderr.write(
-    `Cannot freeze ${version}: it is released, and its fixtures are final. Raise the version first\n`,
-  );
+if (existsSync(archiveOf(version))) {
+  process.stderr.write(`Cannot freeze ${version}: its fixtures exist, and are final. Raise the version first\n`);
   process.exit(1);
 }
 await freeze(version);

@@ -1,6 +1,6 @@
 /**
  * This build opens the data directory and restores the backup of every release, and has all of its public names. Before
- * a version is released, `npm run freeze` renews its fixtures. `ALTHING_LONG=1` adds those of Paxos.
+ * a version is released, `npm run freeze` writes its fixtures. `ALTHING_LONG=1` adds those of Paxos.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
