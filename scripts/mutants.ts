@@ -4,25 +4,24 @@
  * and 2 for an invalid option.
  *
  *   --only NAME      mutants to run, comma-separated
- *   --sample N       a random sample of N mutants, selected by --seed S
+ *   --sample N       a random sample of N mutants, selected by --seed S, by default from the commit
  *   --engine NAME    raft, paxos, host, wal, oracle, txn, node, saga or unit
- *   --unlisted       only mutants that are not yet in docs/internals/mutants.md
  *   --list           prints the names and what each mutant breaks
  *   --workers N      concurrent processes, default 2
  *   --budget S       CPU seconds per mutant, default 120
  *   --json           prints JSON lines instead of the table
- *   --write          updates docs/internals/mutants.md
+ *   --write FILE     writes the results as a Markdown page
  *   --ledger FILE    records each result, and reuses results for the same code, so that a run can be resumed.
  *                    Results for other code determine which run to try first
  */
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { execFileSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { Prng } from "../src/base/prng.ts";
 import { mutants } from "../test/mutants/catalogue.ts";
 import { Gate, type GateResult, hasPassed } from "../test/mutants/gate.ts";
 import type { Mutant } from "../test/mutants/mutant.ts";
-import { mutantsPage, mutantsPagePath, rowsOf, summary, withRows } from "../test/mutants/page.ts";
+import { mutantsPage, summary } from "../test/mutants/page.ts";
 import { root } from "./lib/repository.ts";
 
 const BUDGET_SECONDS = 120;
@@ -48,9 +47,8 @@ const options = () =>
       budget: { type: "string" },
       workers: { type: "string" },
       json: { type: "boolean" },
-      unlisted: { type: "boolean" },
       list: { type: "boolean" },
-      write: { type: "boolean" },
+      write: { type: "string" },
       ledger: { type: "string" },
     },
   });
@@ -61,7 +59,9 @@ function positive(text: string | undefined, otherwise: number, name: string): nu
   return value;
 }
 
-const currentPage = (): string => readFileSync(join(root, mutantsPagePath), "utf8");
+/** Each commit tests another sample, and the same one each time. */
+const commitSeed = (): number =>
+  1 + Number.parseInt(execFileSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" }).slice(0, 7), 16);
 
 function choose(values: ReturnType<typeof parse>): readonly Mutant[] {
   let chosen: readonly Mutant[] = mutants;
@@ -76,12 +76,8 @@ function choose(values: ReturnType<typeof parse>): readonly Mutant[] {
     if (unknown !== undefined) throw new UsageError(`there is no mutant ${unknown}: --list shows them`);
     chosen = chosen.filter(({ name }) => names.includes(name));
   }
-  if (values.unlisted === true) {
-    const listed = rowsOf(currentPage());
-    chosen = chosen.filter(({ name }) => !listed.has(name));
-  }
   if (sample !== undefined) {
-    const shuffled = new Prng(positive(seed, 1, "seed")).shuffle([...chosen]);
+    const shuffled = new Prng(positive(seed, commitSeed(), "seed")).shuffle([...chosen]);
     chosen = shuffled.slice(0, positive(sample, 1, "sample"));
   }
   return chosen;
@@ -123,10 +119,7 @@ async function main(): Promise<void> {
     gate.close();
   }
   report(result, values.json === true);
-  if (values.write === true && hasPassed(result)) {
-    const page = isWhole ? mutantsPage(result, budgetSeconds) : withRows(currentPage(), result.results, mutants);
-    writeFileSync(join(root, mutantsPagePath), page);
-  }
+  if (values.write !== undefined) writeFileSync(values.write, mutantsPage(result, budgetSeconds));
   if (!hasPassed(result)) process.exitCode = 1;
 }
 

@@ -1,4 +1,4 @@
-name: Nightly seeds
+name: Nightly
 
 on:
   schedule:
@@ -21,3 +21,39 @@ jobs:
       - run: npm ci
       # Each run takes new seeds. A failure prints the command that replays it.
       - run: npm run seeds -- --from $((GITHUB_RUN_NUMBER * 10000)) --minutes 270
+
+  # These need Debian 12's packages, and root for mounts and network namespaces.
+  mutants:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: node:24-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$PWD"
+      - run: apt-get update && xargs -a test/debian-packages.txt apt-get install -y --no-install-recommends
+      - run: npm ci
+      - run: npm run mutants -- --workers 4 --write mutants.md
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: mutants
+          path: mutants.md
+
+  long-tests:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: node:24-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$PWD"
+      - run: apt-get update && xargs -a test/debian-packages.txt apt-get install -y --no-install-recommends
+      - run: npm ci
+      - run: npm run test:full
+        env:
+          ALTHING_LONG: "1"

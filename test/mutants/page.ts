@@ -1,8 +1,6 @@
-/** The reference page of mutants, generated from the results of the gate. */
+/** The results of the gate as a Markdown page. */
 import { type GateResult, isKilled, type MutantResult } from "./gate.ts";
-import { type Engine, engines, type Mutant } from "./mutant.ts";
-
-export const mutantsPagePath = "docs/internals/mutants.md";
+import { type Engine, engines } from "./mutant.ts";
 
 /** Bugs that are not mutants, and why no run can detect them. */
 const excluded = [
@@ -11,8 +9,6 @@ const excluded = [
   "wal/new-sector: batches share a sector. The simulated disk damages only bytes that are being written.",
   "wal/durable-note: a flush that finds nothing new does not wait for the batch in progress. The writers in the simulated runs always have new records.",
 ] as const;
-
-const EXCLUDED = "## Excluded";
 
 const titles = {
   raft: "Raft",
@@ -30,15 +26,13 @@ export function mutantsPage({ results, baseline }: GateResult, budgetSeconds: nu
   const lines = [
     "# Mutants",
     "",
-    "<!-- Written by npm run mutants -- --write; a test compares its names with test/mutants. -->",
-    "",
     "Each mutant is the product with one deliberate bug. The tables name the simulated run or the test that detects it.",
     "`npm run mutants -- --only NAME` applies the bug and searches for that run again. Seconds are the CPU time of the",
     `search; a mutant that survives for ${budgetSeconds} s fails the gate. A run that detects a mutant must pass without it.`,
     "",
   ];
   for (const engine of engines) lines.push(...section(engine, { results, baseline }));
-  lines.push(EXCLUDED, "", ...excluded.map((line) => `- ${line}`), "");
+  lines.push("## Excluded", "", ...excluded.map((line) => `- ${line}`), "");
   return `${lines.join("\n").trimEnd()}\n`;
 }
 
@@ -59,44 +53,9 @@ function section(engine: Engine, { results, baseline }: GateResult): readonly st
   ];
 }
 
-/**
- * The page after a run of some mutants: their rows are added or replaced, those of mutants that are not in `all` any
- * more are removed, and each section's summary is computed from its rows.
- */
-export function withRows(page: string, results: readonly MutantResult[], all: readonly Mutant[]): string {
-  const rows = rowsOf(page);
-  for (const result of results) rows.set(result.mutant.name, row(result));
-  return engines.reduce((text, engine) => {
-    const begin = text.indexOf(`## ${titles[engine]}\n`);
-    if (begin < 0) return text;
-    const end = text.indexOf("\n## ", begin);
-    const own = all.filter((mutant) => mutant.engine === engine).flatMap(({ name }) => rows.get(name) ?? []);
-    const kills = own.flatMap((line) => {
-      const [, attempts, cpuSeconds] = /` \| (\d+) \| ([\d.]+) \|/.exec(line) ?? [];
-      return attempts === undefined ? [] : [{ attempts: Number(attempts), cpuSeconds: Number(cpuSeconds) }];
-    });
-    const head = text
-      .slice(begin, text.indexOf("\n| `", begin))
-      .replace(/^\d+ of \d+ mutants killed.*/m, `${summaryOf(kills, own.length)}.`);
-    return `${text.slice(0, begin)}${head}\n${own.join("\n")}\n${text.slice(end)}`;
-  }, page);
-}
-
-/** The table rows of the page, by the name of their mutant. */
-export function rowsOf(page: string): Map<string, string> {
-  return new Map([...page.matchAll(/^\| `([^`]+)` \|.*/gm)].map(([line, name = ""]) => [name, line]));
-}
-
 /** How many were killed, with the median and the maximum cost. */
 export function summary(results: readonly MutantResult[]): string {
   const kills = results.filter(isKilled).flatMap(({ verdict }) => (verdict.type === "killed" ? [verdict] : []));
-  return summaryOf(kills, results.length);
-}
-
-function summaryOf(
-  kills: readonly { readonly attempts: number; readonly cpuSeconds: number }[],
-  count: number,
-): string {
   const spread = (values: readonly number[], digits: number): string => {
     const ordered = [...values].sort((a, b) => a - b);
     return `${(ordered[ordered.length >> 1] ?? 0).toFixed(digits)} (max ${(ordered.at(-1) ?? 0).toFixed(digits)})`;
@@ -109,7 +68,7 @@ function summaryOf(
     kills.map(({ cpuSeconds }) => cpuSeconds),
     1,
   );
-  return `${kills.length} of ${count} mutants killed; median ${runs} runs, ${seconds} s`;
+  return `${kills.length} of ${results.length} mutants killed; median ${runs} runs, ${seconds} s`;
 }
 
 function row({ mutant, verdict }: MutantResult): string {

@@ -1,14 +1,12 @@
 /**
  * The mutants do not rot: what each replaces is still there, once; what it makes can still be read; the invariant that it
- * breaks is still stated; the page of what found them lists them all, as they are. That they are found is `npm run mutants`'
- * business.
+ * breaks is still stated. `npm run mutants` checks that they are detected.
  */
 import { stripTypeScriptTypes } from "node:module";
 import { describe, expect, it } from "vitest";
 import { modulesWithInvariants } from "../../scripts/lib/invariants-page.ts";
 import { mutants } from "../mutants/catalogue.ts";
 import { edited, type Mutant, mutatedFiles } from "../mutants/mutant.ts";
-import { mutantsPagePath } from "../mutants/page.ts";
 import { type Problems, repositoryTree, type Tree } from "./lib/tree.ts";
 
 const repository = repositoryTree();
@@ -34,23 +32,6 @@ function unstated(tree: Tree, of: readonly Mutant[]): Problems {
     .map(({ name, invariant }) => `${name}: nothing states ${invariant}`);
 }
 
-/** Where the page of a whole run and the catalogue do not say the same. */
-function unlisted(page: string, of: readonly Mutant[]): Problems {
-  const rows = [...page.matchAll(/^\| `([^`]+)` \| ([^|]+) \| ([^|]+) \| ([^|]+) \|/gm)];
-  const listed = new Map(rows.map(([, name = "", invariant, why, foundBy]) => [name, { invariant, why, foundBy }]));
-  const known = new Set(of.map(({ name }) => name));
-  const missing = of.flatMap(({ name, invariant, why }) => {
-    const row = listed.get(name);
-    if (row === undefined) return [`${name}: the page does not list it`];
-    if (row.invariant !== invariant || row.why !== why) return [`${name}: the page says something else of it`];
-    return /^`.+`$/.test(row.foundBy ?? "") ? [] : [`${name}: the page names no run that finds it`];
-  });
-  return [
-    ...missing,
-    ...[...listed.keys()].filter((name) => !known.has(name)).map((name) => `${name}: no such mutant`),
-  ];
-}
-
 describe("the mutants", () => {
   it("can all be made", () => expect(rotten(repository, mutants)).toEqual([]));
   it("break invariants that headers state", () => expect(unstated(repository, mutants)).toEqual([]));
@@ -63,11 +44,6 @@ describe("the mutants", () => {
       engine === "host" || (engine === "unit" && edits.every(({ file }) => file.startsWith("src/group/")));
     expect(mutants.filter(isHunted).length).toBeGreaterThanOrEqual(30);
   });
-  const page = repository.get(mutantsPagePath);
-  if (page !== undefined) {
-    // A whole run writes it, for the first time too.
-    it("are listed on the page, each with a run that finds it", () => expect(unlisted(page, mutants)).toEqual([]));
-  }
 });
 
 describe("rotten()", () => {
@@ -103,29 +79,5 @@ describe("unstated()", () => {
     const tree: Tree = new Map([["src/consensus/raft/a.ts", "/**\n * raft/one-leader. One leader.\n */\n"]]);
     const of = (invariant: string): Mutant => ({ name: "m", engine: "raft", invariant, edits: [], why: "" });
     expect(unstated(tree, [of("raft/one-leader"), of("raft/other"), of("moon/one-leader")])).toHaveLength(2);
-  });
-});
-
-describe("unlisted()", () => {
-  const mutant = (name: string): Mutant => ({
-    name,
-    engine: "raft",
-    invariant: "raft/one-leader",
-    edits: [],
-    why: "w",
-  });
-  const row = (name: string, why: string, foundBy: string): string =>
-    `| \`${name}\` | raft/one-leader | ${why} | ${foundBy} | 1 | 0.1 | a |`;
-
-  it("finds a mutant that is missing, reported otherwise, or found by nothing, and a row of none", () => {
-    const page = [row("a", "w", "`x`"), row("b", "v", "`x`"), row("c", "w", "nothing"), row("e", "w", "`x`")].join(
-      "\n",
-    );
-    expect(unlisted(page, ["a", "b", "c", "d"].map(mutant))).toEqual([
-      "b: the page says something else of it",
-      "c: the page names no run that finds it",
-      "d: the page does not list it",
-      "e: no such mutant",
-    ]);
   });
 });

@@ -49,9 +49,7 @@ describe("the tarball", () => {
     ];
     expect(needed.filter((path) => !packed.includes(path))).toEqual([]);
     expect(
-      packed.filter((path) =>
-        /\.(?:node-)?test\.|^(?:src|test)\/|\/testing\/|\.map$|invariants\.md|mutants\.md/.test(path),
-      ),
+      packed.filter((path) => /\.(?:node-)?test\.|^(?:src|test)\/|\/testing\/|\.map$|invariants\.md/.test(path)),
     ).toEqual([]);
   });
 
