@@ -1,6 +1,6 @@
 /** The options of the server on the public port. */
 import type { Authenticator } from "../access/authenticator.ts";
-
+import type { Ledger } from "../base/ledger.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
 import type { BackgroundLane } from "../ports/background-lane.ts";
@@ -52,6 +52,8 @@ export interface ProtocolServerOptions {
   /** Default: the node serves no join tokens. */
   readonly join?: JoinService;
   readonly limits: Limits;
+  /** Charges what clients use to their accounts. SQL shares it. */
+  readonly ledger: Ledger;
   /** The number of job tasks that this node runs concurrently, as reported to clients. Default: none. */
   readonly jobSlots?: number | undefined;
   /** Whether this node confines jobs. Absent if it runs none. */

@@ -323,7 +323,7 @@ export function s3(
 function postgresql(port: Port, { sql }: DataServices): Protocol {
   const { observer, authenticator, traffic, limits, timings = {} } = port;
   const server = new PgServer({
-    ...{ sql, authenticator, observer, traffic },
+    ...{ sql, authenticator, observer, traffic, ledger: port.ledger, limits },
     kernels: nodeKernels,
     random: new NodeRandom(),
     startMs: timings.detectionMs ?? 10_000,

@@ -11,6 +11,7 @@ import { NodeBackups } from "../backup/node-backups.ts";
 import { assert } from "../base/assert.ts";
 import { AlthingError } from "../base/errors.ts";
 import { lazy } from "../base/lazy.ts";
+import { Ledger } from "../base/ledger.ts";
 import { Scope } from "../base/scope.ts";
 import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
@@ -262,7 +263,8 @@ export async function openServer(given: ServerOptions): Promise<Server> {
   const traffic = new Traffic();
   const calls = new CallCounts();
   scope.defer(recordClusterEvents(node, events));
-  const data = dataServices(scope, node, ports, options);
+  const ledger = new Ledger(ports.clock);
+  const data = dataServices(scope, node, { ...ports, ledger }, options);
   const sql = data?.sql;
   applyConfiguration(scope, node, { ...ports, tasks: node.tasks }, options);
   if (options.listen === false) return new Server({ node, files, sql, events: data?.events }, undefined, scope.move());
@@ -291,6 +293,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
         servesSql: data !== undefined,
         loadsOnDemand: options.loadsOnDemand === true || options.dir === undefined,
         limits: options.node.limits,
+        ledger,
         timings: { unreadMs: options.node.timings.unreadMs, snapshotHoldMs: options.node.timings.snapshotHoldMs },
         jobSlots: options.jobSlots,
         jobConfinement: options.jobConfinement,
@@ -388,7 +391,7 @@ interface MetricSources {
 function dataServices(
   scope: Scope,
   node: AlthingNode,
-  ports: Ports,
+  { ledger, ...ports }: Ports & { readonly ledger: Ledger },
   options: ServerOptions,
 ): (DataServices & MetricSources) | undefined {
   const { keyspace, users, files, jobRuns, replication, store } = node;
@@ -396,7 +399,8 @@ function dataServices(
   if (keyspace === undefined || users === undefined || files === undefined || jobRuns === undefined) return undefined;
   const { observer } = ports;
   const parser = scope.own(new ChildStatementParser());
-  const budget = sqlBudget(options.node, () => node.group.members.length);
+  const resources = { ...options.node, ledger };
+  const budget = sqlBudget(resources, () => node.group.members.length);
   const sqlCounts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
   const catalogLeaseCounts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
   const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));

@@ -1,7 +1,9 @@
 /** The public port on loopback, with only the protocols whose services a test provides. Guests may do everything. */
 import { memoryAccess } from "../../access/testing/memory-access.ts";
+import { Ledger } from "../../base/ledger.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { ETCD_VERSION } from "../../coordination/coordination.ts";
+import { NodeClock } from "../../host/node-clock.ts";
 import type { Subscriptions } from "../../node/events/subscriptions.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import type { Port, Protocol } from "../protocol-router.ts";
@@ -30,6 +32,7 @@ export function openTestServer(
     authenticator: options.authenticator ?? memoryAccess().authenticator,
     address: "127.0.0.1:0",
     limits: defaultLimits,
+    ledger: new Ledger(new NodeClock()),
     observer: noopObserver,
     metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
     health: { livez: () => [], readyz: () => [] },

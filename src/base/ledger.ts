@@ -1,0 +1,205 @@
+/**
+ * Charges the resources of a node to the users who hold them, so that no user can take a resource from all others.
+ * Source  Choudhury & Hahne 1998, "Dynamic queue length thresholds for shared-memory packet switches".
+ * Leaves  the definition of each resource to the module that uses it, and time to `thread-time.ts`.
+ *
+ * ledger/leaves-room. A user may take more of a resource only if an eighth of what it then holds stays free. So a
+ *     single application can use eight ninths of a node, and a user who holds little still gets what is left.
+ * ledger/small-before-login. Clients that have not authenticated are charged by address. All addresses together get a
+ *     quarter of a resource, and each leaves half as much of that free as it holds.
+ *
+ * Example: of 1,000 transactions, A opens 889 and is refused. B can then open 99, and C 11.
+ */
+import { assert } from "./assert.ts";
+import { AlthingError } from "./errors.ts";
+import { networkOf } from "./ip-network.ts";
+import { type ThreadClock, ThreadTime } from "./thread-time.ts";
+
+/** Who is charged: a user, or the address of a client that has not authenticated. */
+export type Account = string & { readonly brand: "Account" };
+
+/** No user's name starts with a parenthesis. */
+const ADDRESS_PREFIX = "(address) ";
+const USER_FACTOR = 8;
+const ADDRESS_FACTOR = 2;
+const ANONYMOUS_SHARE = 1 / 4;
+
+export const userAccount = (user: string): Account => user as Account; // the brand's constructor
+
+export const addressAccount = (address: string | undefined): Account =>
+  userAccount(ADDRESS_PREFIX + networkOf(address ?? ""));
+
+export const isAddress = (account: Account): boolean => account.startsWith(ADDRESS_PREFIX);
+
+/**
+ * ledger/leaves-room, for a user who would hold `held` of a total of `used`. It is a pure function, so it also serves
+ * resources that are counted in replicated state.
+ */
+export function isWithinShare(held: number, used: number, max: number): boolean {
+  return used + Math.floor(held / USER_FACTOR) <= max;
+}
+
+export interface ResourceSpec {
+  /** Identifies the resource, also as a label of metrics: `open_transactions`. */
+  readonly name: string;
+  /** The unit in messages, in the plural: `open transactions`, `bytes of unread responses`. */
+  readonly unit: string;
+  /** The total of the node. */
+  readonly max: number;
+  /** The setting that `max` comes from: `limits.openTransactionsMax`. Absent: it is fixed. */
+  readonly setting?: string;
+  /** The next step for a client that is refused. */
+  readonly next: string;
+  /** The total of all addresses (ledger/small-before-login). Default: a quarter of `max`. */
+  readonly anonymousMax?: number;
+}
+
+export class Resource {
+  readonly spec: ResourceSpec;
+  /** The number of charges that did not fit. */
+  refusals = 0;
+  readonly #anonymousMax: number;
+  /** Has no entry for an account that holds nothing. */
+  readonly #held = new Map<Account, number>();
+  #used = 0;
+  #anonymous = 0;
+
+  constructor(spec: ResourceSpec) {
+    this.spec = spec;
+    this.#anonymousMax = spec.anonymousMax ?? Math.ceil(spec.max * ANONYMOUS_SHARE);
+  }
+
+  get used(): number {
+    return this.#used;
+  }
+
+  get holders(): ReadonlyMap<Account, number> {
+    return this.#held;
+  }
+
+  heldBy(account: Account): number {
+    return this.#held.get(account) ?? 0;
+  }
+
+  /** Whether `amount` more is within the account's share. Changes nothing. */
+  fits(account: Account, amount = 1): boolean {
+    const held = this.heldBy(account) + amount;
+    if (!isWithinShare(held, this.#used + amount, this.spec.max)) return false;
+    return !isAddress(account) || this.#anonymous + amount + Math.floor(held / ADDRESS_FACTOR) <= this.#anonymousMax;
+  }
+
+  /** False: the amount does not fit, and nothing was charged. */
+  tryAcquire(account: Account, amount = 1): boolean {
+    const fits = this.fits(account, amount);
+    if (fits) this.charge(account, amount);
+    else this.refusals++;
+    return fits;
+  }
+
+  /** `operation` completes "Cannot …". Fails with GROUP_OVERLOADED. */
+  acquire(account: Account, amount: number, operation: string): void {
+    if (!this.tryAcquire(account, amount)) throw this.refusal(account, operation);
+  }
+
+  /** Charges what is already in use, even above the share. The account's next requests are then refused. */
+  charge(account: Account, amount: number): void {
+    const held = this.heldBy(account) + amount;
+    assert(held >= 0, "an account releases at most what it holds", this.spec);
+    if (held === 0) this.#held.delete(account);
+    else this.#held.set(account, held);
+    this.#used += amount;
+    if (isAddress(account)) this.#anonymous += amount;
+  }
+
+  release(account: Account, amount = 1): void {
+    this.charge(account, -amount);
+  }
+
+  /** Why the account is refused, with the next step. For protocols with errors of their own. */
+  explain(account: Account): string {
+    const { unit, max, setting, next } = this.spec;
+    const who = isAddress(account) ? "this address, without credentials," : `user ${account}`;
+    const limit = `the node's limit of ${max}${setting === undefined ? "" : ` (${setting})`}`;
+    return `${who} holds ${this.heldBy(account)} ${unit}, and more would exceed its share of ${limit}; ${next}`;
+  }
+
+  refusal(account: Account, operation: string): AlthingError {
+    const details = { resource: this.spec.name, setting: this.spec.setting };
+    return new AlthingError("GROUP_OVERLOADED", `Cannot ${operation}: ${this.explain(account)}`, { details });
+  }
+}
+
+/** What one request, connection or session holds of a resource. Its owner need not count, and closes it at the end. */
+export class Holding {
+  readonly resource: Resource;
+  #account: Account;
+  #used = 0;
+
+  constructor(resource: Resource, account: Account) {
+    this.resource = resource;
+    this.#account = account;
+  }
+
+  get account(): Account {
+    return this.#account;
+  }
+
+  get used(): number {
+    return this.#used;
+  }
+
+  /** As `Resource.tryAcquire`. */
+  tryAcquire(amount: number): boolean {
+    if (!this.resource.tryAcquire(this.#account, amount)) return false;
+    this.#used += amount;
+    return true;
+  }
+
+  /** As `Resource.charge`. */
+  charge(amount: number): void {
+    this.resource.charge(this.#account, amount);
+    this.#used += amount;
+  }
+
+  release(amount: number): void {
+    assert(amount <= this.#used, "a holding releases at most what it holds", this.resource.spec);
+    this.charge(-amount);
+  }
+
+  /** Releases everything. It may be called again, and the holding may be used again. */
+  close(): void {
+    if (this.#used > 0) this.charge(-this.#used);
+  }
+
+  /** Transfers the holding, as after a login. False: it does not fit there, and stays with its account. */
+  tryMoveTo(account: Account): boolean {
+    if (account === this.#account) return true;
+    this.resource.release(this.#account, this.#used);
+    const fits = this.#used === 0 || this.resource.tryAcquire(account, this.#used);
+    if (fits) this.#account = account;
+    else this.resource.charge(this.#account, this.#used);
+    return fits;
+  }
+}
+
+/** All resources of one node. */
+export class Ledger {
+  readonly time: ThreadTime;
+  readonly #resources = new Map<string, Resource>();
+
+  constructor(clock: ThreadClock) {
+    this.time = new ThreadTime(clock);
+  }
+
+  get resources(): Iterable<Resource> {
+    return this.#resources.values();
+  }
+
+  /** The resource with the name in `spec`. The first call creates it. */
+  resource(spec: ResourceSpec): Resource {
+    const resource = this.#resources.get(spec.name) ?? new Resource(spec);
+    assert(resource.spec.max === spec.max, "a resource has one limit", spec);
+    this.#resources.set(spec.name, resource);
+    return resource;
+  }
+}
