@@ -141,8 +141,8 @@ export interface NodeOptions extends WaitOptions {
    */
   readonly trustedProxies?: readonly string[];
   /**
-   * The permissions of clients without credentials: `none`, `data` or `all`. Default: `data` if the node listens on
-   * loopback, and otherwise `none`, which is then the only valid value.
+   * The permissions of clients without credentials: `none`, `data` or `all`, for every user of this machine. Default:
+   * `data` for the node's own operating system user only. On an address beyond loopback, only `none` is valid.
    */
   readonly guestAccess?: "none" | "data" | "all";
   /**

@@ -35,7 +35,7 @@ import {
   type Principal,
   UNRESTRICTED_GUEST,
 } from "./principal.ts";
-import { matchesVerifier, mockVerifier } from "./scram-verifier.ts";
+import { matchesVerifier, mockVerifier, SCRAM_SALT_BYTES, scramVerifier } from "./scram-verifier.ts";
 import { hasExpired, type SqlAttributes } from "./sql-roles.ts";
 import type { StoredUsers } from "./stored-users.ts";
 import { TemporaryKeys } from "./temporary-keys.ts";
@@ -52,6 +52,8 @@ export interface AuthenticatorOptions {
   readonly signer: TokenSigner;
   readonly ports: { readonly clock: Clock; readonly kernels: Kernels; readonly random: Random };
   readonly guestAccess: GuestAccess;
+  /** If set, only clients of the node's own operating system user are guests, and SQL clients with this password. */
+  readonly guestPassword?: string | undefined;
   /** The token of the principal `NODE`. Default: there is none. */
   readonly adminToken?: string | undefined;
   readonly logins?: LoginGuard | undefined;
@@ -68,6 +70,8 @@ export interface Client {
   readonly certificate: { readonly commonName: string; readonly expiresAtMs: number } | undefined;
   /** The request came through a proxy, which may be reachable from other machines. */
   readonly isForwarded: boolean;
+  /** The client is not known to run as the node's operating system user, and only that user may be a guest. */
+  readonly isForeign?: boolean | undefined;
   /** If set, the token must have this audience. */
   readonly audience?: string | undefined;
 }
@@ -125,6 +129,7 @@ export class Authenticator {
   readonly #lastLogins = new Map<string, Promise<unknown>>();
   /** Seeds mock verifiers until this node has the cluster secret. */
   #ownSecret: Uint8Array | undefined;
+  #guestVerifier: Promise<string> | undefined;
 
   constructor(options: AuthenticatorOptions) {
     this.access = options.access;
@@ -140,6 +145,23 @@ export class Authenticator {
     return this.guestAccess !== "none" && this.access.isAuthenticated(GUEST);
   }
 
+  /** Whether only the node's own operating system user is a guest without a password. */
+  get restrictsGuests(): boolean {
+    return this.#options.guestPassword !== undefined;
+  }
+
+  /** The login of a guest whose client `isForeign`. Fails as `LoginGuard.check` does. */
+  async beginGuestLogin(name: string, origin: Origin): Promise<PasswordLogin> {
+    const login = this.beginLogin(name, origin);
+    const { guestPassword, ports } = this.#options;
+    if (guestPassword === undefined) return login;
+    const salt = ports.random.bytes(SCRAM_SALT_BYTES);
+    const verifier = await (this.#guestVerifier ??= scramVerifier(guestPassword, { salt, kernels: ports.kernels }));
+    const finish = (isProven: boolean): Principal =>
+      isProven && this.admitsGuests ? this.guest({ address: origin.address, isForwarded: false }) : login.finish(false);
+    return { verifier, finish };
+  }
+
   /** Admits guests again, on the nodes whose `guestAccess` does. Fails with CONFLICT if this one's does not. */
   async disableAuth(): Promise<void> {
     if (this.guestAccess !== "none" && this.users !== undefined) return await this.users.setAuthEnabled(false);
@@ -148,8 +170,8 @@ export class Authenticator {
   }
 
   /** authenticate/no-address: the principal of a client without credentials. */
-  guest({ address, isForwarded }: Pick<Client, "address" | "isForwarded">): Principal {
-    if (isForwarded || address === "" || !this.admitsGuests) return atAddress(ANONYMOUS, address);
+  guest({ address, isForwarded, isForeign = false }: Pick<Client, "address" | "isForwarded" | "isForeign">): Principal {
+    if (isForwarded || isForeign || address === "" || !this.admitsGuests) return atAddress(ANONYMOUS, address);
     return atAddress(this.guestAccess === "all" ? UNRESTRICTED_GUEST : GUEST, address);
   }
 

@@ -15,7 +15,7 @@ export interface NodeAccessOptions extends Omit<StoredUsersOptions, "directory">
   readonly audit?: Audit | undefined;
 }
 
-export type EntranceSettings = Pick<AuthenticatorOptions, "guestAccess" | "adminToken">;
+export type EntranceSettings = Pick<AuthenticatorOptions, "guestAccess" | "guestPassword" | "adminToken">;
 
 export class NodeAccess {
   readonly users: StoredUsers | undefined;

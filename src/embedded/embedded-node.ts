@@ -36,7 +36,7 @@ export interface EmbeddedNode extends AsyncDisposable {
   readonly address: string;
   /** The URL of the public port, as a list for `connect()`. Empty with `listen: false`. */
   readonly endpoints: readonly string[];
-  /** The URL for PostgreSQL clients, such as `postgres://althing@127.0.0.1:7400/althing`. Throws as `address` does. */
+  /** The URL for PostgreSQL clients. It contains a password, so do not log it. Throws as `address` does. */
   readonly connectionString: string;
   /** Resolves with the reason if the node cannot continue, for example after a disk error. Close the node then. */
   readonly failed: Promise<unknown>;
@@ -85,7 +85,8 @@ export class OpenNode implements EmbeddedNode {
   }
 
   get connectionString(): string {
-    return `postgres://althing@${this.address}/althing`;
+    const { guestPassword } = this.#node;
+    return `postgres://althing${guestPassword === undefined ? "" : `:${guestPassword}`}@${this.address}/althing`;
   }
 
   pgConfig(options?: never): PgConfig {

@@ -33,6 +33,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
   const pg = new PgPipes(server.sql, options.observer);
   return gate.services({
     address: server.address,
+    guestPassword: server.guestPassword,
     failed: server.failed,
     coordination,
     db: openDatabase(service, { ...ports, savepointScope, whenStarted: gate.opened }),

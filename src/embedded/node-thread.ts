@@ -80,12 +80,13 @@ class NodeThread {
     this.#eventsForwarded = observer === undefined ? Promise.resolve() : forwardEvents(this.port, observer);
   }
 
-  services({ address, limits }: OpenedNode): NodeServices {
+  services({ address, guestPassword, limits }: OpenedNode): NodeServices {
     this.port.call("failed", EMPTY_BYTES).catch((reason: unknown) => {
       if (this.#state === "running") this.#failed.resolve(reason);
     });
     return this.#gate.services({
       address,
+      guestPassword,
       failed: this.#failed.promise,
       coordination: this.#coordination(),
       db: this.#database(limits),

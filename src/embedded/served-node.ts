@@ -40,6 +40,7 @@ export interface ThreadOptions {
 /** The response to `open`. */
 export interface OpenedNode {
   readonly address: string;
+  readonly guestPassword?: string | undefined;
   readonly limits: TransactionService["limits"];
 }
 
@@ -64,7 +65,9 @@ export function serveNode(): void {
         const { server } = opened;
         Object.assign(handlers, handlersOf(opened, events, observer)); // the application calls them after this response
         const { limits } = keyspaceOf(server).service;
-        call.respond(encodeData({ address: server.address, limits } satisfies OpenedNode));
+        call.respond(
+          encodeData({ address: server.address, guestPassword: server.guestPassword, limits } satisfies OpenedNode),
+        );
       }, call.fail);
     },
     events: (_, call) => events.take(call),

@@ -25,6 +25,7 @@ export interface CoordinationServices {
 export interface NodeServices {
   /** `host:port` of the public port. */
   readonly address: string;
+  readonly guestPassword?: string | undefined;
   /** Resolves with the reason when the node cannot continue. */
   readonly failed: Promise<unknown>;
   readonly coordination: CoordinationServices;

@@ -11,7 +11,7 @@ import type { Socket } from "node:net";
 import { AlthingError } from "../base/errors.ts";
 import { commonNameOf, expiryOf, nodeOf } from "../host/tls/certificate.ts";
 import type { NodeCertificates } from "../host/tls/node-certificates.ts";
-import { type ClientCertificate, recordSecurity } from "./connection-security.ts";
+import { type ClientCertificate, recordSecurity, securityOf } from "./connection-security.ts";
 import { type ClientProtocol, rejectionIn } from "./unsupported-protocol.ts";
 
 export interface ClientTls {
@@ -37,7 +37,7 @@ export function acceptTls(
   afterSslRequest: boolean,
   onSecure: (secure: Socket, allowed: readonly ClientProtocol[]) => void,
 ): void {
-  const { remoteAddress } = socket;
+  const { remoteAddress, isForeign } = securityOf(socket);
   try {
     const { acceptor, channelBinding } = certificates.publicTls();
     acceptor.accept(socket, {
@@ -48,7 +48,7 @@ export function acceptTls(
       },
       established(secure, certificate) {
         const clientCertificate = certificate && clientOf(certificate);
-        recordSecurity(secure, { isEncrypted: true, remoteAddress, clientCertificate, channelBinding });
+        recordSecurity(secure, { isEncrypted: true, remoteAddress, isForeign, clientCertificate, channelBinding });
         // client-tls/protocol-as-negotiated
         const negotiated = byAlpn[String(secure.alpnProtocol)];
         const withoutAlpn: readonly ClientProtocol[] = afterSslRequest ? ["postgresql"] : ["http1", "http2"];

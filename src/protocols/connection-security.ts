@@ -5,6 +5,8 @@ export interface ConnectionSecurity {
   readonly isEncrypted: boolean;
   /** The IP address of the client. Undefined: an in-process connection, or one that is already closed. */
   readonly remoteAddress: string | undefined;
+  /** See `Client.isForeign`. */
+  readonly isForeign?: boolean | undefined;
   /** Undefined: the client sent none. A connection with a certificate that fails verification is never served. */
   readonly clientCertificate: ClientCertificate | undefined;
   /** The `tls-server-end-point` data (RFC 5929, section 4). Undefined: no TLS, or the certificate defines no hash. */
@@ -19,6 +21,7 @@ export interface ClientCertificate {
 }
 
 const encrypted = new WeakMap<Duplex, ConnectionSecurity>();
+const foreign = new WeakSet<Duplex>();
 
 /** `socket` is the one that the listener passed to a protocol server; for `node:http`, `request.socket`. */
 export function securityOf(socket: Duplex & { readonly remoteAddress?: string | undefined }): ConnectionSecurity {
@@ -27,6 +30,7 @@ export function securityOf(socket: Duplex & { readonly remoteAddress?: string | 
     encrypted.get(socket) ?? {
       isEncrypted: false,
       remoteAddress,
+      isForeign: foreign.has(socket),
       clientCertificate: undefined,
       channelBinding: undefined,
     }
@@ -36,4 +40,9 @@ export function securityOf(socket: Duplex & { readonly remoteAddress?: string | 
 /** Called by the listener after a TLS handshake. */
 export function recordSecurity(socket: Duplex, security: ConnectionSecurity): void {
   encrypted.set(socket, security);
+}
+
+/** Called by the listener before it reads from the connection. */
+export function recordForeign(socket: Duplex): void {
+  foreign.add(socket);
 }

@@ -25,6 +25,7 @@ import type { Observer } from "../ports/observer.ts";
 import { parseAddress } from "./address.ts";
 import { acceptTls, type ClientTls } from "./client-tls.ts";
 import { ConnectionReserve } from "./connection-reserve.ts";
+import { recordForeign } from "./connection-security.ts";
 import { throttleEnd } from "./disconnect-throttle.ts";
 import { type Detection, detectProtocol } from "./protocol-detection.ts";
 import {
@@ -53,6 +54,8 @@ export interface ListenerOptions {
   readonly tls?: ClientTls | undefined;
   /** listener/tls-required. Default: no connection needs it. */
   readonly needsTls?: (socket: Socket) => boolean;
+  /** Decides `ConnectionSecurity.isForeign`, and never fails. Default: no connection is foreign. */
+  readonly isForeign?: ((socket: Socket) => Promise<boolean>) | undefined;
   /** listener/evict-idle. Closes a server's connection unless it is in use. Default: all are in use. */
   readonly closeIfIdle?: (socket: Socket) => boolean;
 }
@@ -244,7 +247,13 @@ export class Listener {
     this.#protectLogin(socket);
     throttleEnd(socket);
     this.#unserved.add(socket);
-    this.#detect(socket, { type: "plaintext" });
+    const { isForeign } = this.#options;
+    if (isForeign === undefined) return this.#detect(socket, { type: "plaintext" });
+    void isForeign(socket).then((is) => {
+      if (is) recordForeign(socket);
+      if (socket.destroyed || socket.readableEnded) socket.destroy();
+      else this.#detect(socket, { type: "plaintext" });
+    });
   }
 
   /** listener/time-to-log-in */

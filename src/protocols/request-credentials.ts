@@ -17,10 +17,10 @@ export function credentialsIn(header: (name: string) => string | undefined): Req
 }
 
 export function clientOf(
-  { remoteAddress = "", clientCertificate: certificate }: ConnectionSecurity,
+  { remoteAddress = "", clientCertificate: certificate, isForeign }: ConnectionSecurity,
   { token, isForwarded }: RequestCredentials,
 ): Client {
-  return { address: remoteAddress, token, certificate, isForwarded };
+  return { address: remoteAddress, token, certificate, isForwarded, isForeign };
 }
 
 export function httpClientOf({ socket, headers }: IncomingMessage, proxies: TrustedProxies | undefined): Client {

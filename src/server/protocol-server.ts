@@ -8,6 +8,7 @@ import { randomUUID } from "node:crypto";
 import type { Socket } from "node:net";
 import { ByteBudget } from "../base/byte-budget.ts";
 import { messageOf } from "../base/errors.ts";
+import { LocalPeers } from "../host/network/local-peers.ts";
 import { crossesNetwork } from "../protocols/address.ts";
 import { etcdServices } from "../protocols/etcd/services.ts";
 import { GrpcServer } from "../protocols/grpc/grpc-server.ts";
@@ -93,6 +94,11 @@ export async function openProtocolServer(
     );
   };
 
+  const { authenticator } = options;
+  const peers = new LocalPeers();
+  // guests/owner-only. A node that admits no guests does not ask the kernel.
+  const isForeign = async (socket: Socket): Promise<boolean> =>
+    !authenticator.admitsGuests || !(await peers.isSameUser(socket));
   let listener: Listener;
   try {
     if (options.loadsOnDemand !== true) await load();
@@ -103,6 +109,7 @@ export async function openProtocolServer(
       ...(timings.detectionMs === undefined ? {} : { detectionMs: timings.detectionMs }),
       tls: options.tls,
       needsTls: (socket) => options.insecure !== true && crossesNetwork(socket),
+      isForeign: authenticator.restrictsGuests ? isForeign : undefined,
       http1: (socket) => dispatch("http1", socket),
       http2: (socket) => grpc.take(socket),
       ...(options.servesSql ? { postgresql: (socket) => dispatch("postgresql", socket) } : {}),

@@ -44,7 +44,6 @@ import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
 import type { TaskPorts } from "../ports/background-task.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
-import { isLoopback, parseAddress } from "../protocols/address.ts";
 import { RunWaiters } from "../protocols/api/run-waiters.ts";
 import { SessionBuckets } from "../protocols/api/session-buckets.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
@@ -74,6 +73,7 @@ import { encryptionMetrics } from "./encryption-metrics.ts";
 import { eventMetrics } from "./event-metrics.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { requireNoOtherUse } from "./foreign-directory.ts";
+import { entranceOf, guestAccessOf } from "./guests.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import { ChangeLogUpkeep } from "./monitoring/change-log-upkeep.ts";
 import { workloadReader } from "./monitoring/workload.ts";
@@ -123,8 +123,8 @@ export interface ServerOptions extends CertificateFiles {
   readonly domains?: readonly string[] | undefined;
   readonly trustedProxies?: readonly string[] | undefined;
   /**
-   * The permissions of clients without credentials: `none`, `data` or `all`. Default: `data` if the node listens on
-   * loopback, and otherwise `none`, which is then the only valid value.
+   * The permissions of clients without credentials: `none`, `data` or `all`, for every user of this machine. Default:
+   * `data` for the node's own operating system user only. On an address beyond loopback, only `none` is valid.
    */
   readonly guestAccess?: GuestAccess | undefined;
   /** Default: `admin.token` in `dir`, which is created if it is missing. Without `dir` there is no such token. */
@@ -159,11 +159,13 @@ export class Server {
   /** Undefined on an acceptor. */
   readonly sql: SqlServer | undefined;
   readonly events: NodeEvents | undefined;
+  /** guests/owner-only */
+  readonly guestPassword?: string | undefined;
   readonly #server: ProtocolServer | undefined;
   readonly #scope: Scope;
 
   constructor(
-    { node, files, sql, events }: Pick<Server, "node" | "files" | "sql" | "events">,
+    { node, files, sql, events, guestPassword }: Pick<Server, "node" | "files" | "sql" | "events" | "guestPassword">,
     server: ProtocolServer | undefined,
     scope: Scope,
   ) {
@@ -171,6 +173,7 @@ export class Server {
     this.files = files;
     this.sql = sql;
     this.events = events;
+    this.guestPassword = guestPassword;
     this.#server = server;
     this.#scope = scope;
   }
@@ -229,7 +232,7 @@ export class Server {
 /** Fails as `openCertificates`, `AlthingNode.open` and `openProtocolServer` do. */
 export async function openServer(given: ServerOptions): Promise<Server> {
   const options = withinOpenFileLimit(given);
-  const guestAccess = guestAccessOf(options);
+  guestAccessOf(options); // fails before anything is opened
   const blobDirs = blobDirsOf(options);
   const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
   const masterKeys = await openMasterKeyFile(
@@ -271,6 +274,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
   const adminToken =
     givenToken ?? (options.dir === undefined ? undefined : await openAdminToken(join(options.dir, ADMIN_TOKEN_FILE)));
+  const entrance = entranceOf(options, adminToken);
   const onRejected = (why: string, address: string | undefined): void => {
     observer.observe({ type: "client-certificate-rejected", level: "warn", address, why });
     node.audit.logins.failed({ protocol: "tls", method: "certificate", name: undefined, address: address ?? "" }, why);
@@ -285,7 +289,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
         tls: certificates.isConfigured || options.localTls === true ? { certificates, onRejected } : undefined,
         domains: options.domains,
         trustedProxies: options.trustedProxies,
-        authenticator: node.authenticator({ guestAccess, adminToken }),
+        authenticator: node.authenticator(entrance),
         coordination: node.coordination,
         report: reportOf(options, node, { traffic, events, tls, disk }),
         traffic,
@@ -342,7 +346,8 @@ export async function openServer(given: ServerOptions): Promise<Server> {
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
   }
-  return new Server({ node, files, sql, events: data?.events }, server, scope.move());
+  const { guestPassword } = entrance;
+  return new Server({ node, files, sql, events: data?.events, guestPassword }, server, scope.move());
 }
 
 /** open-files/reserved-for-data */
@@ -363,19 +368,6 @@ function applyConfiguration(scope: Scope, node: AlthingNode, ports: TaskPorts, o
   const parts = { id: group.nodeId, users, directory, hasLeader: () => group.leader !== undefined };
   if (options.administrator !== undefined) scope.own(createFirstAdministrator(options.administrator, parts, ports));
   if (options.zone !== undefined) scope.own(publishZone(options.zone, parts, ports));
-}
-
-/** Fails with CONFIG_INVALID. */
-function guestAccessOf({ listen, guestAccess, node }: ServerOptions): GuestAccess {
-  if (listen === false) return "none";
-  if (isLoopback(parseAddress(listen).host)) {
-    // An acceptor cannot know whether authentication is enabled, so its guests never administer.
-    return guestAccess === undefined || (guestAccess === "all" && node.acceptor === true) ? "data" : guestAccess;
-  }
-  if (guestAccess === undefined || guestAccess === "none") return "none";
-  throw new AlthingError("CONFIG_INVALID", `Cannot admit guests on ${listen}: other machines can reach this address`, {
-    details: { next: "listen on 127.0.0.1, or remove guestAccess and give each client credentials" },
-  });
 }
 
 interface MetricSources {

@@ -438,7 +438,10 @@ class EventReporter {
     );
     if (link !== undefined) row("console", link);
     row("althing", hint(`kv put greeting hello${this.#endpointsFlag}`));
-    if (nodes[0] !== undefined) row("psql", `psql -h ${HOST} -p ${nodes[0].port} -U althing althing`);
+    // guests/owner-only
+    const guestPassword = process.platform === "linux" ? undefined : this.#admin?.guestPassword;
+    const psql = guestPassword === undefined ? "psql" : `PGPASSWORD=${guestPassword} psql`;
+    if (nodes[0] !== undefined) row("psql", `${psql} -h ${HOST} -p ${nodes[0].port} -U althing althing`);
     if (s3 !== undefined) row("aws", awsLine(s3));
     row("etcdctl", `etcdctl --endpoints=${endpoints.join(",")} get greeting`);
     row("curl", `curl -s http://${first}/v3/kv/range -d '{"key":"${Buffer.from("greeting").toString("base64")}"}'`);

@@ -4,6 +4,7 @@
  */
 import * as v from "valibot";
 import { ApiClient } from "../../client/http/api-client.ts";
+import { guestPasswordOf } from "../../server/guests.ts";
 import type { CommandContext } from "../context.ts";
 import { toFailure } from "../failure.ts";
 import type { ProfileNode } from "../profile.ts";
@@ -32,6 +33,10 @@ export class Administrator {
     this.#context = context;
     this.#plan = plan;
     this.#credentials = credentials;
+  }
+
+  get guestPassword(): string {
+    return guestPasswordOf(this.#credentials.token);
   }
 
   /** The access key of the first user. */

@@ -57,7 +57,7 @@ export function defineNode(program: Command): void {
     .option("--domains <list>", "domains for virtual-hosted-style S3 requests", commaList)
     .option(
       "--guest-access <level>",
-      "what clients without credentials may do: none, data or all (default: data on loopback, else none)",
+      "what any local user may do without credentials: none, data or all (default: data, for the node's own user)",
     )
     .option("--master-key-file <file>", "the master keys of server-side encryption, outside the data directory")
     .option("--admin-password-file <file>", "a file with the password of the administrator that a new cluster creates")

@@ -1,7 +1,7 @@
 /**
  * Selects how a PostgreSQL client authenticates. In this order: a token in the startup message, which only Althing's
  * client sends; a client certificate for the requested user; the password, if the user has one or the node admits no
- * guests; otherwise the client is a guest, under any name.
+ * guests; otherwise the client is a guest, under any name. Another operating system user needs the guest password.
  */
 import type { Authenticator } from "../../access/authenticator.ts";
 import type { Principal } from "../../access/principal.ts";
@@ -23,7 +23,7 @@ export async function authenticate(
   { user, token, security, prove }: PgLogin,
 ): Promise<{ readonly principal: Principal; readonly signature?: Uint8Array }> {
   const { users } = authenticator;
-  const { remoteAddress: address = "", clientCertificate } = security;
+  const { remoteAddress: address = "", clientCertificate, isForeign } = security;
   if (users?.isEmpty !== true || users.sqlRoles.list().length > 0 || !authenticator.admitsGuests)
     await users?.refresh();
   const certificate = clientCertificate?.commonName === user ? clientCertificate : undefined;
@@ -36,9 +36,10 @@ export async function authenticate(
       throw hasCode(cause, "UNAUTHENTICATED") ? new SqlError("28000", cause.message, { cause }) : cause;
     }
   }
-  if (authenticator.admitsGuests && users?.passwordVerifier(user) === undefined)
-    return { principal: authenticator.guest({ address, isForwarded: false }) };
-  const login = authenticator.beginLogin(user, { protocol: "postgresql", address });
+  const isGuest = authenticator.admitsGuests && users?.passwordVerifier(user) === undefined;
+  if (isGuest && isForeign !== true) return { principal: authenticator.guest({ address, isForwarded: false }) };
+  const origin = { protocol: "postgresql", address } as const;
+  const login = isGuest ? await authenticator.beginGuestLogin(user, origin) : authenticator.beginLogin(user, origin);
   const signature = await prove(login.verifier).catch((error: unknown) => {
     if (!hasState(error, "28P01")) throw error;
     return undefined;
@@ -48,6 +49,13 @@ export async function authenticate(
     return signature === undefined ? { principal } : { principal, signature };
   } catch (cause) {
     if (!hasCode(cause, "UNAUTHENTICATED")) throw cause;
-    throw new SqlError("28P01", `password authentication failed for user "${user}"`);
+    throw new SqlError(
+      "28P01",
+      `password authentication failed for user "${user}"`,
+      isGuest ? { hint: GUEST_HINT } : {},
+    );
   }
 }
+
+const GUEST_HINT =
+  "Only the operating system user that runs the node needs no password. Use node.connectionString, or create a user.";

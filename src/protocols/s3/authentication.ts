@@ -29,7 +29,7 @@ export class Authentication {
 
   /** Fails with S3's signature errors. */
   senderOf(
-    request: SignedRequest & Pick<Client, "address" | "isForwarded">,
+    request: SignedRequest & Pick<Client, "address" | "isForwarded" | "isForeign">,
     target: { readonly query: ReadonlyMap<string, string>; readonly bucketInHost: string | undefined },
     { nowMs, isLast, stsPayload }: { readonly nowMs: number; readonly isLast: boolean; readonly stsPayload?: string },
   ): Sender {

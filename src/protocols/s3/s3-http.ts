@@ -36,7 +36,7 @@ export interface S3HttpOptions extends S3ServiceOptions {
 }
 
 /** A request as it was received. */
-export interface S3HttpRequest extends Pick<RawRequest, "method" | "headers" | "body" | "address"> {
+export interface S3HttpRequest extends Pick<RawRequest, "method" | "headers" | "body" | "address" | "isForeign"> {
   readonly url: string;
   readonly isEncrypted: boolean;
 }
@@ -94,7 +94,15 @@ export class S3Http {
   }
 
   /** Errors become responses too. Never fails, except by a failed assertion. */
-  async handle({ method, url, headers, body, address, isEncrypted }: S3HttpRequest): Promise<S3HttpResponse> {
+  async handle({
+    method,
+    url,
+    headers,
+    body,
+    address,
+    isEncrypted,
+    isForeign,
+  }: S3HttpRequest): Promise<S3HttpResponse> {
     const path = pathOf(url);
     const { traffic } = this.#options;
     const beganMs = traffic?.begin() ?? 0;
@@ -108,6 +116,7 @@ export class S3Http {
       address: client.address,
       isSecure: client.isSecure,
       isForwarded: isForwarded((name) => headers[name]),
+      isForeign,
     });
     traffic?.end("files", beganMs, result.status >= 500);
     const id = `${this.#idPrefix}${String(this.#requests++).padStart(8, "0")}`;
@@ -126,8 +135,8 @@ export class S3Http {
     const { idleMs } = this;
     const body = new HttpBody(request, response, idleMs);
     const headers = joinedHeaders(request.headers);
-    const { remoteAddress: address = "", isEncrypted } = securityOf(socket);
-    const result = await this.handle({ method, url, headers, body, address, isEncrypted });
+    const { remoteAddress: address = "", isEncrypted, isForeign } = securityOf(socket);
+    const result = await this.handle({ method, url, headers, body, address, isEncrypted, isForeign });
     if (response.destroyed) return;
     if (!request.complete) discardBody(request, response, result.isTimedOut || body.expectsContinue);
     try {

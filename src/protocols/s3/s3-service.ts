@@ -94,6 +94,7 @@ export interface S3ServiceOptions extends Omit<S3Context, "hasUser"> {
 export interface RawRequest extends SignedRequest, HttpClient {
   readonly body: ByteSource;
   readonly isForwarded: boolean;
+  readonly isForeign?: boolean | undefined;
 }
 
 export class S3Service {

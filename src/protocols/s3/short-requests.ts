@@ -196,8 +196,8 @@ class Connection {
     this.#state = "handling";
     const { method, url, headers, body } = request;
     const source = sourceOf(body);
-    const { remoteAddress: address = "", isEncrypted } = this.#security;
-    const result = await this.#options.handle({ method, url, headers, body: source, address, isEncrypted });
+    const { remoteAddress: address = "", isEncrypted, isForeign } = this.#security;
+    const result = await this.#options.handle({ method, url, headers, body: source, address, isEncrypted, isForeign });
     const socket = this.#socket;
     if (socket.destroyed) return;
     this.#state = "sending";
