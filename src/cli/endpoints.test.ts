@@ -1,9 +1,9 @@
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { CommandContext } from "./context.ts";
-import { endpointsOf, parseEndpoints, resolveEndpoints } from "./endpoints.ts";
+import { parseEndpoints, resolveEndpoints } from "./endpoints.ts";
 import { type Profile, readProfile, writeProfile } from "./profile.ts";
 
 describe("parseEndpoints()", () => {
@@ -55,21 +55,21 @@ describe("resolveEndpoints()", () => {
     });
   });
 
-  test("endpointsOf() warns once if the local administrator's token takes the place of an access key", async () => {
-    await writeFile(path.join(root, ".althing", "admin.token"), "t".repeat(40), { mode: 0o600 });
-    using _ = vi.spyOn(process, "cwd").mockReturnValue(root);
-    const notesWith = (env: CommandContext["env"]): readonly string[] => {
-      const notes: string[] = [];
-      const context = { env, output: { note: (text: string) => notes.push(text) } } as unknown as CommandContext;
-      for (const options of [{}, {}]) endpointsOf(context, options);
-      return notes;
+  test("a credential in the environment is never replaced by the local administrator's token", async () => {
+    const token = "t".repeat(40);
+    await writeFile(path.join(root, ".althing", "admin.token"), token, { mode: 0o600 });
+    const identityWith = (env: CommandContext["env"]) => {
+      const { credentials } = resolveEndpoints({}, env, root);
+      return credentials.token ?? credentials.accessKey?.id;
     };
-    const env = { AWS_ACCESS_KEY_ID: `AL${"X".repeat(18)}` };
-    expect(notesWith(env)).toEqual([expect.stringContaining("acts as the local administrator")]);
-    expect(notesWith({ ...env, ALTHING_TOKEN: "u".repeat(40) })).toEqual([]);
-    expect(notesWith({ AWS_ACCESS_KEY_ID: `AKIA${"X".repeat(16)}` })).toEqual([]);
+    const env = { AWS_ACCESS_KEY_ID: `AL${"X".repeat(18)}`, AWS_SECRET_ACCESS_KEY: "secret" };
+    expect(identityWith(env)).toBe(env.AWS_ACCESS_KEY_ID);
+    expect(identityWith({ ...env, ALTHING_TOKEN: "u" })).toBe("u");
+    expect(identityWith({ ...env, AWS_ACCESS_KEY_ID: `AKIA${"X".repeat(16)}` })).toBe(token);
+    expect(() => identityWith({ ...env, AWS_SECRET_ACCESS_KEY: undefined })).toThrow("set AWS_SECRET_ACCESS_KEY too");
+    expect(() => identityWith({ ALTHING_TOKEN: "" })).toThrow("ALTHING_TOKEN: it is empty");
     await writeFile(path.join(root, ".althing", "credentials"), `aws_access_key_id = ${env.AWS_ACCESS_KEY_ID}\n`);
-    expect(notesWith(env)).toEqual([]);
+    expect(identityWith(env)).toBe(token);
     await rm(path.join(root, ".althing", "admin.token"));
   });
 

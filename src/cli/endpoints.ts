@@ -26,31 +26,9 @@ export interface Endpoints {
   readonly profile: FoundProfile | undefined;
 }
 
-const warned = new WeakSet<CommandContext>();
-
-/** As `resolveEndpoints`, in the working directory. Warns once if an access key is ignored for the local token. */
-export function endpointsOf(context: CommandContext, options: ClientOptions): Endpoints {
-  const { env, output } = context;
-  const endpoints = resolveEndpoints(options, env, process.cwd());
-  const { profile, credentials } = endpoints;
-  const isTokenNamed = [options.tokenFile, env["ALTHING_TOKEN"], env["ALTHING_TOKEN_FILE"]].some(Boolean);
-  const isImplicit = profile?.isDev === true && credentials.token !== undefined && !isTokenNamed;
-  if (isImplicit && !warned.has(context) && isOtherUsersKey(env["AWS_ACCESS_KEY_ID"] ?? "", profile)) {
-    warned.add(context);
-    const next = "to act as another user, set ALTHING_TOKEN";
-    output.note(`Warning: this command ignores AWS_ACCESS_KEY_ID, and acts as the local administrator; ${next}`);
-  }
-  return endpoints;
-}
-
-/** False for a key of AWS, and for the administrator's key that `althing dev` has stored. */
-function isOtherUsersKey(id: string, { directory }: FoundProfile): boolean {
-  if (!/^AL\w{18}$/.test(id)) return false;
-  try {
-    return !readFileSync(path.join(directory, "credentials"), "utf8").includes(id);
-  } catch {
-    return true;
-  }
+/** As `resolveEndpoints`, in the working directory. */
+export function endpointsOf({ env }: CommandContext, options: ClientOptions): Endpoints {
+  return resolveEndpoints(options, env, process.cwd());
 }
 
 export function resolveEndpoints(options: ClientOptions, env: CommandContext["env"], directory: string): Endpoints {
@@ -71,19 +49,38 @@ export function resolveEndpoints(options: ClientOptions, env: CommandContext["en
     return { urls: parseEndpoints(endpoints.join(","), source), source, credentials, profile };
   };
   const resolved = resolve();
-  const { token, cert } = resolved.credentials;
-  const accessKey = (token ?? cert) === undefined ? accessKeyFor(resolved.urls, env) : undefined;
+  const { credentials, profile, urls } = resolved;
+  const isNamed = [certFile, tokenFile, env["ALTHING_TOKEN"], env["ALTHING_TOKEN_FILE"], env["ALTHING_CERT_FILE"]].some(
+    Boolean,
+  );
+  // The local administrator's token is a default, so an access key takes precedence over it.
+  const hasIdentity = isNamed || (profile?.isDev !== true && (credentials.token ?? credentials.cert) !== undefined);
+  const accessKey = hasIdentity ? undefined : accessKeyFor(urls, env, profile);
   return accessKey === undefined ? resolved : resolve(accessKey); // credentials/tls-unless-declined
 }
 
 /**
- * Reads the access key for remote nodes from the variables that `althing key create` prints. For a local node the
- * variables may belong to another cluster or to AWS.
+ * Reads the access key from the variables that `althing key create` prints. For a local node, it ignores a key of AWS,
+ * and that of the administrator which `althing dev` has stored.
  */
-function accessKeyFor(urls: readonly string[], env: CommandContext["env"]): AccessKey | undefined {
-  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = env;
+function accessKeyFor(
+  urls: readonly string[],
+  { AWS_ACCESS_KEY_ID: id = "", AWS_SECRET_ACCESS_KEY: secret = "" }: CommandContext["env"],
+  profile: FoundProfile | undefined,
+): AccessKey | undefined {
+  if (id === "") return undefined;
   const isLocal = urls.every((url) => isLoopback(new URL(url).hostname));
-  return isLocal || id === undefined || secret === undefined ? undefined : { id, secret };
+  if (isLocal && (!/^AL\w{18}$/.test(id) || (profile?.isDev === true && isStoredKey(id, profile)))) return undefined;
+  if (secret !== "") return { id, secret };
+  throw new CliFailure("usage", "Cannot use AWS_ACCESS_KEY_ID: set AWS_SECRET_ACCESS_KEY too, or unset both");
+}
+
+function isStoredKey(id: string, { directory }: FoundProfile): boolean {
+  try {
+    return readFileSync(path.join(directory, "credentials"), "utf8").includes(id);
+  } catch {
+    return false;
+  }
 }
 
 const entriesOf = (list: string): readonly string[] =>

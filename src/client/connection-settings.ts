@@ -59,6 +59,10 @@ export function resolveConnection(request: ConnectionRequest, env: Environment, 
   const sources: readonly CredentialSource[] = [request, fromEnvironment, profile ?? {}];
   const trust = sources.find(({ ca, caFile }) => (ca ?? caFile) !== undefined);
   const source = sources.find(hasIdentity);
+  const empty = ["ALTHING_TOKEN", "ALTHING_TOKEN_FILE", "ALTHING_CERT_FILE"].find((name) => env[name] === "");
+  // A script that has failed to create a token must not continue as the profile's user, or as a guest.
+  if (empty !== undefined && source !== request && source !== fromEnvironment)
+    throw new AlthingError("CONFIG_INVALID", `Cannot use ${empty}: it is empty; set it to a credential, or unset it`);
   const identity = identityOf(source ?? {});
   const hasDevToken = profile?.isDev === true && source === profile;
   const password = env["PGPASSWORD"] ?? ifSet(readLine, "password file", profile?.passwordFile);
