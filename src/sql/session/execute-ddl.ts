@@ -104,7 +104,7 @@ async function withRetries<T>(
     restoreState(session, block, state);
   };
   try {
-    if (mayBeTemporary(setup, block, node)) {
+    if (changesOnlyRoles(node) || mayBeTemporary(setup, block, node)) {
       const savepoint = await transaction.savepoint();
       const unlocked = await attempt(undefined).catch(async (error: unknown) => {
         if (!(error instanceof CatalogLockNeeded)) throw error;
@@ -139,6 +139,11 @@ const namesRoles = (node: Node): boolean =>
   /Role|Owne|Grant|DefaultPrivileges|Policy/.test(tagOf(node)) ||
   as(node, "CreateSchemaStmt")?.authrole !== undefined ||
   (as(node, "RenameStmt")?.renameType ?? as(node, "CommentStmt")?.objtype) === "OBJECT_ROLE";
+
+/** Roles are in no catalog, and the commit checks that they are unchanged (role-changes/no-lost-update). */
+const changesOnlyRoles = (node: Node): boolean =>
+  /^(CreateRole|AlterRole|AlterRoleSet|GrantRole)Stmt$/.test(tagOf(node)) ||
+  as(node, "CommentStmt")?.objtype === "OBJECT_ROLE";
 
 /** The name of a statement that a transaction block does not allow. */
 export function standaloneName(node: Node): string | undefined {

@@ -75,3 +75,20 @@ test("one transaction can give objects to a role, and then drop both", async () 
   expect((await giver.run(`begin; ${GIVE}; drop owned by ann; drop role ann; commit`)).at(-1)).toBe("COMMIT");
   expect(await giver.run(EXISTS)).toEqual(["0"]);
 });
+
+test.each([
+  "alter role ann set work_mem = '8MB'",
+  "alter role ann password 'a-long-password'",
+  "create role bo",
+  "grant pg_read_all_data to ann",
+  "comment on role ann is 'reads'",
+])("an open transaction with %s blocks no DDL, and waits for none", async (statement) => {
+  const { memory, giver } = await setUp();
+  const other = await memory.connect(memory.server, "other");
+  for (const session of [giver, other]) await session.run("set lock_timeout = 20");
+  await other.run(`begin; ${statement}`);
+  expect(await giver.run("create table u (id int); revoke all on t from ann")).toEqual(["CREATE TABLE", "REVOKE"]);
+  await other.run("rollback");
+  await giver.run("begin; alter table t add n int");
+  expect(await other.run(statement)).toEqual([expect.stringMatching(/^[A-Z ]+$/)]);
+});
