@@ -24,7 +24,7 @@ import {
 import { type Guard, GuardedWrites } from "./guarded-writes.ts";
 import { KeyUpdates } from "./key-updates.ts";
 import { type KeyChange, KeyWatch } from "./key-watch.ts";
-import { pastTimestamp, transactionsAt } from "./past-reads.ts";
+import { currentTimestamp, pastTimestamp, transactionsAt } from "./past-reads.ts";
 import { type KeyAccess, keyIn, partsIn } from "./reserved-rows.ts";
 import { SpeculativeReads } from "./speculative-reads.ts";
 import { checkSize, TransactionCalls } from "./transaction-calls.ts";
@@ -49,6 +49,8 @@ export interface Database<V = JsonCompatible> extends api.Database<V> {
   withValues<T>(codec: ValueCodec<T>, access?: KeyAccess): Database<T>;
   /** Returns a view whose transactions use the service that `wrap` returns. */
   through(wrap: (service: TransactionService) => TransactionService): Database<V>;
+  /** Reads the clock of the cluster's timestamps, in milliseconds since 1970. */
+  now(): Promise<number>;
 }
 
 /** Restores the internal type of a database that an application passes back to Althing. */
@@ -111,6 +113,11 @@ class RunnerDatabase<V> implements Database<V> {
   through(wrap: (service: TransactionService) => TransactionService): Database<V> {
     const runner = new TransactionRunner(wrap(this.#runner.service), this.#ports);
     return new RunnerDatabase(runner, this.#updates, this.#codec, this.#ports, this.#access);
+  }
+
+  async now(): Promise<number> {
+    const { service } = this.#runner;
+    return (await this.#runner.run(() => currentTimestamp(service, "read the cluster's time"), {})) / 1_000;
   }
 
   async transaction<R>(

@@ -37,9 +37,7 @@ export async function pastTimestamp(
 ): Promise<Timestamp> {
   const action = `read at ${timeText(micros)}`;
   const beforeUs = clock.wallMs() * 1_000;
-  const calls = new TransactionCalls(service, { level: "read-committed", run: 1, readOnly: true });
-  const scan = { type: "scan", range: NO_KEYS, limit: 1, reverse: false } as const;
-  const { at: now } = await calls.call(action, () => scan, pageIn).finally(() => calls.abort());
+  const now = await currentTimestamp(service, action);
   const afterUs = clock.wallMs() * 1_000;
   const skewUs = now > afterUs ? now - afterUs : Math.min(0, now - beforeUs);
   if (Math.abs(skewUs) > SKEW_MAX_US) {
@@ -49,6 +47,13 @@ export async function pastTimestamp(
   }
   if (micros > Math.max(now, afterUs + 1_000, presentUs)) throw invalid(action, "this time is in the future");
   return timestamp(Math.max(1, Math.min(Math.floor(micros), now))); // past-read/issued
+}
+
+/** Takes a new timestamp, with a read of no keys. */
+export async function currentTimestamp(service: TransactionService, action: string): Promise<Timestamp> {
+  const calls = new TransactionCalls(service, { level: "read-committed", run: 1, readOnly: true });
+  const scan = { type: "scan", range: NO_KEYS, limit: 1, reverse: false } as const;
+  return (await calls.call(action, () => scan, pageIn).finally(() => calls.abort())).at;
 }
 
 /**

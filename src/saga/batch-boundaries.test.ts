@@ -11,6 +11,7 @@ import { encodeEntry, joinEntries } from "./entry.ts";
 import type { Journal, JournalChange, RunHeader } from "./journal.ts";
 import { DatabaseJournal } from "./journals/database-journal.ts";
 import { saga } from "./saga.ts";
+import { endedBefore } from "./testing/ended-before.ts";
 import { intercepted, type JournalKind, journalKinds, SagaRig } from "./testing/saga-rig.ts";
 
 const idsOf = (count: number): readonly string[] =>
@@ -210,10 +211,10 @@ it("a deletion of old runs that another one overtakes does not delete a new run 
   );
   await rig.until(journal.write("w", ends));
   const overtaken = beforeTransaction(rig, async () => {
-    await journal.purge(9, 1);
+    await journal.purge(endedBefore(9), 1);
     await journal.create({ ...headerOf("a"), seed: "new" });
   });
-  await rig.until(overtaken.purge(9, 2));
+  await rig.until(overtaken.purge(endedBefore(9), 2));
   expect(await rig.until(journal.views(["a"]))).toMatchObject([{ seed: "new", status: "running" }]);
 });
 
@@ -223,7 +224,7 @@ it("a run whose long result has been purged no longer exists", async () => {
   await rig.until(journal.join("w"));
   const status = { status: "completed", data: JSON.stringify("x".repeat(2 ** 22)), note: undefined } as const;
   await rig.until(journal.write("w", [change("a", { header: headerOf("a"), status, endedMs: 1, releases: true })]));
-  await rig.until(journal.purge(9, 1));
+  await rig.until(journal.purge(endedBefore(9), 1));
   expect(await rig.until(journal.views(["a"], true))).toMatchObject([{ status: "completed" }]);
   expect(await rig.until(journal.views(["a"]))).toEqual([undefined]);
 });

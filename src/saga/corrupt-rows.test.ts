@@ -88,7 +88,7 @@ describe("in the keyspace", () => {
     const { keys } = await rowsOf((await populated("database")).rig);
     const kinds = new Set(keys.map((row) => row[1]));
     expect([...kinds]).toEqual(
-      expect.arrayContaining(["run", "state", "history", "owned", "ended", "dispatch", "shared"]),
+      expect.arrayContaining(["run", "state", "history", "owned", "expiry", "dispatch", "shared"]),
     );
     const values = [...garbage.map(utf8), Uint8Array.of(0xff, 0xc0)];
     for (const row of keys.filter(isShared)) {

@@ -14,6 +14,8 @@
  *     every message of the inbox leaves the run claimable instead.
  * saga-journal/cancel-unstarted. A cancellation ends a run that has no owner and no entries, so it needs no worker that
  *     has the saga. A concurrent claim either finds that the run has ended, or gets the run with the cancellation.
+ * saga-journal/children-first. A run is deleted no earlier than its children and their descendants. A new run with its
+ *     id would otherwise take them for its own.
  */
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
@@ -60,8 +62,7 @@ export const SEED_MARK = "~";
 export const randomPartOf = (seed: string): string => seed.split(SEED_MARK, 1)[0] ?? seed;
 
 /**
- * Distinguishes two runs that have the same id, one after the other. A child run has the instance of its parent: if it
- * is deleted before the parent has recorded its result, it is started again, and its steps must keep their keys.
+ * Distinguishes two runs that have the same id, one after the other. A child run has the instance of its parent.
  */
 export const instanceOf = (seed: string): string => seed.slice(seed.lastIndexOf(SEED_MARK) + 1);
 
@@ -128,6 +129,8 @@ export interface JournalChange {
   readonly updates?: readonly StoredUpdate[] | undefined;
   /** The wall time at which the run ended. */
   readonly endedMs: number | undefined;
+  /** With `endedMs`: the wall time from which the run may be deleted. Absent: `Purge.endedMs` decides. */
+  readonly expiresMs?: number | undefined;
   /** The worker releases the run: it has ended, waits for an operator, or is evicted. */
   readonly releases: boolean;
   /** Shared rows that change with the status. */
@@ -158,6 +161,23 @@ export interface Admission {
   readonly nowMs?: number;
   /** Notifies the workers even if no run becomes claimable, because a due list has a new entry. */
   readonly notifies?: boolean;
+}
+
+/** An ended run that a purge is about to delete. */
+export interface DueRun extends Pick<RunHeader, "id" | "saga" | "seed" | "parent"> {
+  readonly hasExpiry: boolean;
+}
+
+/** Which ended runs to delete. The times are whole numbers. */
+export interface Purge {
+  /** Runs that expire before this time are due. */
+  readonly nowMs: number;
+  /** So are runs without an expiry that ended before this time. */
+  readonly endedMs: number;
+  /** The new expiry of a due run that has children (saga-journal/children-first). */
+  readonly recheckMs: number;
+  /** Resolves with a new expiry for a due run that must stay. Like `recheckMs`, it is not before `nowMs`. */
+  keepsUntil(run: DueRun): Promise<number | undefined>;
 }
 
 /** Which runs a worker can execute. */
@@ -274,10 +294,12 @@ export interface Journal {
   /** Deletes entries made obsolete by the checkpoint at entry number `before`. Some may remain. */
   trim(run: string, before: number): Promise<void>;
   /**
-   * Deletes one batch of runs that ended before this wall time. Resolves with whether there may be more. Fails with
+   * Deletes or postpones one batch of runs that are due. Resolves with whether there may be more. Fails with
    * `HomeUnavailable` when only runs that cannot be read are left.
    */
-  purge(beforeMs: number, limit: number): Promise<boolean>;
+  purge(purge: Purge, limit: number): Promise<boolean>;
+  /** Reads the clock of the journal's database, in milliseconds since 1970. Absent: it has none. */
+  now?(): Promise<number>;
   /** The whole journal of a run, in order. */
   entries(run: string): Promise<readonly string[]>;
   /** One page of the updates that a run has published, in order. Empty if there is no such run. */

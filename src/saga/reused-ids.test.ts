@@ -8,13 +8,14 @@ import { stepKey, UNDO_SUFFIX } from "./journal.ts";
 import { responseOf } from "./participant/participant.ts";
 import { MemoryBarrier } from "./participant/testing/memory-barrier.ts";
 import { saga } from "./saga.ts";
+import { endedBefore } from "./testing/ended-before.ts";
 import { intercepted, journalKinds, SagaRig } from "./testing/saga-rig.ts";
 
 const id = "größe-𝄞";
 
 async function deleteEndedRuns(rig: SagaRig): Promise<void> {
   const journal = rig.openJournal();
-  while (await rig.until(journal.purge(Math.ceil(rig.clock.wallMs()) + 1, 100)));
+  while (await rig.until(journal.purge(endedBefore(Math.ceil(rig.clock.wallMs()) + 1), 100)));
 }
 
 describe.each(journalKinds)("on the %s journal", (kind) => {

@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { Cancelled, SagaAbort } from "./failure.ts";
 import { saga } from "./saga.ts";
+import { endedBefore } from "./testing/ended-before.ts";
 import { journalKinds, SagaRig, withoutInstance } from "./testing/saga-rig.ts";
 
 describe.each(journalKinds)("a saga on the %s journal", (kind) => {
@@ -259,16 +260,16 @@ describe.each(journalKinds)("old runs on the %s journal", (kind) => {
     const young = await rig.until(engine.start(short, 3_600_000));
     await rig.until(old.result());
     const journal = rig.openJournal();
-    expect(await rig.until(journal.purge(rig.clock.wallMs() - 10_000, 1))).toBe(false);
+    expect(await rig.until(journal.purge(endedBefore(rig.clock.wallMs() - 10_000), 1))).toBe(false);
     expect(await rig.until(engine.list())).toHaveLength(2);
-    while (await rig.until(journal.purge(rig.clock.wallMs() + 10_000, 1))); // in pieces of one row
+    while (await rig.until(journal.purge(endedBefore(rig.clock.wallMs() + 10_000), 1))); // in pieces of one row
     expect(await rig.failureOf(old.status())).toMatchObject({ code: "NOT_FOUND" });
     expect(await rig.until(old.entries())).toEqual([]);
     expect((await rig.until(engine.list())).map(({ id }) => id)).toEqual([young.id]);
 
     for (let i = 0; i < 30; i++) await rig.until((await rig.until(engine.start(short, 0))).result());
     let calls = 0;
-    while (await rig.until(journal.purge(rig.clock.wallMs() + 10_000, 100))) calls++;
+    while (await rig.until(journal.purge(endedBefore(rig.clock.wallMs() + 10_000), 100))) calls++;
     expect(calls).toBeLessThan(3); // in pages, else runs would end faster than they are deleted
     expect(await rig.until(engine.list())).toHaveLength(1);
   });

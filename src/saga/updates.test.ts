@@ -7,6 +7,7 @@ import type { SagaContext } from "./context.ts";
 import type { Run } from "./engine/run-handle.ts";
 import type { RunUpdate, StreamOptions } from "./engine/run-stream.ts";
 import { saga } from "./saga.ts";
+import { endedBefore } from "./testing/ended-before.ts";
 import { intercepted, journalKinds, SagaRig } from "./testing/saga-rig.ts";
 import { UPDATE_CHARS_MAX, UPDATES_RETAINED } from "./updates.ts";
 
@@ -129,7 +130,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     expect(await rig.failureOf(streamOf(run, { after: 2 }))).toMatchObject({ code: "SNAPSHOT_TOO_OLD" });
     expect(await rig.until(streamOf(run, { after: UPDATES_RETAINED - 100 }))).toHaveLength(103);
     const journal = rig.openJournal();
-    while (await rig.until(journal.purge(Number.MAX_SAFE_INTEGER, 500)));
+    while (await rig.until(journal.purge(endedBefore(Number.MAX_SAFE_INTEGER), 500)));
     expect(await rig.until(journal.updates(run.id, 0))).toEqual([]);
     expect(await rig.until(journal.updates(run.id, "state"))).toEqual([]);
     expect(await rig.failureOf(streamOf(run))).toMatchObject({ code: "NOT_FOUND" });
@@ -176,7 +177,7 @@ test("saga-stream/same-run: a slow reader receives no update of a later run with
   await rig.until((await rig.until(engine.start(says, ["old"], { id: "r" }))).result());
   const stream = engine.run("r").stream();
   expect((await rig.until(stream.next())).value).toMatchObject({ data: "old" });
-  await rig.until(rig.openJournal().purge(Number.MAX_SAFE_INTEGER, 100));
+  await rig.until(rig.openJournal().purge(endedBefore(Number.MAX_SAFE_INTEGER), 100));
   await rig.until((await rig.until(engine.start(says, ["new", "new"], { id: "r" }))).result());
   expect(await rig.failureOf(stream.next())).toMatchObject({ code: "NOT_FOUND" });
 });

@@ -81,8 +81,8 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/saga/journals/old-rows.ts",
-        find: "if (found[index] !== list[1]) continue;",
-        replace: "if (found[index] === undefined) continue;",
+        find: "found[index] !== list[1])) return;",
+        replace: "found[index] === undefined)) return;",
       },
     ],
     why: "a slow deletion of old runs deletes a new run under the same id",

@@ -38,6 +38,8 @@ export interface BatchWriterHost {
   awake(): Promise<void> | undefined;
   /** Called before each attempt to write these changes. Returns undefined if there is nothing to wait for. */
   announce(changes: readonly JournalChange[]): Promise<void> | undefined;
+  /** The expiry of a run that ends now, if this process knows the retention. */
+  expiresMs(): number | undefined;
   /** The entries of the run up to this number are durable. */
   written(run: LiveRun, entries: number): void;
   /** Another run has this id. */
@@ -97,7 +99,8 @@ export class BatchWriter {
       if (this.#isClosed) return;
       const batch = this.#nextBatch();
       this.#inFlight = batch;
-      const rejected = await this.#write(changesOf(batch, Math.floor(this.#ports.clock.wallMs())));
+      const nowMs = Math.floor(this.#ports.clock.wallMs());
+      const rejected = await this.#write(changesOf(batch, nowMs, this.#host.expiresMs()));
       this.#inFlight = [];
       if (this.#isClosed) return;
       const last = new Map<LiveRun, number>();
@@ -165,7 +168,7 @@ interface Group {
 }
 
 /** Merges adjacent changes of a run into one row. */
-function changesOf(batch: readonly Pending[], nowMs: number): readonly JournalChange[] {
+function changesOf(batch: readonly Pending[], nowMs: number, expiresMs: number | undefined): readonly JournalChange[] {
   const ofRun = new Map<LiveRun, Group>();
   const groups: Group[] = [];
   for (const { run, from, beginning, change } of batch) {
@@ -194,6 +197,7 @@ function changesOf(batch: readonly Pending[], nowMs: number): readonly JournalCh
     status,
     updates,
     endedMs: status !== undefined && hasEnded(status.status) ? nowMs : undefined,
+    expiresMs: status !== undefined && hasEnded(status.status) ? expiresMs : undefined,
     releases:
       leaving !== undefined || (status !== undefined && (hasEnded(status.status) || isSuspended(status.status))),
     writes: leaving?.writes,

@@ -133,12 +133,9 @@ export interface EngineSettings {
    * time. When half of `maxRuns` is in use, runs leave sooner. `Infinity` keeps all runs in memory. Default 10,000.
    */
   readonly evictAfterMs?: number;
-  /**
-   * How long ended runs are retained, in milliseconds. It applies to the runs of all sagas in the journal, so every
-   * worker needs the same value. Default: one week.
-   */
+  /** How long the runs that this process ends are retained, in milliseconds. Default: one week. */
   readonly retentionMs: number;
-  /** False for a tool that does not know the application's `retentionMs`: it deletes no runs. Default true. */
+  /** False for a tool that does not know the application's `retentionMs`: it deletes no runs, and sets no expiry. */
   readonly purges?: boolean;
   /** How long `close()` waits for the attempts in flight, before it aborts them. Default 10,000. */
   readonly shutdownTimeoutMs?: number;

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
+import { endedBefore } from "../testing/ended-before.ts";
 import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
 
 it("saga-fork/entry-numbers: a fork of a run with a checkpoint keeps what it does, when another process continues", async () => {
@@ -189,7 +190,7 @@ describe("saga-fork/whole-history: a fork fails if its source", () => {
     await rig.until(execute());
     const overtaken = intercepted(async (name, call) => {
       if (name !== "entries") return await call();
-      await rig.openJournal().purge(Number.MAX_SAFE_INTEGER, what === "is partly deleted" ? 1 : 100);
+      await rig.openJournal().purge(endedBefore(Number.MAX_SAFE_INTEGER), what === "is partly deleted" ? 1 : 100);
       if (what === "is replaced") await execute();
       return await call();
     });

@@ -1,6 +1,7 @@
 /** Runs of a saga or of a version that no process has registered. */
 import { describe, expect, it } from "vitest";
 import { saga } from "../saga.ts";
+import { endedBefore } from "../testing/ended-before.ts";
 import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
 import { workerTimings } from "./engine-options.ts";
 
@@ -65,7 +66,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
       for (const prefix of ["queue/", "active/", "key/", "ticket/", "due/"])
         expect(await rig.until(journal.share((rows) => rows.scan(prefix, 10))), prefix).toEqual([]);
       expect(await rig.until(journal.waiting())).toEqual([]);
-      await rig.until(journal.purge(rig.clock.wallMs(), 10));
+      while (await rig.until(journal.purge(endedBefore(rig.clock.wallMs()), 10)));
       expect(await rig.until(engine.list())).toEqual([]);
     },
   );

@@ -62,6 +62,7 @@ import { Evictor } from "./evictor.ts";
 import { isIdleHeartbeat, Presence, ttlMsOf } from "./presence.ts";
 import { placementOf } from "./queue-slots.ts";
 import type { Queues } from "./queues.ts";
+import { Retention } from "./retention.ts";
 import { Suspensions } from "./suspensions.ts";
 import { UnservedAlarm } from "./unserved.ts";
 
@@ -146,6 +147,7 @@ export class Worker implements RunHost {
   readonly #recovery: CrashRecovery;
   readonly #evictor: Evictor;
   readonly #departures: Departures;
+  readonly #retention: Retention;
   #purgeTimer: Timer | undefined;
   /** When the other workers were last seen. */
   #polledMs = 0;
@@ -169,7 +171,9 @@ export class Worker implements RunHost {
     this.payloadMax = ports.journal.payloadMax;
     this.id = idOf(hexOf(ports.random.bytes(12)), ports.processes?.own);
     this.#suspensions = new Suspensions(ports.journal, this.id, this.#sizes.page);
+    this.#retention = new Retention(ports, settings);
     this.#writer = new BatchWriter(ports, this.id, {
+      expiresMs: () => this.#retention.expiresMs,
       written: (run, entries) => this.#written(run, entries),
       rejected: (run) => this.#rejected(run),
       fenced: () => this.#ended(),
@@ -222,6 +226,7 @@ export class Worker implements RunHost {
   }
 
   async join(): Promise<void> {
+    await this.#retention.readTime();
     const beganMs = this.clock.monotonicMs();
     await this.#ports.journal.join(this.id, this.#served); // other workers see heartbeat 0
     this.#presence.begin(beganMs);
@@ -578,10 +583,7 @@ export class Worker implements RunHost {
     if (this.#isStopped || this.#settings.purges === false) return;
     const delayMs = this.#timings.purgeMs * (0.5 + this.random.unit());
     this.#purgeTimer = this.clock.timer(delayMs, () => {
-      const purge = async (): Promise<void> => {
-        const beforeMs = Math.floor(this.clock.wallMs()) - this.#settings.retentionMs;
-        while (!this.#isStopped && (await this.#ports.journal.purge(beforeMs, this.#sizes.page)));
-      };
+      const purge = (): Promise<void> => this.#retention.purge(() => this.#isStopped);
       const checked = this.#guard("check for runs without a process", () => this.#alarm.views());
       void Promise.all([checked, this.#guard("purge", purge)]).then(() => this.#schedulePurge());
     });

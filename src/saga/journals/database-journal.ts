@@ -21,7 +21,8 @@
  *     channel, digit               changes when workers have work (`work-notifier.ts`)
  *     once, id, path               the result of a step that was committed together with the program's data
  *     published, id, slot          an update that the run has published (`update-rows.ts`)
- *     ended, time, id              ended runs, which are eventually deleted (`old-rows.ts`)
+ *     expiry, time, id             ended runs, which are deleted after that time (`old-rows.ts`)
+ *     ended, time, id              ended runs without an expiry, by the time of their end
  * In normal operation no row has two writers: a worker writes its own runs, and its heartbeat row is read only by `end`
  * and `poll`. The rows that a poll reads are adjacent.
  */
@@ -40,6 +41,7 @@ import type {
   JournalChange,
   JournalNotification,
   PollResult,
+  Purge,
   Resumption,
   RunHeader,
   RunView,
@@ -573,10 +575,14 @@ export class DatabaseJournal implements Journal {
     await trimEntries(this.#db, run, before);
   }
 
-  async purge(beforeMs: number, limit: number): Promise<boolean> {
-    const pass = this.#purgePass ?? {};
+  async now(): Promise<number> {
+    return await this.#db.now();
+  }
+
+  async purge(purge: Purge, limit: number): Promise<boolean> {
+    const pass = this.#purgePass ?? { from: {} };
     this.#purgePass = undefined; // also after a failure
-    const mayHaveMore = await purgeRuns(this.#db, { beforeMs, limit, pass }, this.#outages, this.#report);
+    const mayHaveMore = await purgeRuns(this.#db, { purge, limit, pass }, this.#outages, this.#report);
     if (mayHaveMore) this.#purgePass = pass;
     else if (pass.omitted !== undefined) throw new HomeUnavailable(pass.omitted);
     return mayHaveMore;

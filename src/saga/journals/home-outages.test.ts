@@ -4,6 +4,7 @@ import { assert } from "../../base/assert.ts";
 import { defaultCoordinatorOptions } from "../../txn/gateway/coordinator.ts";
 import type { Journal, JournalChange } from "../journal.ts";
 import { saga } from "../saga.ts";
+import { endedBefore } from "../testing/ended-before.ts";
 import { SagaRig } from "../testing/saga-rig.ts";
 import { DatabaseJournal } from "./database-journal.ts";
 import { homeRange } from "./home.ts";
@@ -113,7 +114,7 @@ describe.each(["unavailable", "unknown"] as const)("while requests to the home o
     outage.isOn = true;
     const journal = journalAt(2);
     const purge = async (): Promise<void> => {
-      while (await journal.purge(10, limit));
+      while (await journal.purge(endedBefore(10), limit));
     };
     const error = await rig.failureOf(purge());
     expect(await statuses("old 0", "new")).toEqual(["completed", undefined]);

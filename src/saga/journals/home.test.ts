@@ -7,6 +7,7 @@ import { groupId, nodeId } from "../../base/ids.ts";
 import { textValues } from "../../database/value-codec.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { JournalChange } from "../journal.ts";
+import { endedBefore } from "../testing/ended-before.ts";
 import { clusterWithHomes } from "../testing/saga-rig.ts";
 import { DatabaseJournal } from "./database-journal.ts";
 import { type HomeKeyspace, homeRange, NodeHome } from "./home.ts";
@@ -90,7 +91,7 @@ describe("entries in a home", () => {
     const status = { status: "completed", data: undefined, note: undefined } as const;
     await write("two", { ...step("r", 13), status, endedMs: 5, releases: true });
     await takeOver("two", "client");
-    while (await cluster.until(journals.client.purge(10, 100)));
+    while (await cluster.until(journals.client.purge(endedBefore(10), 100)));
     const rows = await cluster.collect(cluster.db.withValues(textValues).scan({ prefix: ["althing saga"] }));
     expect(rows.map(([row]) => row.at(-1))).toEqual(["", "client", "client"]); // a channel, and the worker that lives
   });

@@ -57,6 +57,12 @@ export const resumedState = ({ attributes }: RunState, decided: Omit<RunState, "
   ...(attributes && { attributes }),
 });
 
+/** The ids of a run's descendants are at least `from`, and below `to`. */
+export const descendantIds = (run: string): { readonly from: string; readonly to: string } => ({
+  from: `${run}/`,
+  to: `${run}0`, // 0 follows /
+});
+
 /** The state of a run whose worker has ended. */
 export const released = (state: RunState, hasCrashed: boolean): RunState =>
   hasCrashed ? { ...state, owner: "", crashes: (state.crashes ?? 0) + 1 } : { ...state, owner: "" };

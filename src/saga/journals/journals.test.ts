@@ -8,6 +8,7 @@ import { textValues } from "../../database/value-codec.ts";
 import type { PostgresLink } from "../../ports/postgres.ts";
 import { type Journal, type JournalChange, LATEST_VERSION, type RunHeader } from "../journal.ts";
 import { PostgresInVirtualTime } from "../testing/postgres-in-virtual-time.ts";
+import { endedBefore } from "../testing/ended-before.ts";
 import { journalKinds, SagaRig } from "../testing/saga-rig.ts";
 import { DatabaseJournal } from "./database-journal.ts";
 import { PostgresJournal } from "./postgres/postgres-journal.ts";
@@ -131,10 +132,12 @@ it("does not delete a new run that has got the id of an old one, which another p
   const status = { status: "completed", data: "1", note: undefined } as const;
   await cluster.until(other.write("one", [{ ...started("r"), status, endedMs: 5, releases: true }]));
   const meanwhile = async (): Promise<void> => {
-    while (await other.purge(10, 100));
+    while (await other.purge(endedBefore(10), 100));
     await other.write("one", [started("r", "new")]);
   };
-  await cluster.until(new DatabaseJournal(interrupted(cluster.db, "transaction", meanwhile)).purge(10, 100));
+  await cluster.until(
+    new DatabaseJournal(interrupted(cluster.db, "transaction", meanwhile)).purge(endedBefore(10), 100),
+  );
   expect(await cluster.until(other.views(["r"]))).toMatchObject([{ seed: "new", status: "running" }]);
   expect(await cluster.until(other.entries("r"))).toEqual(["of new"]);
 });
@@ -148,7 +151,7 @@ it("lists a full page, although runs are purged between the scan of their ids an
   await cluster.until(journal.write("one", [completed("b")]));
   const views = journal.views.bind(journal);
   journal.views = async (runs, isBrief) => {
-    while (await journal.purge(10, 100));
+    while (await journal.purge(endedBefore(10), 100));
     return await views(runs, isBrief);
   };
   expect((await cluster.until(journal.list({ limit: 3 }))).map(({ id }) => id)).toEqual(["a", "c", "d"]);
@@ -166,7 +169,7 @@ it("writes three rows for a short run, and leaves none behind of runs that began
   await cluster.until(journal.write("one", ids.map(completed)));
   expect(await rows()).toHaveLength(before.length + 3 * ids.length + 2);
   expect(await cluster.until(journal.entries("r7"))).toEqual(["of s", "ended"]);
-  while (await cluster.until(journal.purge(10, 40)));
+  while (await cluster.until(journal.purge(endedBefore(10), 40)));
   expect(await rows()).toEqual(before);
 });
 
@@ -189,7 +192,7 @@ it("continues with rows that name one run each, as earlier versions wrote them",
   await cluster.until(journal.join("new"));
   while (!(await cluster.until(journal.release("old", 10))));
   expect(await cluster.until(journal.claim("new", ["r", "q"]))).toMatchObject([{ id: "r", entries: ["step"] }]);
-  while (await cluster.until(journal.purge(10, 100)));
+  while (await cluster.until(journal.purge(endedBefore(10), 100)));
   expect(await cluster.until(journal.list({ limit: 10 }))).toMatchObject([{ id: "r", owner: "new" }]);
 });
 
@@ -347,7 +350,7 @@ describe.each(journalKinds)("the %s journal", (kind) => {
     const { rig, journal } = await open("dead", "two");
     await rig.until(journal.write("dead", [started("a"), started("b"), started("c"), started("d")]));
     for (const isRetry of [false, true]) await rig.until(journal.write("dead", [completed("a"), parked("c")], isRetry));
-    while (await rig.until(journal.purge(10, 100)));
+    while (await rig.until(journal.purge(endedBefore(10), 100)));
     await rig.until(journal.write("dead", [started("a", "again")]));
     await rig.until(journal.resume("c"));
     await rig.until(journal.claim("two", ["c"]));
@@ -501,7 +504,7 @@ describe.each(journalKinds)("the %s journal", (kind) => {
     const status = { status: "completed", data: long("result"), note: undefined } as const;
     await rig.until(journal.write("two", [{ ...change, status, endedMs: 5, releases: true }]));
     expect(await rig.until(journal.views(["r"]))).toMatchObject([{ input: long("input"), data: long("result") }]);
-    while (await rig.until(journal.purge(10, 1)));
+    while (await rig.until(journal.purge(endedBefore(10), 1)));
     expect(await rig.until(journal.entries("r"))).toEqual([]);
   });
 

@@ -11,6 +11,7 @@ import type {
   Journal,
   JournalChange,
   PollResult,
+  Purge,
   Resumption,
   RunHeader,
   RunState,
@@ -29,6 +30,7 @@ import {
   CLAIMED_CHARS_MAX,
   checkResumable,
   decidedError,
+  descendantIds,
   endedError,
   hasEnded,
   isClaimable,
@@ -50,6 +52,7 @@ interface StoredRun {
   readonly updates: Map<number, StoredUpdate>;
   isSignaled: boolean;
   endedMs: number | undefined;
+  expiresMs?: number | undefined;
 }
 
 interface StoredWorker {
@@ -166,6 +169,7 @@ export class MemoryJournal implements Journal {
       else run.updates.set(slot, update);
     }
     run.endedMs ??= endedMs;
+    run.expiresMs ??= change.expiresMs;
     if (status !== undefined) run.state = { ...status, owner: releases ? "" : worker };
     for (const { key, value } of change.writes ?? []) {
       if (value === undefined) rows?.delete(key);
@@ -284,11 +288,22 @@ export class MemoryJournal implements Journal {
     for (const number of old.slice(0, -1)) entries.delete(number); // the last one may contain the checkpoint
   }
 
-  async purge(beforeMs: number, limit: number): Promise<boolean> {
-    await Promise.resolve();
-    const old = [...this.#runs.values()].filter(({ endedMs = beforeMs }) => endedMs < beforeMs).slice(0, limit);
-    for (const { header } of old) this.#runs.delete(header.id);
-    return old.length === limit;
+  async purge(purge: Purge, limit: number): Promise<boolean> {
+    const isDue = ({ endedMs = Infinity, expiresMs }: StoredRun): boolean =>
+      expiresMs === undefined ? endedMs < purge.endedMs : expiresMs < purge.nowMs;
+    const due = [...this.#runs.values()].filter(isDue).reverse().slice(0, limit); // children were added later
+    const kept = await Promise.all(
+      due.map(({ header, expiresMs }) => purge.keepsUntil({ ...header, hasExpiry: expiresMs !== undefined })),
+    );
+    for (const [index, run] of due.entries()) {
+      const { id } = run.header;
+      if (this.#runs.get(id) !== run) continue;
+      const { from } = descendantIds(id);
+      const hasChildren = [...this.#runs.keys()].some((other) => other.startsWith(from)); // saga-journal/children-first
+      run.expiresMs = kept[index] ?? (hasChildren ? purge.recheckMs : undefined);
+      if (run.expiresMs === undefined) this.#runs.delete(id);
+    }
+    return due.length === limit;
   }
 
   async resume(run: string, decide: Resumption = becomesFree): Promise<void> {

@@ -5,7 +5,7 @@
  * Source  group commit, for an index: Gawlick & Kinkade 1985 (IMS/VS Fast Path).
  *
  *     a write starts r1, r2 and r3    owned, worker, r1, seed    ["r1","r2","r3"]
- *     the next one ends r1 and r3     owned, worker, r1, seed    ["r2"]              ended, 1700, r1    ["r1","r3"]
+ *     the next one ends r1 and r3     owned, worker, r1, seed    ["r2"]             expiry, 1700, r1    ["r1","r3"]
  *
  * A row without a value lists one run, in the last part of its key. Claims write such rows.
  */
@@ -48,11 +48,21 @@ export function putList(tx: Pick<Tx, "put" | "delete">, row: JournalRow[0], runs
   else tx.put(row, JSON.stringify(runs));
 }
 
+/** Lists the runs that have ended by their expiry, or by their end if they have none. */
 export function listEnded(tx: Tx, changes: readonly JournalChange[]): void {
-  for (const [endedMs, ended] of Map.groupBy(changes, (change) => change.endedMs)) {
-    if (endedMs === undefined) continue;
-    const ids = ended.map(({ id }) => id);
-    for (const page of pagesOf(ids, LIST_MAX)) putList(tx, key("ended", endedMs, page[0] ?? ""), page);
+  const ended = changes.filter(({ endedMs }) => endedMs !== undefined);
+  for (const [hasExpiry, runs] of Map.groupBy(ended, ({ expiresMs }) => expiresMs !== undefined)) {
+    const times = runs.map(({ id, endedMs = 0, expiresMs = endedMs }) => [id, expiresMs] as const);
+    listByTime(tx, hasExpiry ? "expiry" : "ended", times);
+  }
+}
+
+export type EndedIndex = "ended" | "expiry";
+
+export function listByTime(tx: Tx, index: EndedIndex, runs: readonly (readonly [id: string, atMs: number])[]): void {
+  for (const [atMs, some] of Map.groupBy(runs, ([, time]) => time)) {
+    const ids = some.map(([id]) => id);
+    for (const page of pagesOf(ids, LIST_MAX)) putList(tx, key(index, atMs, page[0] ?? ""), page);
   }
 }
 

@@ -1,9 +1,9 @@
 /**
  * What a run needs from its worker to start, await and cancel child runs.
  *
- * saga-child/expired. A child that is missing after the retention may have ended and been deleted, together with the
- *     records that make its transactions exactly-once. Its parent is parked, and starts it again only when resumed.
- *     The same holds for a job, after the retention of jobs.
+ * saga-child/expired. Release 0.1.0 deletes children and jobs that are still awaited (saga-retention/awaited), together
+ *     with the records that make their transactions exactly-once. So a run that misses one after the retention is
+ *     parked, and starts it again only when resumed.
  */
 import type { Entry } from "../entry.ts";
 import type { AnySaga } from "../saga.ts";

@@ -7,6 +7,7 @@ import type { SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
 import type { Journal } from "../journal.ts";
 import { saga } from "../saga.ts";
+import { endedBefore } from "../testing/ended-before.ts";
 import { intercepted, SagaRig } from "../testing/saga-rig.ts";
 
 async function log(tx: DatabaseTransaction, line: string): Promise<string> {
@@ -120,7 +121,7 @@ it("a run under the id of a deleted one does its own work", async () => {
   for (let round = 0; round < 2; round++) {
     await rig.until((await rig.until(engine.start(order, undefined, { id: "r" }))).result());
     await rig.clock.advance(10);
-    await rig.until(rig.openJournal().purge(rig.clock.wallMs(), 10));
+    await rig.until(rig.openJournal().purge(endedBefore(rig.clock.wallMs()), 10));
   }
   expect(await rig.until(Promise.resolve(rig.cluster?.db.get("log")))).toEqual(["10 €", "10 €"]);
 });

@@ -82,6 +82,8 @@ export class SagaRig {
 
   constructor(kind: JournalKind = "memory", seed = 1) {
     this.#prng = new Prng(seed);
+    // PostgreSQL's clock is real, and the timestamps of the cluster only count.
+    const onClock = (journal: Journal): Journal => Object.assign(journal, { now: async () => this.clock.wallMs() });
     if (kind === "memory") {
       const journal = new MemoryJournal();
       this.clock = new ManualClock();
@@ -91,13 +93,14 @@ export class SagaRig {
       this.clock = new ManualClock();
       this.postgres = postgres;
       this.clock.outside = () => postgres.settled();
-      this.openJournal = () => new PostgresJournal(postgres.newLink());
+      this.openJournal = () => onClock(new PostgresJournal(postgres.newLink()));
     } else {
       const cluster = clusterWithHomes();
       this.cluster = cluster;
       let processes = seed;
       this.clock = cluster.link.clock;
-      this.openJournal = () => new DatabaseJournal(cluster.databaseOf(cluster.newGateway()), homeOf(processes++ % 3));
+      this.openJournal = () =>
+        onClock(new DatabaseJournal(cluster.databaseOf(cluster.newGateway()), homeOf(processes++ % 3)));
     }
   }
 

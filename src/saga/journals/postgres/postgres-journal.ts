@@ -11,11 +11,13 @@ import { enter, needsAdmission } from "../../engine/queue-slots.ts";
 import type {
   Admission,
   ClaimedRun,
+  DueRun,
   InboxMessage,
   Journal,
   JournalChange,
   JournalNotification,
   PollResult,
+  Purge,
   Resumption,
   RunHeader,
   RunState,
@@ -301,9 +303,20 @@ export class PostgresJournal implements Journal {
     await this.#link.query(sql.trim, [run, before]);
   }
 
-  async purge(beforeMs: number, limit: number): Promise<boolean> {
-    const [row] = await this.#link.query(sql.purge, [beforeMs, limit]);
-    return Number(row?.["count"]) === limit;
+  async now(): Promise<number> {
+    const [row] = await this.#link.query(sql.now, []);
+    return Number(row?.["ms"]);
+  }
+
+  async purge(purge: Purge, limit: number): Promise<boolean> {
+    const { nowMs, endedMs, recheckMs } = purge;
+    const due = (await this.#link.query(sql.dueRuns, [nowMs, endedMs, limit])).map(dueRunOf);
+    if (due.length === 0) return false;
+    const kept = await Promise.all(due.map((run) => purge.keepsUntil(run)));
+    const expiries = JSON.stringify(Object.fromEntries(due.map(({ id }, index) => [id, kept[index] ?? null])));
+    const seeds = JSON.stringify(Object.fromEntries(due.map(({ id, seed }) => [id, seed])));
+    await this.#link.query(sql.purge, [nowMs, endedMs, expiries, recheckMs, seeds]);
+    return due.length === limit;
   }
 
   async entries(run: string): Promise<readonly string[]> {
@@ -378,6 +391,7 @@ interface StateRow {
   readonly note: string | undefined;
   readonly owner: string;
   readonly ended_ms: number | undefined;
+  readonly expires_ms: number | undefined;
   readonly isolation: number | undefined;
   readonly attributes: string | undefined;
   readonly seed?: string;
@@ -386,7 +400,7 @@ interface StateRow {
 /** Returns one row for each run that is new or changes state: a statement cannot update a row twice. */
 function statesOf(worker: string, changes: readonly JournalChange[]): readonly StateRow[] {
   const rows = new Map<string, StateRow>();
-  for (const { id, header, status, endedMs, releases } of changes) {
+  for (const { id, header, status, endedMs, expiresMs, releases } of changes) {
     if (header === undefined && status === undefined) continue;
     const { status: now, data, note } = status ?? begun;
     const first = rows.get(id) ?? (header === undefined ? {} : startedOf(header));
@@ -397,7 +411,8 @@ function statesOf(worker: string, changes: readonly JournalChange[]): readonly S
       data,
       note: note === undefined ? undefined : noteText(note),
       owner: releases ? "" : worker,
-      ended_ms: endedMs,
+      ended_ms: expiresMs === undefined ? endedMs : undefined,
+      expires_ms: expiresMs,
       isolation: status?.isolation,
       attributes: status?.attributes && JSON.stringify(status.attributes),
     });
@@ -454,6 +469,12 @@ const viewOf = (row: SqlRow): RunView => ({
   ...flowIn(row["flow"]),
   ...(isTraceparent(row["traceparent"]) && { traceparent: row["traceparent"] }),
   ...(isStatus(row["status"]) ? stateOf(row) : corruptState),
+});
+
+const dueRunOf = (row: SqlRow): DueRun => ({
+  ...{ id: textOf(row, "id"), saga: textOf(row, "saga"), seed: textOf(row, "seed") },
+  parent: flowIn(row["flow"])?.parent,
+  hasExpiry: row["has_expiry"] === true,
 });
 
 const inboxMessageOf = (row: SqlRow): InboxMessage =>

@@ -131,7 +131,7 @@ const entryColumns = `run text, number integer, entries text, is_new boolean`;
 const slotColumns = `run text, slot integer, id integer, value text, is_new boolean`;
 const headerColumns = `saga text, version integer, input text, seed text, created_ms double precision, flow text, traceparent text`;
 const stateColumns = `id text, status text, data text, note text, owner text, ended_ms double precision, isolation integer,
-  attributes text`;
+  attributes text, expires_ms double precision`;
 
 /** The common case: steps start and end. */
 export const writeEntries: SqlStatement = statement(
@@ -154,8 +154,8 @@ select 'fence' as what, '' as id from fence`,
 export const write: SqlStatement = statement(
   "write",
   `with ${fence}, started as (
-  insert into althing_saga.run (${view}, ended_ms)
-  select ${view}, ended_ms
+  insert into althing_saga.run (${view}, ended_ms, expires_ms)
+  select ${view}, ended_ms, expires_ms
   from fence, json_to_recordset($2::json) as s
     (${headerColumns}, ${stateColumns})
   order by id -- two processes that start the same runs wait for each other, and never deadlock
@@ -163,8 +163,8 @@ export const write: SqlStatement = statement(
   returning id
 ), changed as (
   update althing_saga.run
-  set (status, data, note, owner, ended_ms, isolation, attributes, crashes) = (
-    select c.status, c.data, c.note, c.owner, c.ended_ms, c.isolation, c.attributes, null::integer
+  set (status, data, note, owner, ended_ms, expires_ms, isolation, attributes, crashes) = (
+    select c.status, c.data, c.note, c.owner, c.ended_ms, c.expires_ms, c.isolation, c.attributes, null::integer
     from jsonb_to_record($3::jsonb -> run.id) as c (${stateColumns})
   )
   where exists (select from fence) and id = any(array(select jsonb_object_keys($3::jsonb))) and owner = $1
@@ -333,10 +333,35 @@ export const resume: SqlStatement = statement(
 select exists (select from resumed) as is_committed`,
 );
 
+export const now: SqlStatement = statement("now", `select 1000 * extract(epoch from clock_timestamp())::float8 as ms`);
+
+/** $1 and $2: `nowMs` and `endedMs` of a `Purge`. */
+export const dueRuns: SqlStatement = statement(
+  "due-runs",
+  `(select id, saga, seed, flow, false as has_expiry from althing_saga.run where ended_ms < $2 order by ended_ms limit $3)
+union all (select id, saga, seed, flow, true from althing_saga.run where expires_ms < $1 order by expires_ms limit $3)
+limit $3`,
+);
+
+/**
+ * $1 and $2: as in `dueRuns`, $3: by id, the new expiry or null, $4: `recheckMs` (saga-journal/children-first), $5: by
+ * id, the seed. The ids of a run's descendants are those of `descendantIds`.
+ */
 export const purge: SqlStatement = statement(
   "purge",
-  `with old as materialized (
-  select id from althing_saga.run where ended_ms < $1 order by ended_ms limit $2 for update skip locked
+  `with due as materialized (
+  select id, ($3::jsonb ->> id)::float8 as kept_ms from althing_saga.run
+  where id = any(array(select jsonb_object_keys($3::jsonb))) and seed = $5::jsonb ->> id
+    and coalesce(expires_ms < $1, ended_ms < $2)
+  order by id for update
+), old as materialized (
+  select id from due where kept_ms is null and (
+    select true from althing_saga.run where run.id >= due.id || '/' and run.id < due.id || '0'
+      and run.id <> all(array(select id from due where kept_ms is null)) limit 1
+  ) is null
+), postponed as (
+  update althing_saga.run set ended_ms = null, expires_ms = coalesce(($3::jsonb ->> id)::float8, $4)
+  where id = any(array(select id from due except select id from old))
 ), entries as (
   delete from althing_saga.entry where run = any(array(select id from old))
 ), updates as (
@@ -348,9 +373,9 @@ export const purge: SqlStatement = statement(
 ), steps as (
   delete from althing_saga.step where run = any(array(select id from old))
 ), runs as (
-  delete from althing_saga.run where id = any(array(select id from old)) returning 1
+  delete from althing_saga.run where id = any(array(select id from old))
 )
-select count(*)::integer as count from runs`,
+select`,
 );
 
 /** Entry number `$2` is a checkpoint. The row that contains it starts at or before that number. */

@@ -91,6 +91,15 @@ end
 $sql$;
 `,
   },
+  {
+    number: 2,
+    oldestReader: 1,
+    // A run with an expiry has no `ended_ms`, so a process that knows only that column does not delete it.
+    text: `
+alter table althing_saga.run add column expires_ms double precision;
+create index run_expiring on althing_saga.run (expires_ms) where expires_ms is not null;
+`,
+  },
 ];
 
 const KNOWN = migrations.length;
