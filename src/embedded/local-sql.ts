@@ -1,11 +1,9 @@
 /** The connections of `node.sql`: sessions of the node's own SQL server, without the wire protocol. */
 import { EMPTY_RESPONSE, type SqlRequest, type SqlResponse } from "../client/sql/sql-service.ts";
 import { type SqlConnection, SqlSessions, throwIfCancelled } from "../client/sql/sql-sessions.ts";
+import { HELD_OVERHEAD_BYTES } from "../sql/budget/size-limits.ts";
 import type { RowsResult, SqlResult, SqlServer, SqlSession } from "../sql/contract/sql-session.ts";
 import { SqlError } from "../sql/sql-error.ts";
-
-/** The memory overhead of a string or a row. */
-const OVERHEAD_BYTES = 24;
 
 const ignore = (): undefined => undefined;
 
@@ -33,13 +31,16 @@ class LocalConnection implements SqlConnection {
     return this.#session.transaction !== "none";
   }
 
-  async run({ text, parameters }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+  async run({ text, parameters, needsSafeIntegers }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
     const session = this.#session;
     try {
       if (parameters === undefined) return await runScript(session, text, signal);
       await bind(session, text, parameters);
       throwIfCancelled(signal);
-      return await responseOf(session, await session.execute("", 0, true));
+      return await responseOf(
+        session,
+        await session.execute("", 0, true, { limits: { needsSafeIntegers, isHeld: true } }),
+      );
     } catch (error) {
       session.fail(); // the session has not seen an invalid parameter or a cancellation between two calls
       throw error;
@@ -67,7 +68,10 @@ class LocalConnection implements SqlConnection {
 
 async function runScript(session: SqlSession, text: string, signal: AbortSignal | undefined): Promise<SqlResponse> {
   throwIfCancelled(signal);
-  for await (const result of session.query(text)) await responseOf(session, result);
+  for await (const result of session.query(text)) {
+    if (result.type !== "rows") await responseOf(session, result);
+    else while ((await result.next()) !== undefined); // the rows are discarded
+  }
   return EMPTY_RESPONSE;
 }
 
@@ -118,7 +122,10 @@ async function readRows({ environment }: SqlSession, result: RowsResult): Promis
         const strings = row.map((value, i) =>
           value === null ? null : (result.columns[i]?.type.textOf(value, environment) ?? null),
         );
-        const size = strings.reduce((sum, text) => sum + OVERHEAD_BYTES + (text?.length ?? 0), OVERHEAD_BYTES);
+        const size = strings.reduce(
+          (sum, text) => sum + HELD_OVERHEAD_BYTES + (text?.length ?? 0),
+          HELD_OVERHEAD_BYTES,
+        );
         budget.hold(size);
         bytes += size;
         rows.push(strings);

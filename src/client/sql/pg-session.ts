@@ -9,11 +9,11 @@
 import { connect } from "node:net";
 import type { Client, Connection, FieldDef } from "pg";
 import { AlthingError } from "../../base/errors.ts";
-import { POOLED_PARAMETER, TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
+import { POOLED_PARAMETER, SAFE_INTEGER_ROWS, TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
 import { SqlError, type SqlErrorFields } from "../../sql/sql-error.ts";
 import { type Credentials, tlsOptionsOf, tokenOf } from "../credentials.ts";
 import { reasonOf } from "../socket-error.ts";
-import type { SqlResponse } from "./sql-service.ts";
+import type { SqlRequest, SqlResponse } from "./sql-service.ts";
 
 export interface PgSessionOptions {
   readonly user: string;
@@ -151,15 +151,19 @@ export class PgSession {
 
   /**
    * Runs one statement with `parameters`, or any number of statements without. Fails with `SqlError`: 08006 if the
-   * connection is lost.
+   * connection is lost. `needsSafeIntegers`: as in `SqlRequest`.
    */
-  async query(text: string, parameters?: readonly (string | null)[]): Promise<readonly PgResponse[]> {
+  async query(
+    text: string,
+    parameters?: readonly (string | null)[],
+    needsSafeIntegers = false,
+  ): Promise<readonly PgResponse[]> {
     const client = this.#client;
     client.ref();
     this.#hasState = false; // the response reports it again
     try {
       return await new Promise((resolve, reject) => {
-        client.query(this.#submittable(text, parameters, resolve, reject));
+        client.query(this.#submittable({ text, parameters, needsSafeIntegers }, resolve, reject));
       });
     } finally {
       client.unref(); // an idle connection does not keep the process alive
@@ -187,8 +191,7 @@ export class PgSession {
   }
 
   #submittable(
-    text: string,
-    parameters: readonly (string | null)[] | undefined,
+    { text, parameters, needsSafeIntegers }: SqlRequest,
     resolve: (results: readonly PgResponse[]) => void,
     reject: (error: SqlError) => void,
   ) {
@@ -203,7 +206,7 @@ export class PgSession {
         connection.parse({ name: "", text, types: [] }, true);
         connection.bind({ values: [...parameters] }, true);
         connection.describe({ type: "P" }, true);
-        connection.execute({}, true);
+        connection.execute(needsSafeIntegers === true ? { rows: String(SAFE_INTEGER_ROWS >>> 0) } : {}, true);
         connection.sync();
         connection.stream.uncork();
       },

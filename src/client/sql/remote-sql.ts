@@ -145,13 +145,13 @@ class RemoteConnection implements SqlConnection {
     return this.#session.isLost || this.#wasCancelled || this.#endpoints.avoids(this.#session.url);
   }
 
-  async run({ text, parameters }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
+  async run({ text, parameters, needsSafeIntegers }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
     throwIfCancelled(signal);
     if (copiesOut(text)) throw new SqlError("0A000", "COPY TO STDOUT needs a PostgreSQL driver");
     this.#isRunning = true;
     this.#hasNoQuorum &&= this.inTransaction;
     try {
-      const [result] = await this.#session.query(text, parameters);
+      const [result] = await this.#session.query(text, parameters, needsSafeIntegers);
       return parameters === undefined || result === undefined ? EMPTY_RESPONSE : await this.#withElementTypes(result);
     } catch (error) {
       this.#hasNoQuorum ||= error instanceof SqlError && error.code === NO_QUORUM;

@@ -7,6 +7,8 @@ export interface SqlRequest {
   readonly text: string;
   /** Undefined: `text` is a script of any number of statements, and its results are discarded. */
   readonly parameters: readonly (string | null)[] | undefined;
+  /** The caller converts `bigint` to a number. A statement that returns a larger value must change nothing. */
+  readonly needsSafeIntegers?: boolean | undefined;
   /** The session belongs to a change feed, which never finishes. It ends when the client closes. */
   readonly isBackground?: boolean;
   /** The request runs even if the session's transaction has ended, as COMMIT PREPARED must. */

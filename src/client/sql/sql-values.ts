@@ -53,7 +53,6 @@ function int8Of(text: string, type: Int8Type): number | bigint | string {
   const value = Number(text);
   if (Number.isSafeInteger(value)) return value;
   throw new SqlError("22003", `bigint value ${text} is out of range for a JavaScript number`, {
-    detail: "The statement has run; only the conversion of its result failed.",
     hint: 'Use sql.with({ int8: "bigint" }) or sql.with({ int8: "string" }).',
   });
 }

@@ -63,14 +63,19 @@ export const openSql = (service: SqlService, ports: SqlPorts): Sql => sqlOf({ se
 
 function sqlOf(context: Context): Sql {
   const { service, ports, defaults, block } = context;
-  const run = (text: string, parameters: SqlRequest["parameters"], options: WaitOptions): Promise<SqlResponse> => {
+  const run = (
+    text: string,
+    parameters: SqlRequest["parameters"],
+    options: WaitOptions,
+    needsSafeIntegers = false,
+  ): Promise<SqlResponse> => {
     if (typeof text !== "string") throw invalid("run the statement", "its text must be a string");
     if (LISTEN.test(text)) throw listenNeedsDriver();
     if (parameters !== undefined && parameters.length > PARAMETERS_MAX) throw tooManyParameters(parameters.length);
     if (block === undefined) checkNotSessionOnly(text);
     else block.admit();
     const response = withDeadline(ports.clock, "run the statement", options, (signal) =>
-      service.run({ session: block?.session, text, parameters }, signal),
+      service.run({ session: block?.session, text, parameters, needsSafeIntegers }, signal),
     );
     return block?.calls.add(response) ?? response;
   };
@@ -83,7 +88,8 @@ function sqlOf(context: Context): Sql {
     // A nested fragment is rejected below, but it also runs and fails, and the caller cannot handle that error.
     for (const parameter of parameters) if (isPromise(parameter)) parameter.catch(() => undefined);
     const options = merged("run the statement", defaults, given, sqlOptionNames);
-    return rowsOf(await run(text, parameters.map(parameterText), options), options.int8 ?? "number");
+    const { int8 = "number" } = options;
+    return rowsOf(await run(text, parameters.map(parameterText), options, int8 === "number"), int8);
   };
   const tagged = <Row extends object>(
     text: TemplateStringsArray,

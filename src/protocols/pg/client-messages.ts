@@ -7,9 +7,11 @@
 
 import { freeChunk, markExclusive } from "../../base/exclusive-memory.ts";
 import { VALUE_BYTES_MAX } from "../../sql/budget/size-limits.ts";
+import type { ResultLimits } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
 import { formatOf } from "./server-messages.ts";
+import { SAFE_INTEGER_ROWS } from "./startup.ts";
 
 /** Bounds one step of `appendCopyData`, because messages may be empty. */
 const APPENDED_MESSAGES_MAX = 2_000;
@@ -27,7 +29,7 @@ export type ClientMessage =
       readonly resultFormats: readonly number[];
     }
   | { readonly type: "describe" | "close"; readonly kind: "statement" | "portal"; readonly name: string }
-  | { readonly type: "execute"; readonly portal: string; readonly rowsMax: number }
+  | { readonly type: "execute"; readonly portal: string; readonly rowsMax: number; readonly limits?: ResultLimits }
   | { readonly type: "sync" | "flush" | "terminate" | "copy-done" }
   | { readonly type: "copy-data"; readonly bytes: Uint8Array }
   | { readonly type: "copy-fail"; readonly message: string }
@@ -331,8 +333,11 @@ function decodeFields(code: string, fields: Fields): ClientMessage {
         name: fields.text(),
       };
     }
-    case "E":
-      return { type: "execute", portal: fields.text(), rowsMax: Math.max(0, fields.i32()) };
+    case "E": {
+      const [portal, rowsMax] = [fields.text(), fields.i32()];
+      if (rowsMax !== SAFE_INTEGER_ROWS) return { type: "execute", portal, rowsMax: Math.max(0, rowsMax) };
+      return { type: "execute", portal, rowsMax: 0, limits: { needsSafeIntegers: true } };
+    }
     case "S":
       return SYNC;
     case "H":

@@ -22,6 +22,11 @@ export type Startup =
       readonly parameters: ReadonlyMap<string, string>;
     };
 
+/**
+ * Not in PostgreSQL: as the row limit of Execute, it requests all rows, for a client that converts `bigint` to a
+ * JavaScript number (`ResultLimits`). PostgreSQL treats every negative limit as none.
+ */
+export const SAFE_INTEGER_ROWS = -53;
 /** Not in PostgreSQL: a bearer token, in place of a password. */
 export const TOKEN_PARAMETER = "althing_token";
 /**

@@ -9,6 +9,7 @@
 import type {
   DirectResult,
   ParameterReader,
+  ResultLimits,
   SqlResult,
   SqlSession,
   StatementDescription,
@@ -32,6 +33,9 @@ export function unnamedCall(parse: Message<"parse">, stream: ClientStream): Mess
   if (execute?.type !== "execute" || execute.portal !== "" || execute.rowsMax > 0) return undefined;
   return stream.peek(3)?.type === "sync" ? bind : undefined;
 }
+
+export const limitsOf = (message: ClientMessage | undefined): ResultLimits | undefined =>
+  message?.type === "execute" ? message.limits : undefined;
 
 /**
  * Only outside a transaction, because a wrong guess aborts it. Writes the responses that precede the result. undefined:
@@ -63,7 +67,7 @@ export function* runOptimistically(
     }
     yield* awaited(session.bind("", "", parameters, bind.resultFormats));
     bound = description;
-    const result = yield* awaited(session.execute("", 0, true));
+    const result = yield* awaited(session.execute("", 0, true, { limits: limitsOf(stream.peek(2)) }));
     respond(description);
     return result;
   } catch (error) {

@@ -14,6 +14,8 @@ const LONG_ROW_BYTES_MAX = 1024 * 1024 * 1024 - 1024;
 export const ITEMS_MAX = 5_000_000;
 /** The overhead of an array element, a field or a JSON value in its container. */
 export const ITEM_BYTES = 8;
+/** The memory of a string or a row of a result, in addition to its characters. */
+export const HELD_OVERHEAD_BYTES = 24;
 
 export function checkLength(bytes: number): void {
   if (bytes > VALUE_BYTES_MAX) throw valueTooLarge();

@@ -176,10 +176,8 @@ export interface SqlSession {
    * Starts or resumes the portal. Returns at most `rowsMax` rows (0: all). A result cut off by `rowsMax` is
    * `suspended`, and the next call continues it. `isSyncNext`: the client's next message is Sync and has already been
    * sent, so the statement may commit immediately and is retried automatically after a conflict.
-   * `reread`: the caller describes the result afterwards, so DDL since `prepare` may change its columns. It may also
-   * change the types of the parameters, which this function then decodes again.
    */
-  execute(portal: string, rowsMax: number, isSyncNext?: boolean, reread?: ParameterReader): MaybePromise<SqlResult>;
+  execute(portal: string, rowsMax: number, isSyncNext?: boolean, options?: ExecuteOptions): MaybePromise<SqlResult>;
   /** Both are no-ops if the name does not exist. */
   closeStatement(name: string): Promise<void>;
   closePortal(name: string): Promise<void>;
@@ -205,6 +203,23 @@ export interface SqlSession {
 }
 
 export type ParameterReader = (description: StatementDescription, environment: SqlEnvironment) => readonly SqlValue[];
+
+export interface ExecuteOptions {
+  /**
+   * The caller describes the result afterwards, so DDL since `prepare` may change its columns. It may also change the
+   * types of the parameters, which this function then decodes again.
+   */
+  readonly reread?: ParameterReader | undefined;
+  readonly limits?: ResultLimits | undefined;
+}
+
+/** What a client can receive. A statement that changes data checks it first (sql-session/deliverable-result). */
+export interface ResultLimits {
+  /** The client converts `bigint` to a JavaScript number. */
+  readonly needsSafeIntegers?: boolean | undefined;
+  /** The caller keeps the text of all rows in memory, and charges it to the statement. */
+  readonly isHeld?: boolean;
+}
 
 export interface DirectResult {
   readonly columns: readonly ResultColumn[];

@@ -13,7 +13,13 @@ import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { ClientConnection, DatabaseReport } from "../contract/activity.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
-import type { ParameterReader, SqlListener, SqlPermissions, StatementDescription } from "../contract/sql-session.ts";
+import type {
+  ParameterReader,
+  ResultLimits,
+  SqlListener,
+  SqlPermissions,
+  StatementDescription,
+} from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import type { LogLanes } from "../dml/change-log.ts";
@@ -184,7 +190,8 @@ export interface RunOptions {
   /** Set if the statement is the template of the client's statement. */
   readonly match?: TemplateMatch | undefined;
   /** The result formats, as in Bind. Set only if the rows go to the client unchanged. */
-  readonly formats?: readonly number[];
+  readonly formats?: readonly number[] | undefined;
+  readonly limits?: ResultLimits | undefined;
 }
 
 /** The parameters that a statement passes to its nested query. */

@@ -14,6 +14,7 @@ import type { ChangeWork } from "../dml/change-work.ts";
 import type { ActiveRelations } from "../execution/active-tables.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { currentParameters } from "../execution/current-parameters.ts";
+import { checkResult } from "../execution/result-check.ts";
 import type { RunOptions, SessionContext, SessionExecution, SessionRoutines } from "../execution/session-context.ts";
 import { StatementAttempts } from "../execution/statement-attempts.ts";
 import { afterWrites, isRetryable } from "../execution/statement-setup.ts";
@@ -156,9 +157,10 @@ export class RoutineRunner implements SessionRoutines {
         block.isUsed = true;
         try {
           const run = await this.#runOnce(statement, options, mayEndTransaction);
+          if (run.type === "rows") await runCoroutine(checkResult(session, run, options));
           if (isSingle) {
             await session.commit();
-            session.budget.endTimeout();
+            session.budget.endLimits();
           }
           return run;
         } catch (error) {
@@ -194,7 +196,14 @@ export class RoutineRunner implements SessionRoutines {
     const args = await rowExpression(binding, bound.args, []).evaluate([], execution);
     const row = await runProcedure(this.#stack, bound, args, mayEndTransaction);
     if (bound.columns === undefined) return { type: "done", tag: "CALL" };
-    return { type: "rows", columns: bound.columns, rows: inMemoryRows([row]), tag: "CALL", isCompleteTag: true };
+    return {
+      type: "rows",
+      columns: bound.columns,
+      rows: inMemoryRows([row]),
+      all: [row],
+      tag: "CALL",
+      isCompleteTag: true,
+    };
   }
 }
 

@@ -94,7 +94,12 @@ export class BufferedRows {
       await rest.return();
       await this.close();
     };
-    return { type: "rows", columns, rows: { next, close }, tag, isComplete: true };
+    const first = this.rows;
+    const preview = async function* (): AsyncGenerator<readonly SqlRow[], void> {
+      yield first;
+      yield* file.rows();
+    };
+    return { type: "rows", columns, rows: { next, close }, preview, tag, isComplete: true };
   }
 
   close(): Promise<void> | undefined {

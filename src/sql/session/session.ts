@@ -16,6 +16,7 @@ import { SessionMemory } from "../budget/session-memory.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import type {
   DirectResult,
+  ExecuteOptions,
   ParameterReader,
   SqlListener,
   SqlPermissions,
@@ -463,11 +464,11 @@ export class Session implements SqlSession, SessionContext {
     throw new SqlError("34000", `portal "${name}" does not exist`);
   }
 
-  execute(name: string, rowsMax: number, isSyncNext = false, reread?: ParameterReader): MaybePromise<SqlResult> {
-    return runCoroutine(this.#execute(name, rowsMax, isSyncNext, reread));
+  execute(name: string, rowsMax: number, isSyncNext = false, options?: ExecuteOptions): MaybePromise<SqlResult> {
+    return runCoroutine(this.#execute(name, rowsMax, isSyncNext, options));
   }
 
-  *#execute(name: string, rowsMax: number, isSyncNext: boolean, reread?: ParameterReader): Coroutine<SqlResult> {
+  *#execute(name: string, rowsMax: number, isSyncNext: boolean, options?: ExecuteOptions): Coroutine<SqlResult> {
     this.#start();
     const watch = this.#enter();
     let result: SqlResult;
@@ -488,7 +489,8 @@ export class Session implements SqlSession, SessionContext {
           parameterTypes,
           mayCommit: isSyncNext && rowsMax === 0,
           described: description,
-          reread,
+          reread: options?.reread,
+          limits: options?.limits,
           rowsRequested: rowsMax === 0 ? undefined : rowsMax,
           formats: portal.formats,
         });

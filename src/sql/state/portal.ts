@@ -51,6 +51,8 @@ export type StatementRun =
       readonly isComplete?: boolean;
       /** All rows that `rows` will return, if they are known. */
       readonly all?: readonly SqlRow[];
+      /** Reads all rows of a complete run that has no `all`, without consuming `rows`. */
+      readonly preview?: () => AsyncGenerator<readonly SqlRow[], void>;
       /** For the query of a cursor: the relations that it reads. */
       readonly reads?: readonly number[];
     }
@@ -248,7 +250,8 @@ class PortalRows implements RowsResult {
 /** Returns the result of a run that has ended and holds no resources. undefined: the result has to be streamed. */
 export function completeResult(run: StatementRun): SqlResult | undefined {
   if (run.type === "done") return run;
-  return run.type === "rows" && run.all !== undefined ? new CompleteRows(run.columns, run.all, run.tag) : undefined;
+  if (run.type !== "rows" || run.all === undefined || run.isCompleteTag === true) return undefined;
+  return new CompleteRows(run.columns, run.all, run.tag);
 }
 
 export class CompleteRows implements RowsResult {

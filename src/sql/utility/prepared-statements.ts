@@ -2,7 +2,7 @@
 import type { DeallocateStmt, ExecuteStmt, Node, PrepareStmt } from "@pgsql/types";
 import { type SessionMemory, treeBytes } from "../budget/session-memory.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
-import type { BoundParameters, SessionContext } from "../execution/session-context.ts";
+import type { BoundParameters, RunOptions, SessionContext } from "../execution/session-context.ts";
 import { quotedName } from "../functions/quote.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
@@ -119,7 +119,7 @@ export async function execute(
   session: SessionContext,
   node: ExecuteStmt,
   enclosing: ParsedStatement,
-  mayCommit: boolean,
+  { mayCommit, formats, limits }: Pick<RunOptions, "mayCommit" | "formats" | "limits">,
 ): Promise<StatementRun> {
   const { statement, parameterTypes, description } = session.preparedStatement(node.name ?? "");
   if (statement === undefined) return { type: "done", tag: "EXECUTE" };
@@ -129,6 +129,8 @@ export async function execute(
     parameters,
     parameterTypes,
     mayCommit,
+    formats,
+    limits,
     described: { ...description, parameterTypes: types },
   });
 }

@@ -92,7 +92,7 @@ export function runUtility(
 async function runOther(
   session: SessionContext,
   statement: ParsedStatement,
-  { mayCommit, parameters, described, formats }: RunOptions,
+  { mayCommit, parameters, described, formats, limits }: RunOptions,
 ): Promise<StatementRun> {
   const { node } = statement;
   const bound = { parameters, parameterTypes: described?.parameterTypes.map(({ oid }) => oid) ?? [] };
@@ -108,7 +108,7 @@ async function runOther(
   if ("VariableShowStmt" in node) return show(session, node.VariableShowStmt.name ?? "");
   if ("DiscardStmt" in node) return done(await discard(session, node.DiscardStmt.target));
   if ("PrepareStmt" in node) return done(await prepare(session, node.PrepareStmt, statement));
-  if ("ExecuteStmt" in node) return await execute(session, node.ExecuteStmt, statement, mayCommit);
+  if ("ExecuteStmt" in node) return await execute(session, node.ExecuteStmt, statement, { mayCommit, formats, limits });
   if ("DeallocateStmt" in node) return done(deallocate(session, node.DeallocateStmt));
   if ("DeclareCursorStmt" in node) return done(await declareCursor(session, node.DeclareCursorStmt, statement, bound));
   if ("FetchStmt" in node)
