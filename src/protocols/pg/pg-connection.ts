@@ -60,7 +60,7 @@ import { runReplicationCommand } from "./replication-sender.ts";
 import { ScramExchange } from "./scram-exchange.ts";
 import { SessionPermissions } from "./sql-permissions.ts";
 import { isReplication, POOLED_PARAMETER, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
-import { readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
+import { limitsOf, readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
 
 export interface PgConnectionOptions {
   readonly sql: SqlServer;
@@ -442,11 +442,15 @@ export class PgConnection {
     stream.skip(1);
     yield* awaited(this.#bind(bind, session));
     let columns = session.describePortal("");
+    const limits = limitsOf(stream.peek(1));
     stream.skip(2);
     let result: SqlResult;
     try {
       result = yield* awaited(
-        session.execute("", 0, true, (known, environment) => parametersOf(bind, known, environment)),
+        session.execute("", 0, true, {
+          limits,
+          reread: (known, environment) => parametersOf(bind, known, environment),
+        }),
       );
       if (result.type === "rows") ({ columns } = result);
     } finally {
@@ -461,10 +465,12 @@ export class PgConnection {
     this.#stream.writer.plain("1");
   }
 
-  #execute({ portal, rowsMax }: Message<"execute">, session: SqlSession): MaybePromise<void> {
+  #execute({ portal, rowsMax, limits }: Message<"execute">, session: SqlSession): MaybePromise<void> {
     const isSyncNext = this.#stream.peek()?.type === "sync";
     const formats = session.formatsOf(portal); // the statement may commit, which closes its portal
-    return andThen(session.execute(portal, rowsMax, isSyncNext), (result) => this.#send(result, formats, true));
+    return andThen(session.execute(portal, rowsMax, isSyncNext, { limits }), (result) =>
+      this.#send(result, formats, true),
+    );
   }
 
   async #close({ kind, name }: Message<"describe" | "close">, session: SqlSession): Promise<void> {

@@ -95,6 +95,7 @@ export class Budget {
   #sleepMs = 0;
   #deadlineMs = Number.POSITIVE_INFINITY;
   #isWatched = false;
+  #isCommitted = false;
   #escapesLeft = Number.POSITIVE_INFINITY;
 
   constructor(options: BudgetOptions = {}) {
@@ -108,11 +109,13 @@ export class Budget {
     const { clock } = this.#options;
     this.#deadlineMs =
       timeoutMs === 0 || clock === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + timeoutMs;
+    this.#isCommitted = false;
     this.stepBytes = 0;
   }
 
-  /** Called once the statement has committed. A timeout while its rows are sent would suggest a rollback. */
-  endTimeout(): void {
+  /** Called after the commit, when an error would suggest a rollback (sql-session/deliverable-result). */
+  endLimits(): void {
+    this.#isCommitted = true;
     this.#deadlineMs = Number.POSITIVE_INFINITY;
   }
 
@@ -135,6 +138,7 @@ export class Budget {
 
   /** sql-budget/memory-limit. Fails with 53200 unless this much more would fit. */
   checkCapacity(bytes: number): void {
+    if (this.#isCommitted) return;
     const pool = this.#pool;
     if (this.#heldBytes + bytes > pool.statementBytesMax) {
       pool.rejections["statement-memory"]++;
@@ -229,7 +233,7 @@ export class Budget {
 
   #interruptibly<T>(compute: () => T, work: number): T {
     const { steps } = this.#options;
-    if (steps === undefined) return compute();
+    if (steps === undefined || this.#isCommitted) return compute();
     const { watchdog } = steps;
     const allowedMs = steps.stepMsMax() - this.#stepMs();
     if (allowedMs <= 0) throw this.stepTooLong();
@@ -272,6 +276,7 @@ export class Budget {
       this.#stepStartMs += Math.max(0, this.#stepMs() - 2 * SLICE_MS);
     }
     const stepMs = this.#updateDue();
+    if (this.#isCommitted) return;
     this.checkTimeout();
     // Planning has a limit of its own (`planning-steps.ts`), so the time must also have gone into counted work.
     if (steps !== undefined && Math.min(stepMs, (2 * this.#stepWork) / SLICE_WORK) > steps.stepMsMax())

@@ -41,6 +41,7 @@ import {
   resultTypeChanged,
   shapeOf,
 } from "../execution/planned-statement.ts";
+import { checkResult } from "../execution/result-check.ts";
 import { applySagaWrites } from "../execution/saga-writes.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "../execution/session-context.ts";
 import { StatementAttempts } from "../execution/statement-attempts.ts";
@@ -217,10 +218,11 @@ export class StatementRunner implements StatementServices {
           run = isPlannable(statement.node)
             ? yield* this.#runOnce(statement, options, block, isSingleStatement, attempts)
             : yield* awaited(this.#runDdl(statement, block, isSingleStatement, definition));
+          if (run.type === "rows" && run.isComplete === true) yield* checkResult(session, run, options);
           // Commit before sending RETURNING rows, because they cannot be taken back if the commit fails.
           if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) {
             yield* awaited(session.commit());
-            if (run.type === "rows") session.budget.endTimeout(); // online DDL continues after this commit
+            if (run.type === "rows") session.budget.endLimits(); // online DDL continues after this commit
           }
           return run;
         } catch (error) {
