@@ -13,6 +13,7 @@ export interface SettingValues {
   readonly "gc.history": number;
   readonly "replication.dead_node_timeout": number;
   readonly "replication.factor": 1 | 3 | 5;
+  readonly "s3.presigned_urls_v2": "off" | "on";
   /** −1: off. */
   readonly "scrub.interval": number;
   readonly "scrub.mib_per_second": number;
@@ -45,6 +46,11 @@ export const clusterSettings: { readonly [Name in SettingName]: Setting<SettingV
     default: 3,
     values: [1, 3, 5],
     description: "the number of copies of each tablet and blob",
+  }),
+  "s3.presigned_urls_v2": choiceSetting({
+    default: "off",
+    values: ["off", "on"],
+    description: "whether S3 accepts presigned URLs of Signature Version 2, which sign only a part of the request",
   }),
   "scrub.interval": {
     ...optionalDurationSetting({ min: "1m", max: "365d", description: "the pause between two scrubs of all tablets" }),

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import type { AccessKey } from "../../access/users.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { ALGORITHM, SignatureVerifier, scopeOf } from "../aws/signature.ts";
-import { type RawCall, type RawResponse, rawCall, S3Rig } from "../testing/s3-rig.ts";
+import { type RawCall, type RawResponse, rawCall, S3Rig, withV2Urls } from "../testing/s3-rig.ts";
 
 let rig: S3Rig;
 let client: s3.S3Client;
@@ -18,7 +18,7 @@ let reader: AccessKey;
 const Bucket = "photos";
 
 beforeAll(async () => {
-  rig = await S3Rig.open();
+  rig = await S3Rig.open({ settings: withV2Urls });
   client = rig.client();
   await client.send(new s3.CreateBucketCommand({ Bucket }));
   await client.send(new s3.PutObjectCommand({ Bucket, Key: "open/a", Body: "hello" }));
@@ -207,6 +207,13 @@ describe("a URL or form signed with version 2, as boto3 makes them", () => {
     const query = new URLSearchParams({ AWSAccessKeyId: rig.admin.id, Signature, Expires, ...more });
     return `${resource}${resource.includes("?") ? "&" : "?"}${query.toString()}`;
   };
+
+  test("sigv2/off-by-default: a URL is rejected with the remedy", async () => {
+    const other = await S3Rig.open();
+    const { status, text } = await rawCall(other.endpoint, { path: urlOf("GET", "/photos/b") });
+    await other.close();
+    expect([status, text]).toEqual([400, expect.stringMatching(/InvalidRequest.*s3v4.*s3\.presigned_urls_v2/s)]);
+  });
 
   test("is valid or rejected", async () => {
     expect(await call({ path: urlOf("GET", "/photos/b") })).toMatchObject({ status: 200, text: "secret" });

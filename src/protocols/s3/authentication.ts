@@ -1,6 +1,7 @@
 /** Identifies the sender of a request: the user whose key signed it, by header, URL or form, or an anonymous client. */
 import type { Authenticator, Client } from "../../access/authenticator.ts";
 import { ANONYMOUS, atAddress } from "../../access/principal.ts";
+import { type ClusterSettings, defaultSettings } from "../../config/cluster-settings.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { type Attempt, principalOfKey, sessionOfKey } from "../aws/key-authentication.ts";
 import { S3Error } from "../aws/s3-error.ts";
@@ -8,7 +9,7 @@ import { formClaim, readClaim, SignatureVerifier, type SignedRequest } from "../
 import type { ChunkSigner } from "./chunked-body.ts";
 import { withAllHoistedHeaders } from "./request-checks.ts";
 import { type S3Caller, s3CallerOf } from "./s3-request.ts";
-import { readV2Claim, verifyV2Text, verifyV2Url } from "./signature-v2.ts";
+import { readV2Claim, v2UrlRejected, verifyV2Text, verifyV2Url } from "./signature-v2.ts";
 
 export interface Sender {
   readonly caller: S3Caller;
@@ -21,8 +22,10 @@ const TOKEN = "x-amz-security-token";
 export class Authentication {
   readonly #authenticator: Authenticator;
   readonly #verifier: SignatureVerifier;
+  readonly #settings: ClusterSettings;
 
-  constructor(authenticator: Authenticator, kernels: Kernels) {
+  constructor(authenticator: Authenticator, kernels: Kernels, settings: ClusterSettings = defaultSettings) {
+    this.#settings = settings;
     this.#authenticator = authenticator;
     this.#verifier = new SignatureVerifier(kernels);
   }
@@ -59,6 +62,7 @@ export class Authentication {
     }
     const old = readV2Claim(target.query, nowMs);
     if (old === undefined) return anonymous();
+    if (this.#settings.get("s3.presigned_urls_v2") === "off") throw v2UrlRejected();
     const signed = { ...request, headers: withAllHoistedHeaders(request.headers, target.query) };
     const verify = (secret: string): void => verifyV2Url(signed, target, { signature: old.signature, secret });
     return { caller: this.#callerOf(old.accessKeyId, token, attempt, verify), signer: undefined };

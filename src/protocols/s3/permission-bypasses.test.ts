@@ -4,7 +4,7 @@ import { createHmac, hash } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type MemoryKeyspace, memoryKeyspace } from "../testing/memory-keyspace.ts";
-import { type RawCall, type RawResponse, rawCall, S3Rig } from "../testing/s3-rig.ts";
+import { type RawCall, type RawResponse, rawCall, S3Rig, withV2Urls } from "../testing/s3-rig.ts";
 import { FORM_HEADERS, formBody, SAMPLE_KEY, sampleBucket } from "../testing/s3-samples.ts";
 
 let keyspace: MemoryKeyspace;
@@ -13,7 +13,7 @@ const Bucket = "photos";
 
 beforeAll(async () => {
   keyspace = memoryKeyspace();
-  rig = await S3Rig.open({ keyspace });
+  rig = await S3Rig.open({ keyspace, settings: withV2Urls });
   await rig.client().send(new s3.CreateBucketCommand({ Bucket }));
 });
 afterAll(async () => {

@@ -30,6 +30,7 @@
 import type { Authenticator } from "../../access/authenticator.ts";
 import type { S3Action } from "../../access/policy/actions.ts";
 import { lazy } from "../../base/lazy.ts";
+import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import { type BucketIdentity, type BucketInfo, type BucketSettings, isMissing } from "../../fs/objects/object-store.ts";
 import { pinBucket } from "../../fs/objects/pinned-bucket.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -84,6 +85,8 @@ export interface S3ServiceOptions extends Omit<S3Context, "hasUser"> {
   readonly observer: Observer;
   /** The operator has made the address public, so any host name may point to it. */
   readonly trustHosts: boolean;
+  /** Default: every setting has its default. */
+  readonly settings?: ClusterSettings | undefined;
   /** Default: the bucket is always in the path. */
   readonly domains?: Domains;
   /** For tests of signatures. Default: the clock of the machine. */
@@ -103,7 +106,7 @@ export class S3Service {
 
   constructor(options: S3ServiceOptions) {
     this.#options = { ...options, hasUser: (name) => options.authenticator.users?.user(name) !== undefined };
-    this.#authentication = new Authentication(options.authenticator, options.kernels);
+    this.#authentication = new Authentication(options.authenticator, options.kernels, options.settings);
   }
 
   /** Never fails, except by a failed assertion. */

@@ -4,6 +4,7 @@
  * Source  "Signing and authenticating REST requests (AWS signature version 2)" of the Amazon S3 user guide; botocore's
  *         `HmacV1QueryAuth`.
  *
+ * sigv2/off-by-default. URLs need the setting `s3.presigned_urls_v2`. Forms do not: their policy is signed whole.
  * sigv2/signed-parts. The signature covers the method, the path, `x-amz-` headers and the query parameters that select
  *     an operation or a version. It does not cover the body or the host, so prefer version 4 wherever there is a
  *     choice.
@@ -79,6 +80,14 @@ function isAmbiguousHeader([name, value]: readonly [string, string]): boolean {
   if (/[^ -~]|:/.test(name) || value.includes("\n")) return true;
   return !name.startsWith(METADATA_PREFIX) && /^ | $/.test(value);
 }
+
+/** sigv2/off-by-default. The code and the first sentences are those of S3. */
+export const v2UrlRejected = (): S3Error =>
+  new S3Error(
+    "InvalidRequest",
+    "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256. " +
+      'In boto3, set Config(signature_version="s3v4"). The cluster setting s3.presigned_urls_v2 enables version 2',
+  );
 
 export interface V2Claim {
   readonly accessKeyId: string;

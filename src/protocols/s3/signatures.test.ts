@@ -6,7 +6,7 @@ import { getSignedUrl } from "@aws-sdk/s3-request-presigner";
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type MemoryKeyspace, memoryKeyspace } from "../testing/memory-keyspace.ts";
-import { type RawCall, type RawResponse, rawCall, S3Rig } from "../testing/s3-rig.ts";
+import { type RawCall, type RawResponse, rawCall, S3Rig, withV2Urls } from "../testing/s3-rig.ts";
 import { sampleBucket, sampleRequests, stateOf } from "../testing/s3-samples.ts";
 import { headerBytes } from "./s3-request.ts";
 
@@ -17,7 +17,7 @@ const Bucket = "photos";
 
 beforeAll(async () => {
   keyspace = memoryKeyspace();
-  rig = await S3Rig.open({ keyspace, domains: ["s3.test"] });
+  rig = await S3Rig.open({ keyspace, settings: withV2Urls, domains: ["s3.test"] });
   client = rig.client();
   await client.send(new s3.CreateBucketCommand({ Bucket }));
 });

@@ -6,6 +6,7 @@ import { SignatureV4 } from "@smithy/signature-v4";
 import type { StoredUsers } from "../../access/stored-users.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
 import type { AccessKey, NewUser } from "../../access/users.ts";
+import { type ClusterSettings, clusterSettings, defaultSettings } from "../../config/cluster-settings.ts";
 import { ChangeLogs } from "../../database/changes/change-logs.ts";
 import { INLINE_BYTES_MAX } from "../../fs/contents/content-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
@@ -22,6 +23,13 @@ export interface S3RigOptions extends TestServerOptions {
   /** False: the cluster has no users, and requires no authentication. */
   readonly hasUsers?: boolean;
 }
+
+/** The settings of a cluster that accepts presigned URLs of Signature Version 2. */
+export const withV2Urls: ClusterSettings = {
+  ...defaultSettings,
+  get: (name) =>
+    (name === "s3.presigned_urls_v2" ? clusterSettings[name].parse("on") : undefined) ?? defaultSettings.get(name),
+};
 
 export class S3Rig {
   readonly store: ObjectStore;

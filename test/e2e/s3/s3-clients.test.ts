@@ -201,7 +201,7 @@ describeWithNeeds("restic", [tool("restic", "restic")], () => {
 });
 
 describeWithNeeds("boto3", [boto3], () => {
-  it("uploads, reads, and signs URLs with both versions of signatures", async () => {
+  it("uploads, reads, and signs URLs", async () => {
     const script = new URL("../lib/s3/boto3-client.py", import.meta.url).pathname;
     const env = { ...site.env, ENDPOINT: site.endpoint(1), OTHER_ENDPOINT: site.endpoint(2) };
     writeFileSync(inScratch("boto3.dat"), noise(9 * MIB + 1, 3));

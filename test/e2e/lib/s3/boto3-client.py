@@ -3,6 +3,7 @@
 import hashlib
 import os
 import sys
+import urllib.error
 import urllib.request
 
 import boto3
@@ -42,17 +43,20 @@ expect("small", there.get_object(Bucket=BUCKET, Key="small")["Body"].read(), con
 part = there.get_object(Bucket=BUCKET, Key="small", Range="bytes=-10")
 expect("range", [part["ContentRange"], part["Body"].read()], ["bytes 8990-8999/9000", contents[8990:9000]])
 
-# Without a configuration, boto3 signs URLs with version 2.
-for version in [None, "s3v4"]:
-    signer = client("ENDPOINT", **({"config": Config(signature_version=version)} if version else {}))
-    name = f"by URL, signature {version}"
-    url = signer.generate_presigned_url("put_object", Params={"Bucket": BUCKET, "Key": name})
-    urllib.request.urlopen(urllib.request.Request(url, data=contents[:100], method="PUT", headers={"Content-Type": ""}))
-    url = signer.generate_presigned_url("get_object", Params={"Bucket": BUCKET, "Key": name})
-    expect(name, urllib.request.urlopen(url).read(), contents[:100])
+# Without a configuration, boto3 signs URLs with version 2, which is off by default.
+try:
+    urllib.request.urlopen(client("ENDPOINT").generate_presigned_url("get_object", Params={"Bucket": BUCKET, "Key": "small"}))
+    expect("a URL of version 2", 200, 400)
+except urllib.error.HTTPError as error:
+    expect("a URL of version 2", [error.code, b"s3v4" in error.read()], [400, True])
+signer = client("ENDPOINT", config=Config(signature_version="s3v4"))
+url = signer.generate_presigned_url("put_object", Params={"Bucket": BUCKET, "Key": "by URL"})
+urllib.request.urlopen(urllib.request.Request(url, data=contents[:100], method="PUT", headers={"Content-Type": ""}))
+url = signer.generate_presigned_url("get_object", Params={"Bucket": BUCKET, "Key": "by URL"})
+expect("by URL", urllib.request.urlopen(url).read(), contents[:100])
 
 names = [one["Key"] for page in there.get_paginator("list_objects_v2").paginate(Bucket=BUCKET, PaginationConfig={"PageSize": 1}) for one in page["Contents"]]
-expect("names", names, ["big", "by URL, signature None", "by URL, signature s3v4", "small"])
+expect("names", names, ["big", "by URL", "small"])
 deleted = here.delete_objects(Bucket=BUCKET, Delete={"Objects": [{"Key": name} for name in names]})
 expect("deleted", sorted(one["Key"] for one in deleted["Deleted"]), names)
 here.delete_bucket(Bucket=BUCKET)
