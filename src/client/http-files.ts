@@ -126,7 +126,10 @@ export class HttpFiles implements FileService {
     const path = `${API_PREFIX}files/${name}`;
     const kind = callKinds[name];
     const readOnly = kind === "read";
-    return this.#sendForJson({ method: "POST", path, headers, body, readOnly, signal }, kind !== "once");
+    const sent = { method: "POST", path, headers, body, readOnly, signal };
+    const idempotent = kind !== "once" && !(name === "remove" && "ifMatch" in request);
+    // The files that a repeated removal misses may be those that its first attempt has removed.
+    return this.#sendForJson(sent, idempotent, name === "remove" ? { missing: 0 } : {});
   }
 
   write(target: WriteTarget, body: Uint8Array, md5: Uint8Array, { signal }: FileCallOptions = {}): Promise<Written> {
@@ -214,11 +217,17 @@ export class HttpFiles implements FileService {
     });
   }
 
-  async #sendForJson<T>(request: HttpRequest, idempotent: boolean): Promise<T> {
+  /** `ifRepeated` replaces fields of the response to a retry. */
+  async #sendForJson<T>(request: HttpRequest, idempotent: boolean, ifRepeated: object = {}): Promise<T> {
     const { readOnly = false, signal } = request;
     const options = { idempotent, readOnly, retryForMs: this.#retryForMs, signal };
-    const body = await this.#failover.run(options, (url) => this.#transport.send(url, request));
-    return jsonOf(body) as T; // written by a node of this version
+    let attempts = 0;
+    const body = await this.#failover.run(options, (url) => {
+      attempts++;
+      return this.#transport.send(url, request);
+    });
+    const response = jsonOf(body) as T; // written by a node of this version
+    return attempts > 1 ? { ...response, ...ifRepeated } : response;
   }
 }
 

@@ -196,11 +196,11 @@ export async function mv(
           if (!(hasCode(error, "CHECK_FAILED") && file.size === 0 && path.endsWith("/"))) throw error;
         });
         copied++;
-        if ((await files.stat(file.path, { signal })).etag !== file.etag) {
+        await files.remove(file.path, { ifMatch: file.etag, signal }).catch((error: unknown) => {
+          if (!hasCode(error, "CHECK_FAILED")) throw error;
           const message = `Cannot move ${file.path}: it was changed during the move; it was copied, but not removed`;
           throw new CliFailure("conflict", message, { next: "stop its writer, and repeat the command with --force" });
-        }
-        await files.remove(file.path, { signal });
+        });
         moved++;
       }).catch((error: unknown) => {
         if (copied === 0 || !isCoreError(error)) throw error;

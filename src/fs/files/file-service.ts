@@ -136,8 +136,11 @@ export interface FileCalls {
   readonly copy: Call<{ readonly from: string; readonly to: string } & WriteChecks & Traced, { readonly etag: string }>;
   /** Within a bucket. Paths of folders end in `/`. */
   readonly rename: Call<{ readonly from: string; readonly to: string; readonly replace?: boolean } & Traced, object>;
-  /** Missing files are ignored. */
-  readonly remove: Call<{ readonly paths: readonly string[] } & Traced, object>;
+  /** Files that do not exist are ignored, and counted as `missing`. With `ifMatch` each must exist, with that etag. */
+  readonly remove: Call<
+    { readonly paths: readonly string[] } & Pick<WriteChecks, "ifMatch"> & Traced,
+    { readonly missing?: number }
+  >;
   readonly usage: Call<{ readonly path: string }, Usage>;
   /** The quota of a bucket or a folder. With `bytes` or `files` it also sets them. */
   readonly quota: Call<{ readonly path: string } & Partial<Quota>, Quota>;

@@ -27,6 +27,28 @@ beforeEach(async () => {
 afterEach(() => world.close());
 
 describe("Files", () => {
+  it("removes a file with ifMatch only if it is unchanged", async () => {
+    const { etag: ifMatch } = await files.write("notes/log", "a");
+    await files.append("notes/log", "b");
+    await expect(files.remove("notes/log", { ifMatch })).rejects.toMatchObject({ code: "CHECK_FAILED" });
+    await expect(files.remove("notes/", { ifMatch, recursive: true })).rejects.toMatchObject({
+      code: "REQUEST_INVALID",
+    });
+    await files.remove("notes/log", { ifMatch: (await files.stat("notes/log")).etag });
+    await expect(files.remove("notes/log", { ifMatch })).rejects.toMatchObject({ code: "NOT_FOUND" });
+  });
+
+  it("does not count the files that a rename takes away from a recursive removal", async () => {
+    for (const name of ["a", "sub/b", "sub/c"]) await files.write(`notes/d/${name}`, name);
+    const service = new StoredFiles(world.objects, nodeKernels);
+    const call = service.call.bind(service);
+    service.call = async (name, ...rest) => {
+      if (name === "remove") await files.rename("notes/d/sub/", "notes/moved/");
+      return await call(name, ...rest);
+    };
+    expect(await new Files(service, ports).remove("notes/d/", { recursive: true })).toBe(1);
+  });
+
   it("rejects missing values that would disable a protection or drop data", async () => {
     await files.write("notes/a", "old");
     const calls = [null as never, ""].flatMap((missing) => [

@@ -368,13 +368,21 @@ export class Files {
 
   /**
    * Removes a file. With `recursive`, removes the contents of a bucket or of a folder, whose path ends in `/`. A
-   * missing file is not an error. Returns the number of removed files, which is always 1 without `recursive`.
+   * missing file is not an error. Returns the number of removed files, which is always 1 without `recursive`. With
+   * `ifMatch` it fails with CHECK_FAILED if the file has another etag, and with NOT_FOUND if there is none.
    */
   async remove(
     path: string,
-    options: { readonly recursive?: boolean } & WaitOptions & TransactionOption = {},
+    options: { readonly recursive?: boolean; readonly ifMatch?: string } & WaitOptions & TransactionOption = {},
   ): Promise<number> {
-    checkKnownOptions(`remove ${path}`, options, [...waitOptionNames, "recursive", "tx"]);
+    checkKnownOptions(`remove ${path}`, options, [...waitOptionNames, "recursive", "ifMatch", "tx"]);
+    const { ifMatch } = options;
+    checkText(`remove ${path}`, "ifMatch", ifMatch);
+    if (ifMatch !== undefined && (options.recursive === true || "tx" in options))
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot remove ${path}: ifMatch cannot be combined with recursive or tx`,
+      );
     if ("tx" in options) {
       const tx = checkedTransaction(`remove ${path}`, options.tx);
       if (options.recursive === true)
@@ -383,7 +391,7 @@ export class Files {
       return 1;
     }
     if (options.recursive !== true) {
-      await this.#send("remove", { paths: [path] }, options);
+      await this.#send("remove", { paths: [path], ...(ifMatch !== undefined && { ifMatch }) }, options);
       return 1;
     }
     if (path.includes("/") && !path.endsWith("/")) {
@@ -394,8 +402,9 @@ export class Files {
       let removed = 0;
       const request = { path: folderPath(path), limit: REMOVE_FILES };
       for await (const { files } of pages((at) => this.#service.call("list", { ...request, ...at }, calls))) {
-        if (files.length > 0) await this.#service.call("remove", { paths: files.map((file) => file.path) }, calls);
-        removed += files.length;
+        if (files.length === 0) continue;
+        const { missing = 0 } = await this.#service.call("remove", { paths: files.map((file) => file.path) }, calls);
+        removed += files.length - missing;
       }
       return removed;
     });

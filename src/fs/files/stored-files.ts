@@ -17,6 +17,7 @@ import {
   type NewObject,
   type ObjectAttributes,
   type ObjectInfo,
+  type ObjectName,
   type ObjectStore,
   ObjectStoreError,
   type QuotaLimits,
@@ -255,15 +256,21 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Ha
       await store.rename(source.bucket, source.key, target.key, { replace, origin });
       return {};
     },
-    remove: async ({ paths, origin }) => {
+    remove: async ({ paths, ifMatch, origin }) => {
       const names = paths.map((path) => fileName("remove", path));
+      const options = { origin, ...(ifMatch !== undefined && { conditions: { ifMatch } }) };
+      let missing = 0;
+      const remove = async (name: ObjectName): Promise<void> => {
+        let exists = true;
+        const checks = [{ verify: (info: ObjectInfo | undefined) => void (exists = info !== undefined) }];
+        await store.delete({ ...name, checks }, options);
+        missing += Number(!exists);
+      };
       for (let i = 0; i < names.length; i += REMOVALS) {
         // After a failure the client retries, and a delete that is still running could remove a newer file.
-        await allFinished(
-          names.slice(i, i + REMOVALS).map(async (name) => void (await store.delete(name, { origin }))),
-        );
+        await allFinished(names.slice(i, i + REMOVALS).map(remove));
       }
-      return {};
+      return missing === 0 ? {} : { missing };
     },
     usage: async ({ path }, options) => {
       const { bucket, key: prefix } = bucketAndPrefix("measure", path);

@@ -94,7 +94,8 @@ export const accessesOf: Accesses = {
       ...versions.map((action): FileAccess => [action, from, { isPrefix, ifVersioned: true }]),
     ];
   },
-  remove: ({ paths }) => paths.map((path): FileAccess => ["s3:DeleteObject", path]),
+  remove: ({ paths, ifMatch }) =>
+    paths.flatMap((path): readonly FileAccess[] => [["s3:DeleteObject", path], ...accessesToMatch(path, ifMatch)]),
   usage: ({ path }) => [["s3:ListBucket", path]],
   quota: ({ path, bytes, files }) => [
     [bytes === undefined && files === undefined ? "s3:ListBucket" : "s3:ManageBucket", path],

@@ -38,6 +38,7 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
   rename: fields({ from: text, to: text, replace: v.exactOptional(flag), ...traced }),
   remove: fields({
     paths: v.pipe(v.array(text, "must be a list of paths"), v.maxLength(1_000, "has over 1000 paths")),
+    ifMatch: checks.ifMatch,
     ...traced,
   }),
   usage: fields(path),
