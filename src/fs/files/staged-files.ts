@@ -42,7 +42,10 @@ export interface StagedFile {
 /** A file of undefined is deleted. */
 export type StagedChanges = ReadonlyMap<string, StagedFile | undefined>;
 
-export type JoiningStore = Pick<OpenObjectStore, "parts" | "joined" | "bucket" | "get" | "encryption" | "contents">;
+export type JoiningStore = Pick<
+  OpenObjectStore,
+  "parts" | "joined" | "bucket" | "requireBucket" | "get" | "encryption" | "contents"
+>;
 
 /** Methods fail with AlthingError, as those of `FileService` do. */
 export class StagedFiles {

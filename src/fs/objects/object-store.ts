@@ -244,6 +244,8 @@ export interface ObjectCheck {
 
 export interface RenameOptions extends Origin {
   readonly replace?: boolean;
+  /** As in `ObjectName`. */
+  readonly bucketId?: string | undefined;
   /** `ObjectName.checks`, by key. */
   readonly checks?: ReadonlyMap<string, readonly ObjectCheck[]> | undefined;
 }
@@ -352,6 +354,8 @@ export interface DeleteResult {
 
 export interface ListRequest {
   readonly bucket: string;
+  /** As in `ObjectName`. */
+  readonly bucketId?: string | undefined;
   readonly prefix?: string;
   readonly delimiter?: string;
   /** Only keys after this one. */
@@ -435,6 +439,8 @@ export interface ObjectStore {
   listBuckets(): Promise<readonly BucketInfo[]>;
   /** Cached for at most a second, so each request can call it. Changes through this node are visible immediately. */
   bucket(name: string): Promise<BucketInfo & BucketIdentity & { readonly settings: BucketSettings }>;
+  /** Fails with `no-such-bucket` unless the bucket has this id. It is not cached. */
+  requireBucket(bucket: BucketIdentity): Promise<void>;
   /** `id`: as `ObjectName.bucketId`. */
   changeBucket(name: string, change: (settings: BucketSettings) => BucketSettings, id?: string): Promise<void>;
 

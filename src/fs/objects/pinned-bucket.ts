@@ -3,6 +3,7 @@
  *
  * pinned-bucket/same-bucket. The request uses the objects and changes the settings of that bucket only. If the bucket
  *     is deleted and created again meanwhile, it fails with `no-such-bucket`. The transaction that commits checks this.
+ *     Changes of snapshots, quotas and the trash, and the deletion of the bucket, check it just before they start.
  * pinned-bucket/object-checked. If the ACL or the tags of an object have decided, the transaction that reads or changes
  *     the object repeats the decision on what it finds.
  *
@@ -13,7 +14,14 @@
  */
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { infoOf } from "./object-row.ts";
-import { type BucketIdentity, isMissing, type ObjectCheck, type ObjectName, type ObjectStore } from "./object-store.ts";
+import {
+  type BucketIdentity,
+  isMissing,
+  type ListRequest,
+  type ObjectCheck,
+  type ObjectName,
+  type ObjectStore,
+} from "./object-store.ts";
 import type { ObjectVersions } from "./object-versions.ts";
 import { sourceIn } from "./snapshots.ts";
 
@@ -48,14 +56,28 @@ export function pinBucket(store: ObjectStore, { name: bucket, id, checks }: Pinn
     const added = checks?.get(name.key);
     return { ...name, bucketId: id, ...(added && { checks: [...added, ...(name.checks ?? [])] }) };
   };
+  const pinList = <Request extends Pick<ListRequest, "bucket">>(request: Request): Request =>
+    request.bucket === bucket ? { ...request, bucketId: id } : request;
+  const check = (name: string): Promise<void> =>
+    name === bucket ? store.requireBucket({ name, id }) : Promise.resolve();
+  /** An id is never used again. So if the bucket still has it after a read, it had it during the read. */
+  const checkedRead = async <Result>(name: string, read: Promise<Result>): Promise<Result> => {
+    const result = await read;
+    await check(name);
+    return result;
+  };
   return {
     contents: store.contents,
     encryption: store.encryption,
-    snapshots: store.snapshots,
+    snapshots: {
+      create: (name, ...request) => check(name).then(() => store.snapshots.create(name, ...request)),
+      list: (name) => checkedRead(name, store.snapshots.list(name)),
+      remove: (name, ...request) => check(name).then(() => store.snapshots.remove(name, ...request)),
+    },
     trash: {
-      list: (...request) => store.trash.list(...request),
+      list: (name, request) => checkedRead(name, store.trash.list(name, request)),
       restore: (name, options) => store.trash.restore(pin(name), options),
-      removeSome: (...request) => store.trash.removeSome(...request),
+      removeSome: (name, request) => check(name).then(() => store.trash.removeSome(name, request)),
     },
 
     changeBucket: (name, change, other) => store.changeBucket(name, change, name === bucket ? id : other),
@@ -73,18 +95,18 @@ export function pinBucket(store: ObjectStore, { name: bucket, id, checks }: Pinn
     abortUpload: (upload) => store.abortUpload(pin(upload)),
     listParts: (upload, options) => store.listParts(pin(upload), options),
     rename: (name, from, to, options) =>
-      store.rename(name, from, to, name === bucket ? { ...options, checks } : options),
+      store.rename(name, from, to, name === bucket ? { ...options, bucketId: id, checks } : options),
+    list: (request) => store.list(pinList(request)),
+    listVersions: (request) => store.listVersions(pinList(request)),
+    listUploads: (request) => checkedRead(request.bucket, store.listUploads(request)),
+    folderQuotas: (name, ...request) => checkedRead(name, store.folderQuotas(name, ...request)),
+    usage: (name, ...request) => checkedRead(name, store.usage(name, ...request)),
+    deleteBucket: (name) => check(name).then(() => store.deleteBucket(name)),
+    changeFolderQuota: (name, ...request) => check(name).then(() => store.changeFolderQuota(name, ...request)),
 
-    // These start as soon as they are authorized, so a client cannot delay them.
     createBucket: (name, options) => store.createBucket(name, options),
-    deleteBucket: (name) => store.deleteBucket(name),
     listBuckets: () => store.listBuckets(),
     bucket: (name) => store.bucket(name),
-    list: (request) => store.list(request),
-    listVersions: (request) => store.listVersions(request),
-    listUploads: (request) => store.listUploads(request),
-    changeFolderQuota: (...request) => store.changeFolderQuota(...request),
-    folderQuotas: (...request) => store.folderQuotas(...request),
-    usage: (...request) => store.usage(...request),
+    requireBucket: (identity) => store.requireBucket(identity),
   };
 }

@@ -6,6 +6,7 @@
  */
 import type { Authorizer } from "../../access/authorizer.ts";
 import { type JoiningStore, StagedFiles } from "../../fs/files/staged-files.ts";
+import type { BucketIdentity } from "../../fs/objects/object-store.ts";
 import type { FileClient, SqlFiles, TransactionFiles } from "../../sql/contract/sql-files.ts";
 import { accessesToMatch, fileDenial } from "./file-guard.ts";
 
@@ -27,12 +28,14 @@ export class NodeSqlFiles implements SqlFiles {
     const address = principal?.address ?? connection.address ?? ""; // the connection may be that of a proxy
     const sender = () => ({ address, isSecure: connection.tls !== undefined, headers: {} });
     const needed = [action === "write" ? "s3:PutObject" : "s3:DeleteObject", path] as const;
+    const accesses = [needed, ...accessesToMatch(path, ifMatch)];
+    const admitting = new Map<string, BucketIdentity>();
+    const onAdmitted = (bucket: BucketIdentity): void => void admitting.set(bucket.id, bucket);
     for (const user of [principal, role === undefined ? undefined : this.#access.principalOf(role)]) {
-      const deny =
-        user &&
-        (await fileDenial(this.#access, this.#store, user, sender, [needed, ...accessesToMatch(path, ifMatch)]));
+      const deny = user && (await fileDenial(this.#access, this.#store, user, sender, accesses, onAdmitted));
       if (deny !== undefined) throw deny();
     }
+    for (const bucket of admitting.values()) await this.#store.requireBucket(bucket); // pinned-bucket/same-bucket
   }
 
   begin(): TransactionFiles {
