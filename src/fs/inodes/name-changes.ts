@@ -22,6 +22,7 @@ import {
   checkBelow,
   decodedBytes,
   LINKS_MAX,
+  PATH_BYTES_MAX,
   pathIn,
   TARGET_BYTES_MAX,
 } from "./inode-requests.ts";
@@ -221,8 +222,10 @@ async function move(work: InodeWork, { isDirectory }: Inode, from: string, to: s
     return await moveObject(parts, change, { bucket, key: from }, { bucket, key: to });
   }
   try {
-    await moveFolder(parts, change, work.name, { from: `${from}/`, to: `${to}/` });
+    await moveFolder(parts, change, work.name, { from: `${from}/`, to: `${to}/`, pathBytesMax: PATH_BYTES_MAX });
   } catch (error) {
+    if (error instanceof ObjectStoreError && error.reason === "key-too-long")
+      throw errnoError("ENAMETOOLONG", error.message);
     const isCopyable = error instanceof ObjectStoreError && ["precondition-failed", "locked"].includes(error.reason);
     throw isCopyable ? errnoError("EXDEV", error.message) : error;
   }

@@ -61,7 +61,9 @@ const remove = (path: string): Promise<boolean> =>
   );
 
 const renamed = (from: string, to: string): Promise<void> =>
-  change(async (rows) => tree.prune(rows, [(await tree.renameFolder(rows, ROOT, { from, to })).old]));
+  change(async (rows) =>
+    tree.prune(rows, [(await tree.renameFolder(rows, ROOT, { from, to, pathBytesMax: Number.POSITIVE_INFINITY })).old]),
+  );
 const rename = (from: string, to: string): Promise<void> => cluster.until(renamed(from, to));
 
 interface Plain {

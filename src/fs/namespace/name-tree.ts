@@ -30,10 +30,12 @@
  */
 import { assert } from "../../base/assert.ts";
 import { BoundedMap } from "../../base/bounded-map.ts";
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Tuple, TupleElement } from "../../keyspace/tuple.ts";
 import { FolderCache, type FolderKey } from "./folder-cache.ts";
+import { boundForName, boundOf, measure, raiseBounds, USUAL_BYTES } from "./longest-paths.ts";
 import { splitFolder, splitPath, type TreePath } from "./name-path.ts";
 import { type NamedKey, named, nameOf, type RowReader, type TransactionRows } from "./transaction-rows.ts";
 import { decodeFolder, encodeFolder, type Folder, isFolderRow, isHiddenFile, sinceOf } from "./tree-rows.ts";
@@ -79,21 +81,33 @@ export interface MovedFolder {
   readonly left: readonly number[];
 }
 
-/** Called when a folder that was once renamed is pruned. */
-export type OnMovedRemoved = (rows: TransactionRows, root: string, id: string) => Promise<void>;
+export interface FolderMove {
+  readonly from: string;
+  readonly to: string;
+  /** No path may grow beyond this. */
+  readonly pathBytesMax: number;
+}
+
+/** For a tree whose folders are renamed. */
+export interface RenameHooks {
+  /** Called when a folder that was once renamed is pruned. */
+  readonly onMovedRemoved?: (rows: TransactionRows, root: string, id: string) => Promise<void>;
+  /** Without them, folders do not record their longest path. */
+  readonly features?: FeatureGates;
+}
 
 export class NameTree {
   readonly space: Tuple;
   readonly #newId: () => string;
-  readonly #onMovedRemoved: OnMovedRemoved | undefined;
+  readonly #hooks: RenameHooks;
   /** The cached ids are guesses, with which `load` reads all rows of a path in one call. */
   readonly #folders = new FolderCache((parent, name) => this.#folderKey(parent, name), CACHED_MAX);
   /** One cached entry per folder: another guess, which shows cheaply that the folder is not empty. */
   readonly #entries = new BoundedMap<Tuple>(CACHED_MAX);
 
   /** `space`: the prefix of all keys. It can hold many trees: each root has an id. `newId` generates unique ids. */
-  constructor(space: Tuple, newId: () => string, onMovedRemoved?: OnMovedRemoved) {
-    this.#onMovedRemoved = onMovedRemoved;
+  constructor(space: Tuple, newId: () => string, hooks: RenameHooks = {}) {
+    this.#hooks = hooks;
     this.space = space;
     this.#newId = newId;
   }
@@ -108,7 +122,15 @@ export class NameTree {
   /** Like `find`, but creates missing folders. `since`: the tree's newest snapshot. */
   async findOrCreate(rows: TransactionRows, root: string, path: string, since = 0): Promise<TreeLocation> {
     const { folders, name } = splitPath(path);
-    return await this.#findOrCreate(rows, root, { folders, name, since }, (id) => this.#key(id, name));
+    const location = await this.#findOrCreate(rows, root, { folders, name, since }, (id) => this.#key(id, name));
+    // name-tree/longest-path. A UTF-16 code unit has at most three bytes.
+    if (3 * path.length > USUAL_BYTES && utf8(path).length > USUAL_BYTES && this.#hasBounds)
+      await raiseBounds(rows, { folders: location.folders, names: folders }, boundForName(name));
+    return location;
+  }
+
+  get #hasBounds(): boolean {
+    return this.#hooks.features?.isActive("safe-defaults") === true;
   }
 
   /**
@@ -200,7 +222,7 @@ export class NameTree {
         this.#retain(rows, locationOf.get(id), key, row);
         rows.delete(key);
         const root = locationOf.get(id)?.folders[0]?.key[this.space.length] as string; // true of all keys of the tree
-        if (decodeFolder(key, row).wasMoved === true) await this.#onMovedRemoved?.(rows, root, id);
+        if (decodeFolder(key, row).wasMoved === true) await this.#hooks.onMovedRemoved?.(rows, root, id);
       }
     }
   }
@@ -247,13 +269,15 @@ export class NameTree {
 
   /**
    * Gives a folder another path. Both end in `/`. Returns the location that may have to be pruned. Fails with
-   * NOT_FOUND; ALREADY_EXISTS: a folder has the new path; REQUEST_INVALID: the new path is inside the folder.
+   * NOT_FOUND; ALREADY_EXISTS: a folder has the new path; REQUEST_INVALID: the new path is inside the folder;
+   * REQUEST_TOO_LARGE: a path would grow beyond `pathBytesMax`.
    */
   async renameFolder(
     rows: TransactionRows,
     root: string,
-    { from, to, snapshots }: Pick<RetainingLocation, "snapshots"> & { readonly from: string; readonly to: string },
+    { snapshots, ...move }: Pick<RetainingLocation, "snapshots"> & FolderMove,
   ): Promise<MovedFolder> {
+    const { from, to } = move;
     const invalid = (why: string): AlthingError =>
       new AlthingError("REQUEST_INVALID", `Cannot rename ${from} to ${to}: ${why}`);
     if (!from.endsWith("/") || !to.endsWith("/")) throw invalid("the paths of folders end in /");
@@ -266,6 +290,7 @@ export class NameTree {
     const old: RetainingLocation = { folders: ancestors, key, snapshots };
     const folder = decodeFolder(key, row);
     if (from === to) return { old, location: old, id: folder.id, left: [] };
+    const bound = await this.#checkedBound(rows, folder, move);
     const since = snapshots?.last ?? 0;
     const target = splitFolder(to);
     const location = await this.#findOrCreate(rows, root, { ...target, since }, (id) =>
@@ -274,7 +299,10 @@ export class NameTree {
     if ((await rows.get(location.key)) !== undefined) {
       throw new AlthingError("ALREADY_EXISTS", `Cannot rename ${from} to ${to}: there is a folder with this name`);
     }
-    rows.put(location.key, encodeFolder({ ...folder, since, wasMoved: true }));
+    const longest = this.#hasBounds && bound > USUAL_BYTES ? bound : undefined;
+    rows.put(location.key, encodeFolder({ ...folder, since, wasMoved: true, longest }));
+    if (this.#hasBounds)
+      await raiseBounds(rows, { folders: location.folders, names: target.folders }, utf8(target.name).length + bound);
     this.#retain(rows, old, key, row);
     rows.delete(key);
     if (folder.mayHide) await this.#markHiding(rows, location.folders);
@@ -282,6 +310,19 @@ export class NameTree {
       snapshots === undefined ? [] : snapshotsWith(snapshots, this.ancestorIds(at), 0);
     const still = numbersAt(location);
     return { old, location, id: folder.id, left: numbersAt(old).filter((number) => !still.includes(number)) };
+  }
+
+  /** name-tree/longest-path. Returns a bound for the paths below the folder. */
+  async #checkedBound(rows: TransactionRows, folder: Folder, { from, to, pathBytesMax }: FolderMove): Promise<number> {
+    const [bound, toBytes] = [boundOf(folder), utf8(to).length];
+    if (toBytes <= utf8(from).length || (this.#hasBounds && toBytes + bound <= pathBytesMax)) return bound;
+    const entriesOf = (id: string) => ({ from: [...this.space, id], to: [...this.space, id, LAST] });
+    const measured = await measure(rows, folder.id, entriesOf);
+    const longest = measured ?? bound;
+    if (toBytes + longest <= pathBytesMax) return longest;
+    const why = `a path in it ${measured === undefined ? "could" : "would"} have ${toBytes + longest} bytes`;
+    const next = `at most ${pathBytesMax} are allowed; nothing was changed; choose a shorter path`;
+    throw new AlthingError("REQUEST_TOO_LARGE", `Cannot rename ${from} to ${to}: ${why}, and ${next}`);
   }
 
   /** For the walk. A name of a folder that does not end in `/` continues a long name. */

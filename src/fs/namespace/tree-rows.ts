@@ -27,6 +27,8 @@ export interface Folder {
   readonly wasMoved?: boolean;
   /** name-tree/snapshot-number. */
   readonly since: number;
+  /** name-tree/longest-path. It follows the id, after a space. */
+  readonly longest?: number | undefined;
 }
 
 export interface TreeFile {
@@ -69,14 +71,18 @@ export function isFolderRow(bytes: Uint8Array): boolean {
   return type === FOLDER || type === FOLDER_THAT_HIDES;
 }
 
-export const encodeFolder = ({ id, mayHide, wasMoved = false, since }: Omit<Folder, "key">): Uint8Array =>
-  beginRow((mayHide ? FOLDER_THAT_HIDES : FOLDER) + (wasMoved ? MOVED : 0), since, id.length)
-    .raw(utf8(id))
+export function encodeFolder({ id, mayHide, wasMoved = false, since, longest }: Omit<Folder, "key">): Uint8Array {
+  const text = longest === undefined ? id : `${id} ${longest}`;
+  return beginRow((mayHide ? FOLDER_THAT_HIDES : FOLDER) + (wasMoved ? MOVED : 0), since, text.length)
+    .raw(utf8(text))
     .finish();
+}
 
 export function decodeFolder(key: Tuple, bytes: Uint8Array): Folder {
   const type = typeOf(bytes);
   assert(type === FOLDER || type === FOLDER_THAT_HIDES, "the row is a folder's", { key, type });
   const [mayHide, wasMoved] = [type === FOLDER_THAT_HIDES, (bytes[0] ?? 0) % SINCE > MOVED];
-  return { id: fromUtf8(valueIn(bytes)), key, mayHide, wasMoved, since: sinceOf(bytes) };
+  const [id = "", longest] = fromUtf8(valueIn(bytes)).split(" ");
+  const folder = { id, key, mayHide, wasMoved, since: sinceOf(bytes) };
+  return longest === undefined ? folder : { ...folder, longest: Number(longest) };
 }

@@ -5,7 +5,7 @@
 import { utf8 } from "../../base/bytes.ts";
 import { type ObjectName, ObjectStoreError } from "./object-store.ts";
 
-const OBJECT_KEY_BYTES_MAX = 1_024;
+export const OBJECT_KEY_BYTES_MAX = 1_024;
 
 /** The bucket into which a restore writes (`bucket-restore.ts`). No valid name has a slash, and no path reaches it. */
 export const stagingName = (restore: string): string => `restore/${restore}`;

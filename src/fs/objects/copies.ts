@@ -3,9 +3,11 @@
  * Source  "CopyObject" of the Amazon S3 API reference.
  */
 import { hasCode } from "../../base/errors.ts";
-import { checkObjectKey } from "./bucket-names.ts";
+import type { FolderMove } from "../namespace/name-tree.ts";
+import { checkObjectKey, OBJECT_KEY_BYTES_MAX } from "./bucket-names.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { checkRead } from "./conditions.ts";
+import type { Link } from "./hard-links.ts";
 import { InodeIndex } from "./inode-index.ts";
 import { locked, requireObjectLock } from "./object-lock.ts";
 import type { ObjectRow } from "./object-row.ts";
@@ -78,6 +80,22 @@ export async function shareVersion(
   return isShared;
 }
 
+/**
+ * Adds a version that continues the inode of the newest one, and returns it. `produce` takes over new references to the
+ * old content.
+ */
+export async function addSharingVersion(
+  versions: StoreParts["versions"],
+  work: QueuedChange,
+  { target, found: { newest } }: Link,
+  produce: (old: Pick<ObjectRow, "content" | "isShared">) => Promise<ObjectRow>,
+): Promise<ObjectRow> {
+  const isShared = await shareVersion(versions, work, target, undefined, newest);
+  await giveUpNumber(versions, work, target, newest);
+  const row = await produce({ content: newest.content, isShared });
+  return await versions.add(work, target, { ...row, lineage: undefined, lock: undefined });
+}
+
 export function newVersionOf(row: ObjectRow): NewVersion {
   const { etag, checksum, attributes, content, partSizes, partChecksums, isShared, modifiedMs } = row;
   return {
@@ -100,15 +118,23 @@ export function newVersionOf(row: ObjectRow): NewVersion {
 export async function rename(
   parts: StoreParts,
   bucket: string,
-  { from, to, replace = false, origin, checks }: RenameOptions & { readonly from: string; readonly to: string },
+  {
+    from,
+    to,
+    replace = false,
+    origin,
+    bucketId,
+    checks,
+  }: RenameOptions & { readonly from: string; readonly to: string },
 ): Promise<void> {
   const { changes, versions } = parts;
   checkObjectKey(from);
   checkObjectKey(to);
-  const source = { bucket, key: from, checks: checks?.get(from) };
-  const target = { bucket, key: to, checks: checks?.get(to) };
+  const source = { bucket, bucketId, key: from, checks: checks?.get(from) };
+  const target = { bucket, bucketId, key: to, checks: checks?.get(to) };
   if (from.endsWith("/") || to.endsWith("/")) {
-    await changes.alone({ objects: [], origin, run: (work) => moveFolder(parts, work, bucket, { from, to }) });
+    const move = { from, to, bucketId, pathBytesMax: OBJECT_KEY_BYTES_MAX };
+    await changes.alone({ objects: [], origin, run: (work) => moveFolder(parts, work, bucket, move) });
     return;
   }
   await changes.submit({
@@ -134,16 +160,16 @@ export async function moveFolder(
   { names, quotas, versions }: StoreParts,
   work: QueuedChange,
   bucket: string,
-  { from, to }: { readonly from: string; readonly to: string },
+  { from, to, bucketId, pathBytesMax }: FolderMove & Pick<ObjectName, "bucketId">,
 ): Promise<void> {
   const { rows, emptied } = work;
-  const row = (await targetIn(rows, { bucket, key: from })).bucket;
+  const row = (await targetIn(rows, { bucket, bucketId, key: from })).bucket;
   await targetIn(rows, { bucket, key: to });
   if (row.settings.objectLock !== undefined) {
     // object-lock/write-once. Finding out whether any of its versions is locked could take any time.
     throw locked(`rename ${from}`, "its bucket has object lock", "copy its files, and delete the old ones");
   }
-  const change = { from, to, snapshots: snapshotsOf(row) };
+  const change = { from, to, pathBytesMax, snapshots: snapshotsOf(row) };
   const { old, location, id, left } = await names.renameFolder(rows, row.id, change).catch(asStoreError);
   if (await hidesFiles(rows, names, row, to)) {
     const why = "a snapshot has the path of files in it, which would become unreachable";
@@ -193,6 +219,7 @@ export async function giveUpNumber(
 
 function asStoreError(error: unknown): never {
   if (hasCode(error, "NOT_FOUND")) throw new ObjectStoreError("no-such-object", error.message);
+  if (hasCode(error, "REQUEST_TOO_LARGE")) throw new ObjectStoreError("key-too-long", error.message);
   if (hasCode(error, "ALREADY_EXISTS")) throw new ObjectStoreError("precondition-failed", error.message);
   throw error;
 }

@@ -4,6 +4,7 @@
  * Leaves  the effect of a change on an object's rows to `object-versions.ts`, group commit to `change-queue.ts`,
  *         changes of buckets to `bucket-changes.ts`, and the bytes of objects to the `ContentStore`.
  */
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { forLongReads } from "../../database/long-reads.ts";
@@ -43,6 +44,7 @@ import { ObjectLocks, requireObjectLock, type TimeBounds } from "./object-lock.t
 import { decodeObject, infoOf, type ObjectRow } from "./object-row.ts";
 import {
   type AppendOptions,
+  type BucketIdentity,
   type BucketInfo,
   type CopyOptions,
   type CopySource,
@@ -77,6 +79,7 @@ import { Uploads } from "./uploads.ts";
 export interface ObjectStoreOptions {
   readonly database: Database;
   readonly contents: ContentStore;
+  readonly features: FeatureGates;
   readonly clock: Clock;
   readonly random: Random;
   readonly kernels: Kernels;
@@ -169,7 +172,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     const database = options.database.withValues(storedRows);
     this.#longReads = forLongReads(database, { clock, random });
     const newId = idsOf(random);
-    const names = new NameTree(NAMES, newId, (rows, root, id) => new InodeIndex(rows, root).placeFolder(id, undefined));
+    const names = new NameTree(NAMES, newId, {
+      onMovedRemoved: (rows, root, id) => new InodeIndex(rows, root).placeFolder(id, undefined),
+      features: options.features,
+    });
     const { blobBytes = BLOB_BYTES_MAX } = tuning;
     const keyring = new Keyring({ database, clock, random, kernels, masterKeys });
     const contents = new EncryptedContents({ contents: options.contents, keyring, clock, kernels, random, blobBytes });
@@ -315,6 +321,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     return { name, id, createdMs, owner, settings };
   }
 
+  async requireBucket({ name, id }: BucketIdentity): Promise<void> {
+    await bucketIn(this.#parts.database, name, id);
+  }
+
   put(object: NewObject): Promise<WriteResult> {
     const comparesSealed = object.conditions !== undefined && this.encryption.keyring.hasKeyFile;
     const isPlain = object.encryption === undefined && !comparesSealed;
@@ -455,14 +465,19 @@ class DatabaseObjectStore implements OpenObjectStore {
 
   /** Reads the bucket and the folders of the prefix and of the continuation point in one call. */
   async #listing<Page>(
-    { bucket, prefix = "", continuation }: Pick<ListRequest, "bucket" | "prefix" | "continuation">,
+    {
+      bucket,
+      bucketId,
+      prefix = "",
+      continuation,
+    }: Pick<ListRequest, "bucket" | "bucketId" | "prefix" | "continuation">,
     list: (rows: TransactionRows, bucket: BucketRow) => Promise<Page>,
   ): Promise<Page> {
     return await this.#parts.database.snapshot(async (snapshot) => {
       const rows = new TransactionRows(snapshot);
       const keys = continuation?.startsWith(prefix) === true ? [prefix, continuation] : [prefix];
       await this.#load(rows, [{ objects: keys.map((key) => ({ bucket, key })) }]);
-      return await list(rows, await bucketIn(rows, bucket));
+      return await list(rows, await bucketIn(rows, bucket, bucketId));
     });
   }
 

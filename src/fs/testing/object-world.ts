@@ -34,6 +34,7 @@ export class ObjectWorld {
     return openObjectStore({
       database: node === 1 ? this.cluster.db : this.cluster.databaseOf(this.cluster.newGateway()),
       contents: node === 1 ? this.contents : new MemoryContents({ session: node }, this.contents.blobs),
+      features: { isActive: () => true },
       clock: this.cluster.link.clock,
       random: {
         unit: () => prng.unit(),

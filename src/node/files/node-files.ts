@@ -70,6 +70,7 @@ export interface NodeFilesOptions {
   readonly members: () => readonly Member[];
   readonly timeBounds: ObjectStoreOptions["timeBounds"];
   readonly isDiskFull: ObjectStoreOptions["isDiskFull"];
+  readonly features: ObjectStoreOptions["features"];
   readonly calls: PeerCalls;
   readonly masterKeys?: MasterKeys | undefined;
   readonly database: Database;
@@ -177,6 +178,7 @@ export class NodeFiles implements BlobExport {
       ...ports,
       database,
       contents,
+      features: options.features,
       masterKeys: options.masterKeys,
       node: String(self),
       requireSessions: requireSession,
