@@ -63,6 +63,8 @@ export class OpenFile implements OpenState {
   reportedEtag: string | undefined;
   /** The kernel has written back pages of a mapping since `storeMappings` last reset this. */
   hasMappedWrites = false;
+  /** The release of a handle that may end the file's draft. A write of the next `open` must not join that version. */
+  closing: Promise<void> | undefined;
   readonly #changes = new Set<Promise<unknown>>();
 
   constructor(inode: Inode, writes: WriteBack) {
@@ -175,6 +177,8 @@ export class OpenFiles {
   /** ESTALE makes the kernel look the name up again, and so find the file that has replaced this one. */
   async open(request: Request): Promise<Reply> {
     const inode = this.#cache.get(request.nodeId);
+    const closing = this.#files.get(inode)?.closing;
+    if (closing !== undefined) await closing;
     if (inode.removal !== undefined) await inode.removal;
     // If it has another name after all, a lookup creates a second inode, which would not share the buffered writes.
     if (inode.isDeleted) throw new SyscallError("ESTALE");
@@ -277,14 +281,20 @@ export class OpenFiles {
     file.handles.delete(handle);
     this.#handles.delete(handle.id);
     handle.reads.clear();
-    if (handle.isWritable) await file.settle(); // pages of a mapping arrive after `close`
-    await unlock?.();
-    if (handle.isWritable && file.inode.attributes.isWatched === true) await this.#reportClose(file);
+    const closing = this.#finish(handle, unlock);
+    if (handle.isWritable && file.inode.attributes.isWatched === true) file.closing = closing.catch(() => undefined);
+    await closing;
     if (--file.users > 0) return;
     this.#files.delete(file.inode);
     this.#retainError(file);
     file.inode.open = file.inode.xattrs = undefined;
     if (file.isKept) await this.#release(file.inode);
+  }
+
+  async #finish({ file, isWritable }: Handle, unlock: (() => Promise<void>) | undefined): Promise<void> {
+    if (isWritable) await file.settle(); // pages of a mapping arrive after `close`
+    await unlock?.();
+    if (isWritable && file.inode.attributes.isWatched === true) await this.#reportClose(file);
   }
 
   /** Takes note of an inode that has lost its last name while it was open. */
@@ -368,7 +378,7 @@ export class OpenFiles {
     }
   }
 
-  /** Notifies the bucket's subscribers that the last writer has closed a changed file. */
+  /** Tells the cluster that the last writer has closed a changed file, which ends its draft and notifies subscribers. */
   async #reportClose(file: OpenFile): Promise<void> {
     const { inode, handles } = file;
     const isChanged = file.reportedEtag !== inode.attributes.etag;
@@ -379,7 +389,7 @@ export class OpenFiles {
     await this.#cache
       .withRef(inode, (ref) => cluster.change("setattr", { file: ref, isClosing: true }))
       .catch((error: unknown) => {
-        if (!hasCode(error, "NOT_FOUND")) warn(`Cannot report to subscribers that ${inode.path} was closed`, error);
+        if (!hasCode(error, "NOT_FOUND")) warn(`Cannot report that ${inode.path} was closed`, error);
       });
   }
 

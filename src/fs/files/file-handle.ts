@@ -56,7 +56,7 @@ export interface FileHandle extends AsyncDisposable {
   /** Shortens the file, or extends it with zeros that use no space. */
   truncate(size?: number, options?: WaitOptions): Promise<void>;
   stat(options?: WaitOptions): Promise<FileStats>;
-  /** Waits for the running calls, and reports a changed file to the bucket's subscribers. There is nothing to flush. */
+  /** Waits for the running calls. A changed file gets its final version id, and is reported to subscribers. */
   close(): Promise<void>;
 }
 
@@ -88,7 +88,7 @@ export class InodeHandle implements FileHandle {
   readonly #running = new Set<Promise<unknown>>();
   #file: InodeRef;
   #isClosed = false;
-  /** It has changed a file whose bucket has subscribers. */
+  /** It has changed a file whose bucket has subscribers or versions. */
   #mustReport = false;
 
   constructor(parts: HandleParts, file: InodeRef, access: HandleAccess) {

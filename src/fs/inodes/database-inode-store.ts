@@ -228,9 +228,16 @@ class DatabaseInodeStore implements InodeStore {
     return await inTransaction(this.#parts, request, { refs: [request.file] }, options, async (work) => {
       const file = regularFile(await work.open(request.file, "write"));
       checkWritable(file);
-      for (const { target, found } of [file, ...(await versions.links.others(work.change, file))])
+      for (const { target, found } of [file, ...(await versions.links.others(work.change, file))]) {
         versions.events.report(work.change, target, "created", found.newest, "close");
-      return foundOf(file);
+        if (found.newest.posix?.draft === undefined) continue;
+        // file-write/version-id
+        await versions.change(work.change, target, undefined, (row) => ({
+          ...row,
+          posix: { ...row.posix, draft: undefined },
+        }));
+      }
+      return foundOf(await work.find(file));
     });
   }
 

@@ -117,6 +117,11 @@ describe("a write", () => {
       await paths.truncate("f", 0);
       await paths.write("f", [0, "new"]);
       expect(await versions()).toEqual(["new", "abc3456789", "ab23456789", "0123456789"]);
+      const file = await paths.ref("f");
+      expect((await paths.stat("f")).isWatched).toBe(true);
+      await paths.call("setattr", { file, isClosing: true });
+      await paths.write("f", [0, "f"]);
+      expect((await versions()).slice(0, 2)).toEqual(["few", "new"]);
     }));
 });
 

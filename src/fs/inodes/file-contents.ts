@@ -5,15 +5,15 @@
  *     changed in its row instead. If the transaction finds that the file does not fit there, it is rolled back and
  *     repeated with blobs, as in `objects/appends.ts`.
  * file-write/version-id. A version id never gets other bytes. In a versioned bucket a write adds a version, or replaces
- *     a *draft* and its id: an unlocked version that the same user began with POSIX requests less than `DRAFT_MS` ago.
- *     Replacing another user's version would need the permission to delete versions. The exception is `append` of the
- *     object store, which extends the newest version.
+ *     a *draft* and its id: an unlocked version that the same user began with POSIX requests less than `DRAFT_MS` ago,
+ *     and has not closed since. Replacing another user's version would need the permission to delete versions.
  *
  * Example for file-write/version-id:
  *     put a                     version 1
  *     write to a                version 2, a draft; version 1 stays
  *     write to a, 5 s later     version 2 has a new id, and its old id does not exist
- *     truncate a to 0           version 3, a draft: a file that is saved again keeps what it had
+ *     close a; write to a       version 3, a draft; version 2 stays
+ *     truncate a to 0           version 4, a draft: a file that is saved again keeps what it had
  */
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -22,7 +22,7 @@ import { type EncryptionKey, MANAGED } from "../encryption/encrypted-contents.ts
 import { keyForRow } from "../encryption/encrypted-writes.ts";
 import { markedFor } from "../encryption/object-encryption.ts";
 import { withoutContentMetadata } from "../objects/content-metadata.ts";
-import { giveUpNumber, shareVersion } from "../objects/copies.ts";
+import { addSharingVersion } from "../objects/copies.ts";
 import { type Link, withInodeOf } from "../objects/hard-links.ts";
 import type { ObjectRow } from "../objects/object-row.ts";
 import { ObjectStoreError } from "../objects/object-store.ts";
@@ -259,11 +259,7 @@ export class FileContents {
       await versions.overwrite(change, target, found, { ...row, versionId });
       return row;
     }
-    const isShared = await shareVersion(versions, change, target, undefined, newest);
-    await giveUpNumber(versions, change, target, newest);
-    const row = await produce({ content: newest.content, isShared });
-    await versions.add(change, target, { ...row, lineage: undefined, lock: undefined });
-    return row;
+    return await addSharingVersion(versions, change, { target, found }, produce);
   }
 }
 

@@ -26,7 +26,7 @@ function common(
 
 export function attributesOfFile(bucket: BucketRow, inode: string, row: ObjectRow): InodeAttributes {
   const { posix = {}, content, etag, modifiedMs } = row;
-  const { type = "file", target, device, links = 1, keptAs } = posix;
+  const { type = "file", target, device, links = 1, keptAs, draft } = posix;
   return {
     inode,
     type,
@@ -37,7 +37,7 @@ export function attributesOfFile(bucket: BucketRow, inode: string, row: ObjectRo
     etag,
     ...(target !== undefined && { target }),
     ...(device !== undefined && { device }),
-    ...(bucket.subscribers !== undefined && { isWatched: true }),
+    ...((bucket.subscribers !== undefined || draft !== undefined) && { isWatched: true }),
   };
 }
 

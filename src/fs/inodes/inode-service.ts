@@ -72,7 +72,7 @@ export interface InodeAttributes {
   readonly target?: string;
   /** Absent: it has no extended attributes. */
   readonly hasXattrs?: boolean;
-  /** The bucket has subscribers, so a client that has changed the file sends `isClosing`. */
+  /** The bucket has subscribers or the version is a draft, so a client that has changed the file sends `isClosing`. */
   readonly isWatched?: boolean;
 }
 
@@ -199,7 +199,7 @@ export interface InodeCalls {
       AttributeChange & { readonly type: InodeType; readonly target?: string; readonly device?: number },
     Found
   >;
-  /** `isClosing`: changes nothing, and reports to subscribers that the file is complete. It has no other field. */
+  /** `isClosing`: ends the draft, and reports to subscribers that the file is complete. It has no other field. */
   readonly setattr: Call<
     Sequenced & AttributeChange & { readonly file: InodeRef; readonly size?: number; readonly isClosing?: boolean },
     Found

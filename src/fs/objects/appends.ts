@@ -7,6 +7,8 @@
  *     So writers never wait for each other's bytes, and appends that arrive together share a transaction.
  * append/idempotent. A retry with the same token returns the result of the first call. An object retains its last
  *     `TOKENS_MAX` tokens.
+ * append/new-version. A version id never gets other bytes. Where versions have ids, an append adds one that shares the
+ *     blobs of the previous one.
  *
  * Small objects are stored inline in their row. When one outgrows the row, its bytes become a blob:
  *     "ab" in the row, append 5,000 bytes    the transaction returns: write "ab" as a blob first
@@ -25,7 +27,10 @@ import { decodeFile, encodeFile } from "../namespace/tree-rows.ts";
 import { checkObjectKey } from "./bucket-names.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { withoutContentMetadata } from "./content-metadata.ts";
+import { addSharingVersion } from "./copies.ts";
+import { type Link, withInodeOf } from "./hard-links.ts";
 import { numberedTokenKey, tokenKey } from "./object-keys.ts";
+import type { ObjectRow } from "./object-row.ts";
 import { type AppendOptions, OBJECT_BYTES_MAX, type ObjectName, ObjectStoreError } from "./object-store.ts";
 import { type FoundObject, NO_ATTRIBUTES, type Target, targetIn } from "./object-versions.ts";
 import { asBlobs, discardOrAudit, isInBlobs } from "./owned-content.ts";
@@ -144,10 +149,31 @@ async function attemptIn(
     const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = old;
     // inode/stable-number, file-write/version-id: the version may now have the bytes of another user
     const posix = { ...withoutTimes(numbered(found.location, old)), draft: undefined };
-    await versions.grow(work, target, found, { ...rest, etag, attributes, content: joined, modifiedMs, posix });
+    await extend(versions, work, { target, found }, { ...rest, etag, attributes, content: joined, modifiedMs, posix });
   }
   if (token !== undefined) await recordToken(work, { versions, tokensMax }, target, token, result);
   return { type: "done", result, extents: joined.type === "blobs" ? joined.extents : [] };
+}
+
+/** append/new-version, hard-link/same-inode. `row` has the old content, followed by the new bytes. */
+async function extend(versions: StoreParts["versions"], work: QueuedChange, file: Link, row: ObjectRow): Promise<void> {
+  const others = await versions.links.others(work, file);
+  const hasIds = [file, ...others].some(({ found }) => found.newest.versionId !== null);
+  if (file.target.bucket.settings.versioning !== "enabled" && !hasIds) {
+    await versions.grow(work, file.target, file.found, row);
+    return;
+  }
+  const added = await addSharingVersion(versions, work, file, ({ isShared }) =>
+    Promise.resolve({ ...row, isShared: isShared || others.length > 0 }),
+  );
+  for (const other of others) {
+    await versions.layouts.share(work.rows, added.content);
+    await versions.add(work, other.target, {
+      ...withInodeOf(other.found.newest, added),
+      lineage: undefined,
+      lock: undefined,
+    });
+  }
 }
 
 /** Undefined: the old or the new bytes must become a blob first. */

@@ -86,7 +86,7 @@ test.each([1, 8, 9, 10, 31, 32, 33, 70])(
       const prefix = ".snapshot/s/";
       expect(await world.until(keysOf(store, limit, { prefix }))).toEqual(keys.map((key) => prefix + key));
     }
-    expect(await world.until(versionsOf(store, 5))).toHaveLength(versions.length + 1);
+    expect(await world.until(versionsOf(store, 5))).toHaveLength(versions.length + count + 1);
   },
 );
 

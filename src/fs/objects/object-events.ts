@@ -102,11 +102,17 @@ export class ObjectEvents {
     }
   }
 
-  /** Reports the version that `row` is, after it was added or has got other bytes. */
-  reportWrite(work: QueuedChange, target: Parameters<ObjectEvents["report"]>[1], row: ObjectRow): void {
+  /** Reports the version that `row` is, after it was added in place of `old`. */
+  reportWrite(
+    work: QueuedChange,
+    target: Parameters<ObjectEvents["report"]>[1],
+    row: ObjectRow,
+    old: ObjectRow | undefined,
+  ): void {
     // A file that is open for writing is complete only when it is closed.
     const isOpen = work.cause === "write" && row.posix?.type === undefined;
-    this.report(work, target, row.isDeleteMarker ? "deleted" : isOpen ? "modified" : "created", row);
+    const isModified = isOpen || (work.cause === "append" && old?.isDeleteMarker === false);
+    this.report(work, target, row.isDeleteMarker ? "deleted" : isModified ? "modified" : "created", row);
   }
 
   /** object-event/every-path. Call after the folder has moved. */

@@ -70,11 +70,13 @@ test.each([
   const versionId = await world.add(kind === "hold" ? { legalHold: true } : world.retained(kind, 1));
   await world.until(store.snapshots.create("photos", "", "before"));
   expect(await world.remove({ versionId })).toBe("locked");
-  expect(await world.outcome(store.append(name, world.contents.store(utf8("d"))))).toBe("locked");
   expect(await world.outcome(store.rename("photos", "dir/", "other/"))).toBe("locked");
   expect(await world.outcome(store.setAttributes(name, { tags: { a: "1" } }))).toBe("ok");
 
   // These add versions, which do not inherit the lock.
+  const before = await world.text(KEY, versionId);
+  await world.until(store.append(name, world.contents.store(utf8("d"))));
+  expect([await world.text(KEY, versionId), await world.lockOf(KEY)]).toEqual([before, undefined]);
   await world.until(store.rename("photos", KEY, "moved"));
   await world.until(store.copy({ ...name, versionId }, name, {}));
   expect([await world.lockOf("moved"), await world.lockOf(KEY)]).toEqual([undefined, undefined]);

@@ -310,7 +310,10 @@ class Pair {
     if (isRepeated) expect(await append()).toEqual(result);
     const id = await this.#newestId(key);
     if (old === undefined) this.plain.put(key, { id, isMarker: false, body, tags: {}, isAppended: true });
-    else this.plain.replace(key, { ...old, body: old.body + body, isAppended: true });
+    else {
+      expect(id === null || id !== old.id, "append/new-version").toBe(true);
+      this.plain.put(key, { ...old, id, body: old.body + body, isAppended: true });
+    }
   }
 
   async #rename({ from, to, replace }: Extract<Step, { type: "rename" }>): Promise<void> {

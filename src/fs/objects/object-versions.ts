@@ -396,7 +396,7 @@ export class ObjectVersions {
     await this.#countVersion(work, target, row, 1);
     if (left !== entered && left !== undefined) await this.links.detach(work, target, location, left);
     if (left !== entered && entered !== undefined) await this.links.attach(work, target, location, entered);
-    this.events.reportWrite(work, target, row);
+    this.events.reportWrite(work, target, row, newest);
     return row;
   }
 

@@ -74,8 +74,14 @@ describe("object lock", () => {
       const { VersionId } = await ada.putObject({ Bucket, Key, Body: "x", ...lock });
       expect(await ada.headObject({ Bucket, Key })).toMatchObject(lock);
       await expect(ada.deleteObject({ Bucket, Key, VersionId })).rejects.toThrow(/mode until 2999-01-01/);
-      const append = { method: "PUT", path: `/_althing/v1/files/${Bucket}/${Key}?append=t`, body: "y", key: rig.admin };
-      expect((await rawCall(rig.endpoint, append)).status).toBe(403);
+      const append = {
+        method: "PUT",
+        path: `/_althing/v1/files/${Bucket}/${Key}?append=${ObjectLockMode}`,
+        body: "y",
+        key: rig.admin,
+      };
+      expect((await rawCall(rig.endpoint, append)).status).toBe(200);
+      expect(await ada.headObject({ Bucket, Key, VersionId })).toMatchObject({ ...lock, ContentLength: 1 });
       const { Errors } = await ada.deleteObjects({
         Bucket,
         Delete: { Objects: [{ Key, VersionId }] },
