@@ -238,6 +238,7 @@ export class AlthingNode {
       files = scope.own(
         await NodeFiles.open({
           ...shared,
+          features: { isActive: (feature): boolean => version.isActive(feature) },
           masterKeys: tuning.masterKeys,
           timeBounds: () => timeBounds(group, ports.clock),
           replicationReport: () => replication?.report(),

@@ -59,6 +59,7 @@ import { JsonGateway } from "../protocols/etcd/json-gateway.ts";
 import { PgServer } from "../protocols/pg/pg-server.ts";
 import { Domains } from "../protocols/s3/s3-address.ts";
 import { S3Http } from "../protocols/s3/s3-http.ts";
+import type { S3ServiceOptions } from "../protocols/s3/s3-service.ts";
 import { ShortRequests } from "../protocols/s3/short-requests.ts";
 import { TrustedProxies } from "../protocols/trusted-proxies.ts";
 import type { QueryPeers } from "../sql/contract/activity.ts";
@@ -288,12 +289,15 @@ export function s3(
   {
     objects,
     events,
-  }: Pick<DataServices, "objects"> & { readonly events?: Pick<NodeEvents, "subscriptions"> | undefined },
+    settings,
+  }: Pick<DataServices, "objects"> &
+    Pick<S3ServiceOptions, "settings"> & { readonly events?: Pick<NodeEvents, "subscriptions"> | undefined },
 ): Protocol {
   const { observer, authenticator, traffic, timings = {} } = port;
   const server = new S3Http({
     ...{ authenticator, observer },
     store: objects,
+    settings,
     subscriptions: events?.subscriptions,
     kernels: nodeKernels,
     region: REGION,

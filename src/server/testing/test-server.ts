@@ -1,6 +1,7 @@
 /** The public port on loopback, with only the protocols whose services a test provides. Guests may do everything. */
 import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { Ledger } from "../../base/ledger.ts";
+import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { ETCD_VERSION } from "../../coordination/coordination.ts";
 import { NodeClock } from "../../host/node-clock.ts";
@@ -13,6 +14,7 @@ import { acceptorProtocols, type DataServices, fileContents, keyspaceApi, runCop
 
 export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "runs">> & {
   readonly subscriptions?: Subscriptions;
+  readonly settings?: ClusterSettings;
 };
 
 export function openTestServer(
@@ -25,7 +27,7 @@ export function openTestServer(
       keyspace && keyspaceApi(port, { ...options, keyspace }),
       objects && fileContents(port, { objects }),
       keyspace && runs && runCopy(port, { runs, keyspace }),
-      objects && s3(port, { objects, events: subscriptions && { subscriptions } }),
+      objects && s3(port, { objects, settings: options.settings, events: subscriptions && { subscriptions } }),
     ].filter((protocol) => protocol !== undefined);
   };
   const defaults = {
