@@ -6,7 +6,7 @@
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
-import type { LockingRequest, ReadRequest, TabletRequest, TabletResponse } from "./tablet-protocol.ts";
+import type { DrawRequest, LockingRequest, ReadRequest, TabletRequest, TabletResponse } from "./tablet-protocol.ts";
 
 /**
  * Which tablet holds a key, as far as this gateway knows. The map may be stale: a tablet that does not hold the
@@ -64,6 +64,8 @@ export interface TabletLink {
   readFresh?(requests: readonly ReadRequest[], done: (read: FreshRead | undefined) => void): boolean;
   /** Acquires a free lock synchronously from a leader in this process. Undefined: nothing was done, use `send`. */
   lockNow?(key: Uint8Array, request: LockingRequest): TabletResponse | undefined;
+  /** Draws tickets synchronously from a leader in this process. Undefined: use `send`. */
+  drawNow?(request: DrawRequest): TabletResponse | undefined;
   /** Sends a message to the gateway of a process, perhaps this one. It is lost if that process cannot be reached. */
   notify(process: number, message: DeadlockMessage): void;
 }

@@ -199,8 +199,32 @@ export type FlushResponse =
 /** A read also sees the writes in its transaction's provisional run with a lower number (`runs/own-run.ts`). */
 export type Sequence = number;
 
+/** Identifies a draw of tickets. */
+export interface Receipt {
+  readonly version: Timestamp;
+  readonly draw: number;
+}
+
+/** Takes the next tickets of the key's newest version (`tablet/ticket-counters.ts`). No log entry. */
+export interface DrawRequest {
+  readonly type: "draw";
+  readonly key: Uint8Array;
+  readonly count: number;
+  /** Returns the tickets of an earlier draw, from the ticket `from` on, before the new ones are taken. */
+  readonly unused: (Receipt & { readonly from: number }) | undefined;
+}
+
+export interface Tickets {
+  readonly type: "tickets";
+  readonly value: Uint8Array | undefined;
+  /** undefined: this version has no tickets. The next one will, unless the leader changes. */
+  readonly first: number | undefined;
+  readonly receipt: Receipt;
+}
+
 export type TabletRequest =
   | RunRequest
+  | DrawRequest
   /** Waits for intents at or below `at`, and records the read in the timestamp cache, for absent keys too. */
   | {
       readonly type: "read";
@@ -388,6 +412,7 @@ export type Rejection =
 
 export type TabletResponse =
   | FlushResponse
+  | Tickets
   /** The values of the first keys, at least one. If they are large, the other keys need another request. */
   | { readonly type: "values"; readonly values: readonly (VersionedValue | undefined)[] }
   | ({ readonly type: "rows" } & VersionPage)

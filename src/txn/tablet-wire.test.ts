@@ -146,6 +146,12 @@ const request: fc.Arbitrary<TabletRequest> = fc.oneof(
   fc.record({ type: type("resolve"), transaction: id, decision, keys }),
   fc.record({ type: type("forbid"), transaction: id, attempt, at, keys }),
   fc.record({ type: type("find-prepared"), range }),
+  fc.record({
+    type: type("draw"),
+    key,
+    count: fc.nat(),
+    unused: optional(fc.record({ version: at, draw: fc.nat(), from: fc.nat() })),
+  }),
   fc.record({ type: type("mark-prepared"), transaction: id, range, record: prepared }),
   fc.record({
     ...{ type: type("prepare-run"), transaction: id, range, attempt, anchor: key, snapshot: at, reads: ranges },
@@ -182,6 +188,12 @@ const response: fc.Arbitrary<TabletResponse> = fc.oneof(
   fc.record({ type: type("wrong-tablet"), range, epoch: fc.nat() }),
   fc.record({ type: type("unavailable"), why: fc.string({ unit: "grapheme", maxLength: 20 }) }),
   fc.record({ type: type("changed"), keys }),
+  fc.record({
+    type: type("tickets"),
+    value: optional(key),
+    first: optional(fc.nat()),
+    receipt: fc.record({ version: at, draw: fc.nat() }),
+  }),
   fc.record({ type: type("prepared-runs"), runs: fc.array(fc.record({ transaction: id, anchor: key, key })) }),
   fc.record({ type: type("computed"), rows: fc.array(fc.tuple(key, key)), more: fc.option(key, { nil: undefined }) }),
 );

@@ -27,6 +27,7 @@ import {
 import type {
   LockGrant,
   PartialUnlock,
+  Receipt,
   TabletRequest,
   TabletResponse,
   VersionedValue,
@@ -93,6 +94,7 @@ const requestTags = [
   "prepare-run",
   "mark-prepared",
   "find-prepared",
+  "draw",
 ] as const satisfies readonly TabletRequest["type"][];
 
 const responseTags = [
@@ -119,6 +121,7 @@ const responseTags = [
   "flushed",
   "exists",
   "prepared-runs",
+  "tickets",
 ] as const satisfies readonly TabletResponse["type"][];
 
 const messageTags = ["blocked", "probe", "victim"] as const satisfies readonly DeadlockMessage["type"][];
@@ -238,6 +241,13 @@ export function putRequest(out: ByteWriter, request: TabletRequest): ByteWriter 
     case "find-prepared":
       encodeRange(out, request.range);
       break;
+    case "draw": {
+      const { key, count, unused } = request;
+      out.bytes(key).varint(count);
+      out.u8(unused === undefined ? 0 : 1);
+      if (unused !== undefined) out.u53(unused.version).varint(unused.draw).varint(unused.from);
+      break;
+    }
   }
   if (isRead(request)) out.varint(request.sequence === undefined ? 0 : request.sequence + 1);
   if (request.type === "validate") out.u8(request.isSealed === true ? 1 : 0);
@@ -370,6 +380,10 @@ function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       return readSpanRequest(input, type);
     case "find-prepared":
       return { type, range: decodeRange(input) };
+    case "draw": {
+      const head = { type, key: input.bytes(), count: input.varint() };
+      return { ...head, unused: readFlag(input) ? { ...readReceipt(input), from: input.varint() } : undefined };
+    }
   }
 }
 
@@ -462,6 +476,10 @@ export function putResponse(out: ByteWriter, response: TabletResponse): ByteWrit
     case "prepared-runs":
       putPreparedRuns(out, response.runs);
       break;
+    case "tickets":
+      putOptional(out.varint((response.first ?? -1) + 1), response.value);
+      out.u53(response.receipt.version).varint(response.receipt.draw);
+      break;
   }
   return out;
 }
@@ -536,6 +554,10 @@ function readResponse(input: ByteReader, type: TabletResponse["type"]): TabletRe
       return readFlushResponse(input, type);
     case "prepared-runs":
       return { type, runs: readPreparedRuns(input) };
+    case "tickets": {
+      const first = input.varint() - 1;
+      return { type, first: first < 0 ? undefined : first, value: readOptional(input), receipt: readReceipt(input) };
+    }
     case "yes":
     case "prepared":
     case "forbidden":
@@ -574,6 +596,8 @@ function putGrant(out: ByteWriter, { seen, grant, value }: LockGrant): void {
 function readGrant(input: ByteReader): LockGrant {
   return { seen: readTimestamp(input), grant: input.u53(), value: readOptional(input) };
 }
+
+const readReceipt = (input: ByteReader): Receipt => ({ version: readTimestamp(input), draw: input.varint() });
 
 function readEpoch(input: ByteReader): { readonly epoch?: number } {
   const epoch = input.varint();

@@ -19,6 +19,7 @@ import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 import type {
   Decision,
+  DrawRequest,
   Guard,
   LockStrength,
   PreparedRun,
@@ -26,6 +27,7 @@ import type {
   PrepareRunRequest,
   RangeScan,
   RowLockStrength,
+  Tickets,
   TransactionId,
   WatchedKey,
   Write,
@@ -75,6 +77,12 @@ export interface TransactionService {
    * AlthingError. Absent in clients of a remote gateway.
    */
   takeTimestamps?(count: number): Promise<Timestamp>;
+  /**
+   * Takes tickets from the leader of the key's tablet, in one linearizable step. Needs the feature `safe-defaults`. It
+   * retries nothing and never fails. undefined: the tickets may be lost, and the caller should retry. Absent in clients
+   * of a remote gateway.
+   */
+  drawTickets?(request: DrawRequest): Tickets | undefined | Promise<Tickets | undefined>;
   /** Absent in clients of a remote gateway. */
   readonly prepared?: PreparedTransactions;
 }

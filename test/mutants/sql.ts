@@ -308,9 +308,9 @@ export const sqlMutants: readonly Mutant[] = [
     test: concurrency,
     edits: [
       {
-        file: "src/sql/services/sequence-values.ts",
-        find: "last: String(first + increment * (count - 1n)),",
-        replace: "last: String(first),",
+        file: "src/sql/services/sequence-row.ts",
+        find: "last: String(first + increment * (count - 1n))",
+        replace: "last: String(first)",
       },
     ],
     why: "two nodes return the same values of a sequence",

@@ -344,6 +344,7 @@ export class Keyspace {
       clearRange: async (range, marker) => this.#map.isBootstrapped && (await gateway.clearRange(range, marker)),
       isFull: () => this.#fullNodes.full().length > 0,
       takeTimestamps: (count) => gateway.takeTimestamps(count),
+      drawTickets: (request) => gateway.drawTickets(request),
       prepared: {
         holders: async (names, signal) => (this.#map.isBootstrapped ? gateway.prepared.holders(names, signal) : []),
         read: (holder, signal) => gateway.prepared.read(holder, signal),

@@ -33,7 +33,7 @@ const HEAVY = 10;
 /** The approximate CPU cost of a request at the tablet's leader. */
 export function workOf({ type }: TabletRequest): number {
   const isLight = type === "read" || type === "lock" || type === "locked-read" || type === "unlock";
-  return isLight || type === "heartbeat" || type === "watch" ? 1 : HEAVY;
+  return isLight || type === "heartbeat" || type === "watch" || type === "draw" ? 1 : HEAVY;
 }
 
 export class LeaderPlacement {

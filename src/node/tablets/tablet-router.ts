@@ -22,7 +22,13 @@ import type { Clock } from "../../ports/clock.ts";
 import type { DeadlockMessage } from "../../txn/deadlock.ts";
 import { firstKeyOf } from "../../txn/gateway/first-reads.ts";
 import type { FreshRead, Routing, TabletLink } from "../../txn/tablet-link.ts";
-import type { LockingRequest, ReadRequest, TabletRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
+import type {
+  DrawRequest,
+  LockingRequest,
+  ReadRequest,
+  TabletRequest,
+  TabletResponse,
+} from "../../txn/tablet-protocol.ts";
 import {
   decodeDeadlockMessage,
   decodeRequest,
@@ -45,6 +51,7 @@ export interface LocalTablet {
   handleClosed(request: TabletRequest, timeoutMs: number, done: Done): (() => void) | undefined;
   readNow(request: ReadRequest): TabletResponse | undefined;
   lockNow(request: LockingRequest): TabletResponse | undefined;
+  drawNow(request: DrawRequest): TabletResponse | undefined;
 }
 
 export interface TabletRouterOptions {
@@ -132,6 +139,11 @@ export class TabletRouter implements TabletLink {
   lockNow(key: Uint8Array, request: LockingRequest): TabletResponse | undefined {
     const replica = this.#localAt(key);
     return replica?.leader === this.#options.nodeId ? replica.lockNow(request) : undefined;
+  }
+
+  drawNow(request: DrawRequest): TabletResponse | undefined {
+    const replica = this.#localAt(request.key);
+    return replica?.leader === this.#options.nodeId ? replica.drawNow(request) : undefined;
   }
 
   #localAt(key: Uint8Array): LocalTablet | undefined {

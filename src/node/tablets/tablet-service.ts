@@ -22,6 +22,7 @@ import { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TabletLink } from "../../txn/tablet-link.ts";
 import type {
   ComputeRequest,
+  DrawRequest,
   LockingRequest,
   ReadRequest,
   TabletRequest,
@@ -111,6 +112,10 @@ export class TabletService {
     const response = this.server.lockNow(request);
     if (response !== undefined) this.#count(request); // otherwise `handle` counts it
     return response;
+  }
+
+  drawNow(request: DrawRequest): TabletResponse | undefined {
+    return this.server.drawNow(request);
   }
 
   handle(
@@ -278,6 +283,7 @@ function keyOf(request: TabletRequest): Uint8Array {
       return request.locks[0]?.key ?? EMPTY_BYTES;
     case "lock":
     case "overtake":
+    case "draw":
       return request.key;
     case "locked-read":
       return request.keys[0] ?? request.shared ?? EMPTY_BYTES;

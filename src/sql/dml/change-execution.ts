@@ -32,6 +32,8 @@ export interface ChangeSession extends TableLocks {
   readonly isReplica: boolean;
   /** Whether a statement in a trigger or function has changed rows since this statement began. */
   readonly hasNestedChanges: boolean;
+  /** The rows of an INSERT's batch that still need their defaults, or 0 (sequence/runs). */
+  rowsLeft: number;
   /** Returns a row number for a table without a primary key, unique within the table. */
   rowNumber(): bigint;
   /** Reserves `count` such numbers, `step` apart. */

@@ -172,7 +172,7 @@ test("a deferred foreign key survives changes of its tables", async () => {
 });
 
 test("blocks that were reserved before ALTER SEQUENCE repeat no value (sequence/unique-values)", async () => {
-  const { a, b } = await setUp("create sequence s");
+  const { a, b } = await setUp("create sequence s cache 2");
   expect(await a.run("select nextval('s')")).toEqual(["1"]);
   expect(await b.run("select nextval('s')")).toEqual(["33"]);
   await a.run("alter sequence s increment 2");

@@ -113,12 +113,14 @@ function* insertRows(
       let fullAt = budget.createdBytes + BATCH_BYTES;
       let taken = 0;
       for (const values of batch) {
+        execution.session.rowsLeft = isRowByRow ? 1 : batch.length - taken;
         const completed = complete(values, execution);
         const row = completed instanceof Promise ? yield* awaited(completed) : completed;
         if (row !== undefined) rows.push(row);
         taken++;
         if (isRowByRow || execution.statement.hasNestedStatements || budget.createdBytes >= fullAt) break;
       }
+      execution.session.rowsLeft = 0;
       rest = taken < batch.length ? batch.slice(taken) : undefined;
       const written = conflict === undefined ? rows : yield* awaited(conflict(rows, execution));
       const keys: SqlValue[] = [];

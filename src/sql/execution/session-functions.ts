@@ -77,7 +77,9 @@ function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promi
   // repeat (sequence/unique-values).
   const next = andThen(execution.checked.check(), () => {
     checkSequence(execution, sequence, "U", "w");
-    return andThen(execution.session.lockSequence(sequence), () => sequencesOf(execution).next(sequence));
+    return andThen(execution.session.lockSequence(sequence), () =>
+      sequencesOf(execution).next(sequence, execution.session),
+    );
   });
   return andThen(next, note);
 }

@@ -53,6 +53,7 @@ export interface StatementScope {
 }
 
 export class StatementChanges implements ChangeSession {
+  rowsLeft = 0;
   readonly #inner: InnerStatements;
   readonly #services: SharedServices;
   readonly #scope: StatementScope;
@@ -104,7 +105,7 @@ export class StatementChanges implements ChangeSession {
     const sequence = this.#scope.catalog.relationOf(oid);
     assert(sequence?.kind === "sequence", "the sequence of a column exists", { oid });
     const { session } = this.#scope;
-    const next = andThen(this.lockSequence(sequence), () => this.#services.sequences.next(sequence));
+    const next = andThen(this.lockSequence(sequence), () => this.#services.sequences.next(sequence, this));
     return andThen(next, (value) => {
       session.sequenceValues.setNext(oid, value);
       return value;

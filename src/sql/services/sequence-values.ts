@@ -1,8 +1,8 @@
 /**
- * Sequence values. Each node reserves values in blocks, so most nextval calls are local. No other node gets reserved
- * values, and those left unused when a node stops are skipped. A rollback never returns a value.
- * Source  PostgreSQL's documentation, section 9.17 (sequence functions) and CREATE SEQUENCE (cache, cycles);
- *         SEQ_LOG_VALS in sequence.c, which skips up to 32 values after a crash.
+ * Sequence values. With CACHE 1, all nodes take them from one place, in order (`shared-blocks.ts`). With a larger
+ * CACHE, and before the cluster has the feature `safe-defaults`, each node reserves blocks of its own. No other node
+ * gets those values, and the ones left unused when a node stops are skipped. A rollback never returns a value.
+ * Source  PostgreSQL's documentation, section 9.17 (sequence functions) and CREATE SEQUENCE (cache).
  *
  * sequence/unique-values. Two calls never return the same value, unless the sequence cycles or is set back.
  * sequence/set-everywhere. Once setval has returned, no node uses an earlier block. A node uses its block only for
@@ -15,37 +15,35 @@
  *     transaction can see it, so a new serial column needs no commit for its values, has no gap after them, and leaves
  *     nothing behind if the statement fails.
  */
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
-import { decodeCatalogValue, encodeCatalogValue } from "../catalog/catalog-store.ts";
+import { encodeCatalogValue } from "../catalog/catalog-store.ts";
 import type { Sequence } from "../catalog/relation.ts";
 import { hasState, SqlError } from "../sql-error.ts";
-import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementWrites } from "../storage/statement-reads.ts";
+import {
+  BLOCK_SIZE,
+  type BlockParameters,
+  blockAfter,
+  hasSameParameters,
+  initialValue,
+  keyOf,
+  type StoredValue,
+  storedValueOf,
+  valueAfter,
+} from "./sequence-row.ts";
+import { type RowChange, type SequenceCaller, SharedBlocks } from "./shared-blocks.ts";
 
-/** The block size: the most values that PostgreSQL skips after a crash. */
-const BLOCK_SIZE = 32n;
 /** Retries keep nextval from failing on contention or on a leader change. */
 const ATTEMPTS_MAX = 10;
 const LEASE_MS = 200;
 /** With a margin for clocks that run at different rates. */
 const LEASE_WAIT_MS = 1.1 * LEASE_MS;
 
-/** The stored state: the last value that may have been handed out. */
-interface StoredValue {
-  readonly last: string;
-  /** If false, `last` itself is the next value. */
-  readonly isCalled: boolean;
-  /** The number of calls of setval. */
-  readonly sets?: number;
-  /** The number of blocks that were reserved since the last one, and those that it still waits for. */
-  readonly blocks?: number;
-}
-
 interface ReservedBlock {
-  /** The parameters that it was reserved with. ALTER SEQUENCE may have changed them since. */
-  readonly sequence: Pick<Sequence, "increment" | "min" | "max">;
+  readonly sequence: BlockParameters;
   next: bigint;
   remaining: bigint;
   /** As in the stored value when it was reserved. */
@@ -61,8 +59,8 @@ const ifCurrent = (block: ReservedBlock | undefined, { sets = 0 }: StoredValue):
   block?.sets === sets ? block : undefined;
 
 /** sequence/unique-values: with a larger increment, the remaining values would reach into later blocks. */
-const isUsable = ({ sequence: old, remaining }: ReservedBlock, { increment, min, max }: Sequence): boolean =>
-  remaining > 0n && old.increment === increment && old.min === min && old.max === max;
+const isUsable = ({ sequence: old, remaining }: ReservedBlock, sequence: Sequence): boolean =>
+  remaining > 0n && hasSameParameters(old, sequence);
 
 /** If `block` is the last one that any node has reserved, its unused values do not count. */
 function withoutUnused(stored: StoredValue, block: ReservedBlock | undefined): StoredValue {
@@ -70,32 +68,6 @@ function withoutUnused(stored: StoredValue, block: ReservedBlock | undefined): S
   const increment = BigInt(block.sequence.increment);
   const used = block.next - increment;
   return used + block.remaining * increment === BigInt(stored.last) ? { last: String(used), isCalled: true } : stored;
-}
-
-const keyOf = ({ storage }: Sequence): Uint8Array => Uint8Array.of(...storagePrefix(storage), 1);
-
-/** The key and the value with which a new sequence starts in this state. */
-export const sequenceRow = (
-  sequence: Sequence,
-  { last, isCalled }: { readonly last: bigint; readonly isCalled: boolean },
-): readonly [Uint8Array, Uint8Array] => [
-  keyOf(sequence),
-  encodeCatalogValue({ last: String(last), isCalled } satisfies StoredValue),
-];
-
-const initialValue = ({ start, restartAt }: Sequence): StoredValue => ({ last: restartAt ?? start, isCalled: false });
-
-const read = (bytes: Uint8Array | undefined, sequence: Sequence): StoredValue =>
-  bytes === undefined ? initialValue(sequence) : decodeCatalogValue<StoredValue>(bytes);
-
-/** 2200H at the end of a sequence that is not cycled. */
-function valueAfter({ last, isCalled }: StoredValue, sequence: Sequence): bigint {
-  const [increment, min, max] = [BigInt(sequence.increment), BigInt(sequence.min), BigInt(sequence.max)];
-  const next = isCalled ? BigInt(last) + increment : BigInt(last);
-  if (next >= min && next <= max) return next;
-  if (sequence.isCycled) return increment > 0n ? min : max;
-  const [bound, value] = increment > 0n ? ["maximum", max] : ["minimum", min];
-  throw new SqlError("2200H", `nextval: reached ${bound} value of sequence "${sequence.name}" (${value})`);
 }
 
 function checkBounds(sequence: Sequence, value: bigint): void {
@@ -118,8 +90,8 @@ export class NewSequences implements Sequences {
     this.#isNew = isNew;
   }
 
-  next(sequence: Sequence): bigint | Promise<bigint> {
-    if (!this.#isNew(sequence.storage)) return this.#shared.next(sequence);
+  next(sequence: Sequence, caller: SequenceCaller): bigint | Promise<bigint> {
+    if (!this.#isNew(sequence.storage)) return this.#shared.next(sequence, caller);
     const value = valueAfter(this.#stored(sequence), sequence);
     this.#used.set(sequence.storage, { sequence, stored: { last: String(value), isCalled: true } });
     return value;
@@ -166,15 +138,37 @@ export class SequenceValues {
   /** Keyed by storage id, which RESTART changes. */
   readonly #blocks = new Map<number, ReservedBlock>();
   readonly #reserving = new Map<number, Promise<void>>();
+  readonly #features: FeatureGates | undefined;
+  readonly #shared: SharedBlocks;
 
-  constructor(service: TransactionService, clock: Clock) {
+  constructor(service: TransactionService, clock: Clock, features?: FeatureGates) {
     this.#service = service;
     this.#clock = clock;
+    this.#features = features;
+    this.#shared = new SharedBlocks(
+      {
+        draw: (request) => service.drawTickets?.(request),
+        read: (sequence) => this.#read(sequence),
+        change: (sequence, change) => this.#changeShared(sequence, change),
+      },
+      clock,
+    );
   }
 
-  /** Synchronous while leased values remain. Fails with 2200H at the end of a sequence that does not cycle. */
-  next(sequence: Sequence): bigint | Promise<bigint> {
+  /** Synchronous if it needs no message. Fails with 2200H at the end of a sequence that does not cycle. */
+  next(sequence: Sequence, caller: SequenceCaller): bigint | Promise<bigint> {
+    const hasTickets = this.#service.drawTickets !== undefined && this.#features?.isActive("safe-defaults") !== false;
+    if (hasTickets && sequence.cache === "1") return this.#shared.next(sequence, caller);
     return this.#next(sequence, this.#clock.monotonicMs());
+  }
+
+  /** Gives back the block that this node has from before the sequence's values were shared. */
+  #changeShared(sequence: Sequence, change: RowChange): Promise<void> {
+    const own = this.#blocks.get(sequence.storage);
+    this.#blocks.delete(sequence.storage);
+    return this.#change(sequence, (stored, bytes) =>
+      change(stored.shared === undefined ? { ...stored, ...withoutUnused(stored, own) } : stored, bytes),
+    );
   }
 
   /** The lease must cover only the start of the call, so reads that take longer than a lease cannot starve it. */
@@ -207,21 +201,18 @@ export class SequenceValues {
   }
 
   async #reserve(sequence: Sequence): Promise<void> {
-    const increment = BigInt(sequence.increment);
-    const [min, max] = [BigInt(sequence.min), BigInt(sequence.max)];
     const previous = this.#blocks.get(sequence.storage);
     this.#blocks.delete(sequence.storage); // a statement with an older catalog must not use what is given back
     const untilMs = this.#clock.monotonicMs() + LEASE_MS;
     let block: ReservedBlock | undefined;
-    await this.#change(sequence, (stored) => {
-      const first = valueAfter(withoutUnused(stored, previous), sequence);
-      const available = (increment > 0n ? max - first : first - min) / (increment > 0n ? increment : -increment) + 1n;
-      const blockSize = BigInt(sequence.cache) > BLOCK_SIZE ? BigInt(sequence.cache) : BLOCK_SIZE;
-      const count = available < blockSize ? available : blockSize;
+    const size = BigInt(sequence.cache) > BLOCK_SIZE ? BigInt(sequence.cache) : BLOCK_SIZE;
+    await this.#change(sequence, async (row, bytes) => {
+      const stored = await this.#shared.close(sequence, row, bytes);
+      const { first, count, last } = blockAfter(withoutUnused(stored, previous), sequence, size);
       const { sets = 0, blocks = 0 } = stored;
       const ownBlocks = (ifCurrent(previous, stored)?.ownBlocks ?? 0) + 1;
       block = { sequence, next: first, remaining: count, sets, ownBlocks, untilMs };
-      return { last: String(first + increment * (count - 1n)), isCalled: true, sets, blocks: blocks + 1 };
+      return { last, isCalled: true, sets, blocks: blocks + 1 };
     });
     // sequence/unique-values: use the block only after the commit, which could have failed.
     if (block !== undefined) this.#blocks.set(sequence.storage, block);
@@ -241,6 +232,7 @@ export class SequenceValues {
     while (this.#reserving.has(storage)) await this.#reserving.get(storage)?.catch(() => undefined);
     const own = this.#blocks.get(storage);
     this.#blocks.delete(storage); // sequence/set-everywhere: from this commit on, no other setval waits for it
+    this.#shared.endRuns(sequence);
     const written = { sets: 0, blocks: 0 };
     const change = (stored: StoredValue): StoredValue => {
       written.sets = (stored.sets ?? 0) + 1;
@@ -255,14 +247,20 @@ export class SequenceValues {
     await setting;
     if (written.blocks <= 0) return;
     await sleep(this.#clock, LEASE_WAIT_MS); // sequence/set-everywhere
-    const uncount = (stored: StoredValue): StoredValue =>
-      stored.sets === written.sets ? { ...stored, blocks: (stored.blocks ?? 0) - written.blocks } : stored;
+    const uncount: RowChange = async (stored, bytes) => {
+      if (stored.sets !== written.sets) return undefined;
+      return { ...(await this.#shared.close(sequence, stored, bytes)), blocks: (stored.blocks ?? 0) - written.blocks };
+    };
     await this.#change(sequence, uncount, false).catch(() => undefined); // then the next setval waits needlessly
   }
 
   /** `select last_value, is_called from s`. No node has returned a later value, so a dump can resume from it. */
   async state(sequence: Sequence): Promise<{ readonly last: bigint; readonly isCalled: boolean }> {
-    const { last, isCalled } = withoutUnused(await this.#read(sequence), this.#blocks.get(sequence.storage));
+    const stored = await this.#read(sequence);
+    const { last, isCalled } =
+      stored.shared === undefined
+        ? withoutUnused(stored, this.#blocks.get(sequence.storage))
+        : await this.#shared.state(sequence);
     return { last: BigInt(last), isCalled };
   }
 
@@ -270,14 +268,14 @@ export class SequenceValues {
     const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
     try {
       const [bytes] = await transaction.statement().get([keyOf(sequence)]);
-      return read(bytes, sequence);
+      return storedValueOf(bytes, sequence);
     } finally {
       transaction.rollBack();
     }
   }
 
   /** `mayRepeat`: the change may commit twice. The values of a reservation are then just skipped. */
-  async #change(sequence: Sequence, change: (stored: StoredValue) => StoredValue, mayRepeat = true): Promise<void> {
+  async #change(sequence: Sequence, change: RowChange, mayRepeat = true): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#changeOnce(sequence, change);
@@ -288,12 +286,14 @@ export class SequenceValues {
     }
   }
 
-  async #changeOnce(sequence: Sequence, change: (stored: StoredValue) => StoredValue): Promise<void> {
+  async #changeOnce(sequence: Sequence, change: RowChange): Promise<void> {
     const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
     try {
       const statement = transaction.statement();
       const [bytes] = await statement.getLocked([keyOf(sequence)], "update");
-      statement.update(keyOf(sequence), encodeCatalogValue(change(read(bytes, sequence))));
+      const changed = await change(storedValueOf(bytes, sequence), bytes);
+      if (changed === undefined) return transaction.rollBack();
+      statement.update(keyOf(sequence), encodeCatalogValue(changed));
       await statement.finish();
       await transaction.commit();
     } catch (error) {

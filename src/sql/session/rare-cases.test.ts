@@ -305,7 +305,7 @@ test("a session that waits for nothing keeps its locks when the majority is brie
 });
 
 test("a sequence read as a table is not behind what another node has given out", async () => {
-  const { server, a } = await setUp("create sequence s");
+  const { server, a } = await setUp("create sequence s cache 2");
   const other = await server.connect(server.newServer(3));
   const last = "select last_value, is_called from s";
   expect(await a.run(`${last}; select nextval('s'); ${last}`)).toEqual(["1|f", "1", "1|t"]);

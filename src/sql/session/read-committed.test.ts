@@ -431,7 +431,7 @@ describe("DDL with concurrent writers", () => {
 
 test.each(["nextval", "setval"])("no value from before setval comes after it, if %s begins first", async (first) => {
   const { server, link, a, c } = await setUp();
-  await a.run("create sequence s");
+  await a.run("create sequence s cache 2");
   link.servesProbes = true;
   let isLate = true;
   link.onSend = (request) => {
@@ -454,7 +454,7 @@ describe("sequence/set-everywhere", () => {
     ["1, false", "1"],
   ])("after setval to %s, another node returns %s", async (setting, next) => {
     const { server, a, b } = await setUp();
-    await a.run("create sequence s");
+    await a.run("create sequence s cache 2");
     expect(await a.run("select nextval('s')")).toEqual(["1"]);
     await server.until(b.start(`select setval('s', ${setting})`));
     expect(await a.run("select nextval('s')")).toEqual([next]);
@@ -462,7 +462,7 @@ describe("sequence/set-everywhere", () => {
 
   test("a setval that overlaps another one waits too, and a later one does not", async () => {
     const { server, a, b } = await setUp();
-    await a.run("create sequence s");
+    await a.run("create sequence s cache 2");
     await a.run("select nextval('s')");
     const third = await server.connect(server.newServer(3));
     const first = b.start("select setval('s', 1000)");
@@ -479,7 +479,7 @@ describe("sequence/set-everywhere", () => {
   test("a node gives up its block before its own setval is acknowledged", async () => {
     const { server, a, b } = await setUp();
     const neighbor = await server.connect();
-    await a.run("create sequence s");
+    await a.run("create sequence s cache 2");
     await a.run("select nextval('s')");
     const faults = ["lost-response" as const];
     server.cluster.link.servesProbes = true;
@@ -493,7 +493,7 @@ describe("sequence/set-everywhere", () => {
 
   test("a node keeps its block until then", async () => {
     const { server, a, b } = await setUp();
-    await a.run("create sequence s");
+    await a.run("create sequence s cache 2");
     const values: string[] = [];
     for (const session of [a, b, a, b]) {
       values.push(...(await session.run("select nextval('s')")));
@@ -517,7 +517,7 @@ describe("sequence/unique-values: after a commit with an unknown outcome", () =>
     await server.cluster.pass(10);
     expect(await b.run("select nextval('s')")).toEqual(["1001"]);
     const [outcome] = await server.until(setting);
-    expect(await a.run("select nextval('s')")).toEqual(["1033"]);
+    expect(await a.run("select nextval('s')")).toEqual(["1002"]);
     expect(outcome).toMatch(/^40003 /);
   });
 

@@ -95,7 +95,7 @@ export class LocalSqlServer implements SqlServer {
       plans,
       statements,
       activity,
-      sequences: new SequenceValues(transactions, clock),
+      sequences: new SequenceValues(transactions, clock, options.features),
       rowNumbers: new RowNumbers(clock, options.node, random),
       transactionNumbers: new TransactionNumbers(clock, options.node),
       sqlClock: new SqlClock(clock),

@@ -16,7 +16,7 @@ import { isCopied } from "../catalog/publications.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
 import { inStorageOf, withChunksIn, withStorages } from "../catalog/storage-copy.ts";
 import type { SessionContext } from "../execution/session-context.ts";
-import { sequenceRow } from "../services/sequence-values.ts";
+import { sequenceRow } from "../services/sequence-row.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { chunkRange, tableRange } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";

@@ -28,11 +28,13 @@ import type { SendEffect } from "../retried-request.ts";
 import { PreparedFinisher } from "../runs/finish-prepared.ts";
 import type { FreshRead, TabletLink } from "../tablet-link.ts";
 import {
+  type DrawRequest,
   isRead,
   type ReadRequest,
   type RequestOf,
   type TabletRequest,
   type TabletResponse,
+  type Tickets,
   type TransactionId,
 } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
@@ -266,6 +268,16 @@ export class Gateway implements TransactionService {
     return await this.#options.timestamps.take(count);
   }
 
+  drawTickets(request: DrawRequest): Tickets | undefined | Promise<Tickets | undefined> {
+    const { link } = this.#options;
+    if (this.#closing !== undefined) return undefined;
+    const now = link.drawNow?.(request);
+    if (now !== undefined) return ticketsOf(now);
+    return new Promise((resolve) => {
+      link.send(request.key, request, this.#timeoutMs, (response) => resolve(ticketsOf(response)));
+    });
+  }
+
   async clearRange(range: KeyRange, marker: Uint8Array): Promise<boolean> {
     const { link, timestamps } = this.#options;
     if (this.#closing !== undefined) return false;
@@ -476,6 +488,9 @@ export class Gateway implements TransactionService {
     }
   }
 }
+
+const ticketsOf = (response: TabletResponse): Tickets | undefined =>
+  response.type === "tickets" ? response : undefined;
 
 const closed = (): AlthingError =>
   new AlthingError("CLOSED", "Cannot continue the transaction: this node is shutting down; nothing was committed");

@@ -9,9 +9,9 @@
  * - One leader for each term in which this replica leads. It is created once the replica has applied an entry of that
  *   term, with a timestamp that is taken from the oracle after that (tablet-leader/no-write-below-read). The old leader
  *   gets `stop`.
- * - Before a `read`, `scan`, `compute` or `validate`: prove that this replica still leads. The proof begins after the
- *   request arrived, and the request is evaluated in the event-loop iteration in which the proof succeeds. A `watch` is
- *   only a hint, and needs no proof.
+ * - Before a `read`, `scan`, `compute`, `validate` or `draw`: prove that this replica still leads. The proof begins
+ *   after the request arrived, and the request is evaluated in the event-loop iteration in which the proof succeeds. A
+ *   `watch` is only a hint, and needs no proof.
  * - `propose` commands immediately and in order, through one handle of the group. Their outcomes go to the leader that
  *   proposed them, stopped or not.
  * - Report applied entries as `applied`, before the `proposed` of the same entry. Entries that were evaluated in

@@ -39,6 +39,7 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
       return request.locks.some(({ key }) => isLong(key)) ? LONG_KEY : undefined;
     case "lock":
     case "overtake":
+    case "draw":
       return isLong(request.key) ? LONG_KEY : undefined;
     case "locked-read":
       return [request.guard?.key, request.shared, ...request.keys].some((key) => key !== undefined && isLong(key))

@@ -52,6 +52,7 @@ import { sealedWriter } from "../runs/run-records.ts";
 import { type Checksums, portableChecksums } from "../runs/run-rows.ts";
 import type {
   CommitRequest,
+  DrawRequest,
   FlushRequest,
   LockingRequest,
   ReadRequest,
@@ -86,6 +87,7 @@ import { RowLocks } from "./row-locks.ts";
 import { strengthOfWrite } from "./stored-value.ts";
 import { addsData, type MergeCommand, type TabletCommand, type TabletResult } from "./tablet-command.ts";
 import { encodeCommand } from "./tablet-command-codec.ts";
+import { TicketCounters } from "./ticket-counters.ts";
 import { TimestampCache } from "./timestamp-cache.ts";
 import { intentOn, metadataOf, recordOf } from "./transaction-records.ts";
 import { TransactionWaitQueue } from "./transaction-wait-queue.ts";
@@ -101,6 +103,8 @@ export interface TabletLeaderOptions {
   /** Converts a key to a string with one character per byte: `kernels.latin1`. */
   readonly latin1: (bytes: Uint8Array) => string;
   readonly kernels?: Checksums;
+  /** Those of the earlier leaders of this term. */
+  readonly tickets?: TicketCounters;
 }
 
 /** Requests that may wait for writes of other transactions. */
@@ -117,6 +121,7 @@ const NO_TRANSACTION = transactionId({ start: TIMESTAMP_ZERO, process: 0, counte
 const NOTHING: readonly LeaderEffect[] = [];
 const NO_CHANGE: TabletResponse = { type: "changed", keys: [] };
 const BUSY: TabletResponse = { type: "unavailable", why: "too many requests wait in this tablet" };
+const BEING_WRITTEN: TabletResponse = { type: "unavailable", why: "a transaction is committing the key" };
 const TOO_EARLY: TabletResponse = { type: "unavailable", why: STILL_READABLE };
 const YIELDING: TabletResponse = { type: "unavailable", why: "a commit that was overtaken by reads has priority" };
 
@@ -127,6 +132,7 @@ export class TabletLeader {
   readonly #latin1: (bytes: Uint8Array) => string;
   readonly #locks: RowLocks;
   readonly #runs: LeaderRuns;
+  readonly #tickets: TicketCounters;
   readonly #timestampCache: TimestampCache;
   readonly #inFlight = new InFlightWrites();
   readonly #conflicts: WriteConflicts;
@@ -144,7 +150,9 @@ export class TabletLeader {
   #phase: RightMerge["type"];
   #effects: LeaderEffect[] = [];
 
-  constructor({ state, term, low, limits, latin1, kernels = portableChecksums }: TabletLeaderOptions) {
+  constructor(options: TabletLeaderOptions) {
+    const { state, term, low, limits, latin1, kernels = portableChecksums, tickets = new TicketCounters() } = options;
+    this.#tickets = tickets;
     this.#runs = new LeaderRuns(state, kernels, limits.runTtlMs);
     this.#state = state;
     this.#term = term;
@@ -291,6 +299,8 @@ export class TabletLeader {
         return this.#respond(id, DONE);
       case "watch":
         return this.#watch(id, request, nowMs);
+      case "draw":
+        return this.#respond(id, this.#draw(request));
     }
   }
 
@@ -307,6 +317,21 @@ export class TabletLeader {
     if (request.type === "locked-read") return this.#locks.lockAndRead(request, nowMs);
     if (request.type === "try-locks") return this.#locks.tryLocks(request, nowMs);
     return containsKey(this.#state.range, request.key) ? this.#locks.requestNow(request, nowMs) : undefined;
+  }
+
+  /** Draws tickets synchronously. undefined: the caller must send a request. */
+  drawNow(request: DrawRequest): TabletResponse | undefined {
+    return this.#phase === "open" && requestError(request, this.#limits) === undefined
+      ? this.#draw(request)
+      : undefined;
+  }
+
+  #draw(request: DrawRequest): TabletResponse {
+    const { key } = request;
+    if (!containsKey(this.#state.range, key)) return this.#wrongTablet();
+    // The transaction of an intent may have been acknowledged already.
+    if (intentOn(this.#state, key) !== undefined || this.#isSealed(key)) return BEING_WRITTEN;
+    return this.#tickets.draw(this.#latin1(key), this.#state.latest(key), request);
   }
 
   // Reading

@@ -42,11 +42,12 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { BLOCKED_MS } from "../deadlock.ts";
-import { keyOfName } from "../key-name.ts";
+import { keyName, keyOfName } from "../key-name.ts";
 import { RecoveryDriver } from "../recovery/recovery-driver.ts";
 import type { TabletLink } from "../tablet-link.ts";
 import type {
   Decision,
+  DrawRequest,
   LockingRequest,
   ReadRequest,
   TabletRequest,
@@ -69,6 +70,7 @@ import { addsData, type TabletCommand, type TabletResult } from "./tablet-comman
 import { encodeAhead, encodeCommand } from "./tablet-command-codec.ts";
 import { TabletLeader } from "./tablet-leader.ts";
 import type { TabletMachine, TabletQuery, TabletReport } from "./tablet-machine.ts";
+import { TicketCounters } from "./ticket-counters.ts";
 import { listTransactions, type TabletTransactions, type TransactionSummary } from "./transaction-list.ts";
 import { ABORTED } from "./transaction-records.ts";
 import { rowsOfWork } from "./validation.ts";
@@ -146,6 +148,8 @@ export class TabletServer {
   #term: Term | undefined;
   /** tablet-server/proved-timestamp */
   #proved: { readonly term: number; readonly at: Timestamp } | undefined;
+  /** tickets/one-leader. They outlast an idle leader, so that a pause skips no values of a sequence. */
+  #tickets: { readonly term: Term; readonly counters: TicketCounters } | undefined;
   #lastRequestMs = 0;
   #reportedMs = 0;
   #tick: { readonly timer: Timer; readonly atMs: number } | undefined;
@@ -165,7 +169,11 @@ export class TabletServer {
         group,
         timestamps,
         clock,
-        create: (term, low) => new TabletLeader({ state: machine.state, term, low, limits, latin1, kernels }),
+        create: (term, low) => {
+          if (this.#tickets?.term !== term) this.#tickets = { term, counters: new TicketCounters() };
+          const tickets = this.#tickets.counters;
+          return new TabletLeader({ state: machine.state, term, low, limits, latin1, kernels, tickets });
+        },
       },
       {
         isNeeded: () => this.#queue.size > 0,
@@ -288,6 +296,20 @@ export class TabletServer {
     return this.#withProof(response);
   }
 
+  /** Draws tickets synchronously, if leadership needs no message (tablet-server/read-then-proof). */
+  drawNow(request: DrawRequest): TabletResponse | undefined {
+    const { group, clock } = this.#options;
+    if (this.#behindLarge !== undefined || !group.mayReadNow()) return undefined;
+    this.#lastRequestMs = clock.monotonicMs();
+    try {
+      const response = this.#lifecycle.leader?.drawNow(request);
+      return group.mayReadNow() ? response : undefined;
+    } catch (error) {
+      this.#contain(error);
+      return undefined;
+    }
+  }
+
   /** tablet-server/read-then-proof, in the event-loop iteration in which the values were read. */
   #withProof(response: TabletResponse, confirmation?: TermConfirmation): TabletResponse {
     return response.type === "locked-values" && (this.#isConfirmed(confirmation) || this.#options.group.mayReadNow())
@@ -370,8 +392,7 @@ export class TabletServer {
     if (type === "watch") this.#calls.wait(call); // so that the leader is notified when the caller times out
     // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. A watcher at a deposed
     // leader learns of the change as soon as that leader does.
-    if (type === "read" || type === "scan" || type === "scan-ranges" || type === "compute" || type === "validate")
-      this.#prove(leader, call);
+    if (isRead(request) || type === "validate" || type === "draw") this.#prove(leader, call);
     else if (type === "find-prepared" || type === "inquire")
       this.#prove(leader, call); // prepared/always-found
     else this.#step(leader, { type: "request", id, request, nowMs });
@@ -528,6 +549,7 @@ export class TabletServer {
     const { leader } = this.#lifecycle;
     const isOurs = !("term" in command) || command.term === leader?.term; // tablet-server/own-proposals
     if (leader !== undefined && isOurs) this.#step(leader, { type: "applied", command, result });
+    if (command.type === "split" && result.type === "done") this.#tickets?.counters.forgetFrom(keyName(command.at));
     if (command.type !== "prepare" && command.type !== "commit-merge") return;
     if (this.#term === undefined || this.#stuck.dueMs !== undefined) return;
     const nowMs = this.#options.clock.monotonicMs();

@@ -26,6 +26,7 @@ import { decodeCommand } from "../tablet/tablet-command-codec.ts";
 import { TabletLeader } from "../tablet/tablet-leader.ts";
 import type { TabletLink } from "../tablet-link.ts";
 import type {
+  DrawRequest,
   LockingRequest,
   ReadRequest,
   RequestedLock,
@@ -137,6 +138,10 @@ export class MemoryLink implements TabletLink {
     const tablet = this.readsNow ? this.#tablets.get(this.routing.at(key).tablet) : undefined;
     const response = tablet?.leader.lockNow(request, this.clock.monotonicMs());
     return response?.type === "locked-values" ? { ...response, isProved: true } : response; // as for `readNow`
+  }
+
+  drawNow(request: DrawRequest): TabletResponse | undefined {
+    return this.readsNow ? this.#tablets.get(this.routing.at(request.key).tablet)?.leader.drawNow(request) : undefined;
   }
 
   /** Registers the listener for a process's messages. */
