@@ -13,7 +13,9 @@ export const MMAP_THRESHOLD_BYTES: number = 33 * 1024 * 1024;
 
 /** Smaller chunks are cheaper to leave to the garbage collector. */
 const CHUNK_BYTES_MIN: number = 16 * 1024;
-const POOL_BYTES_MAX: number = 64 * 1024;
+const LARGE_BYTES_MIN: number = 64 * 1024;
+/** This layer has no types of Node.js. An application may change the size at any time. */
+const pool = (globalThis as { readonly Buffer?: { readonly poolSize: number } }).Buffer;
 
 const exclusive = new WeakSet<object>();
 
@@ -37,7 +39,8 @@ export function freeChunk(chunk: Uint8Array): void {
 
 /** As `freeMemory`, but leaves a small buffer to the garbage collector, because it may be Node.js's pool. */
 export function freeIfLarge(bytes: Uint8Array): void {
-  if (bytes.buffer.byteLength > POOL_BYTES_MAX) freeMemory(bytes);
+  // A pool may be larger than `poolSize`, for alignment.
+  if (bytes.buffer.byteLength > Math.max(LARGE_BYTES_MIN, 2 * (pool?.poolSize ?? 0))) freeMemory(bytes);
 }
 
 /** Frees the buffer behind `bytes`, emptying all its views. Nothing may still use it, not even a pending write. */
