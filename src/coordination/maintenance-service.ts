@@ -8,7 +8,7 @@ import type { RejectionCode } from "../group/peers/hello.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { EtcdError } from "./etcd-error.ts";
-import { isRowAlarm } from "./member-alarms.ts";
+import { isInternalAlarm } from "./member-alarms.ts";
 import {
   AlarmAction,
   type AlarmMember,
@@ -61,7 +61,7 @@ export class MaintenanceService {
     const status = handle.status();
     const { fileBytes, usedBytes } = this.#size();
     const member = status.configuration.members.find((one) => one.id === handle.nodeId);
-    const alarms = local.alarms.filter(({ alarm }) => !isRowAlarm(alarm));
+    const alarms = local.alarms.filter(({ alarm }) => !isInternalAlarm(alarm));
     const own = { memberId: BigInt(handle.nodeId), alarm: AlarmType.CORRUPT };
     if (local.damage !== undefined && !alarms.some((one) => one.alarm === own.alarm && one.memberId === own.memberId)) {
       alarms.push(own); // a corrupt store applies nothing, so it does not contain its own alarm
@@ -76,6 +76,8 @@ export class MaintenanceService {
       const code = alarm === AlarmType.NOSPACE ? "no-space" : alarm === AlarmType.CORRUPT ? "corrupt" : "other";
       errors.push({ code, why: `memberID:${memberId} alarm:${alarmName(alarm)} ` });
     }
+    if (status.diskFull && !errors.some(({ code }) => code === "no-space"))
+      errors.push({ code: "no-space", why: "the disk is full" });
     errors.push(...status.rejections);
     return {
       header: this.#store.headerNow(),
@@ -148,7 +150,7 @@ export class MaintenanceService {
     if (request.action === AlarmAction.GET) {
       const { alarm } = request;
       const matches = (one: AlarmMember): boolean =>
-        (alarm === AlarmType.NONE || one.alarm === alarm) && !isRowAlarm(one.alarm);
+        (alarm === AlarmType.NONE || one.alarm === alarm) && !isInternalAlarm(one.alarm);
       const read = (): AlarmResponse => ({ header: undefined, alarms: this.#store.local.alarms.filter(matches) });
       return await this.#store.read(false, read, options);
     }

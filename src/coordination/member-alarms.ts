@@ -1,14 +1,18 @@
 /**
  * Alarms that a member raises about itself, and clears automatically when the cause is gone:
  *
- * - NOSPACE, while its disk is full. While any member has this alarm, every node rejects writes that need space, as in
- *   etcd. It does so before they reach the log, which would take space too. The store rejects those that were already
- *   in flight. Deletions and compactions still work.
+ * - NOSPACE, while its disk is full and the other voters form no quorum with space (space-guard/full-counts-as-down).
+ *   While any member has this alarm, every node rejects writes that need space, as in etcd. It does so before they
+ *   reach the log, which would take space too. The store rejects those that were already in flight. Deletions and
+ *   compactions still work.
+ * - STORE_FULL, while its disk is full. It rejects nothing.
  * - CORRUPT, while its copy of the store is corrupt. In etcd this alarm stops the whole cluster. Here it stops only
  *   that member, because the other copies are intact (docs/adr/0009).
  *
- * The leader clears the alarms of members that were removed.
+ * The leader clears the alarms of members that were removed, and NOSPACE of a member that is no longer needed, which
+ * may have stopped meanwhile.
  */
+import { nodeId } from "../base/ids.ts";
 import type { GroupStatus } from "../group/handle.ts";
 import type { Outcome } from "../group/outcome.ts";
 import { BackgroundTask, type TaskPorts } from "../ports/background-task.ts";
@@ -26,7 +30,10 @@ const INTERVAL_MS = 200;
  */
 export const RowAlarm = { full: 3, exhausted: 4, garbage: 5 } as const;
 
-export const isRowAlarm = (alarm: number): boolean => alarm >= RowAlarm.full && alarm <= RowAlarm.garbage;
+/** Another such alarm: this member has no space for etcd's data. */
+export const STORE_FULL = 6;
+
+export const isInternalAlarm = (alarm: number): boolean => alarm >= RowAlarm.full && alarm <= STORE_FULL;
 
 export interface AlarmKind {
   readonly alarm: number;
@@ -35,10 +42,11 @@ export interface AlarmKind {
   /** Whether this member has a reason for the alarm now. */
   readonly hasReason: (store: Store, status: GroupStatus) => boolean;
   /** Called at each check while any member has the alarm. */
-  readonly whileRaised?: () => void;
+  readonly whileRaised?: (members: readonly bigint[]) => void;
+  /** Whether the leader clears the alarm of this other member. */
+  readonly isObsolete?: (member: bigint) => boolean;
 }
 
-const NOSPACE: AlarmKind = { alarm: AlarmType.NOSPACE, name: "space", hasReason: (_, status) => status.diskFull };
 const CORRUPT: AlarmKind = {
   alarm: AlarmType.CORRUPT,
   name: "damage",
@@ -49,14 +57,28 @@ export class MemberAlarms {
   readonly #store: ReplicatedStore;
   readonly #stopListening: () => void;
   readonly #task: BackgroundTask;
-  readonly #kinds: AlarmKind[] = [NOSPACE, CORRUPT];
+  #isAnnounced: () => boolean = () => false;
+  /** STORE_FULL is first, so that the leader knows of this disk when it sees NOSPACE. */
+  readonly #spaceKinds: readonly AlarmKind[] = [
+    { alarm: STORE_FULL, name: "store-space", hasReason: (_, { diskFull }) => diskFull && this.#isAnnounced() },
+    {
+      alarm: AlarmType.NOSPACE,
+      name: "space",
+      hasReason: (_, status) => status.diskFull && this.#store.handle.hasSpaceWithout?.(status.nodeId) !== true,
+      isObsolete: (member) =>
+        this.#store.local.alarms.some(({ alarm, memberId }) => alarm === STORE_FULL && memberId === member) &&
+        this.#store.handle.hasSpaceWithout?.(nodeId(Number(member))) === true,
+    },
+  ];
+  readonly #kinds: AlarmKind[] = [...this.#spaceKinds, CORRUPT];
   /** Kinds for which a proposal is in progress. */
   readonly #proposing = new Set<AlarmKind>();
 
   constructor(ports: TaskPorts, store: ReplicatedStore) {
     this.#store = store;
     this.#stopListening = store.handle.onChange(() => {
-      if (store.local.isComplete) this.#check(NOSPACE); // immediately, because until then the other nodes send new data
+      // Immediately, because until then the other nodes send new data
+      if (store.local.isComplete) for (const kind of this.#spaceKinds) this.#check(kind);
     });
     this.#task = new BackgroundTask(ports, {
       name: "alarms",
@@ -71,6 +93,11 @@ export class MemberAlarms {
   /** Raises and clears another kind of alarm from now on. */
   add(kind: AlarmKind): void {
     this.#kinds.push(kind);
+  }
+
+  /** Raises STORE_FULL while `isActive` returns true. An older build would show it to clients as an unknown alarm. */
+  announceFullStore(isActive: () => boolean): void {
+    this.#isAnnounced = isActive;
   }
 
   close(): void {
@@ -90,14 +117,14 @@ export class MemberAlarms {
     const { handle, local } = this.#store;
     const own = BigInt(handle.nodeId);
     const raised = local.alarms.filter((one) => one.alarm === kind.alarm).map((one) => one.memberId);
-    if (raised.length > 0) kind.whileRaised?.();
+    if (raised.length > 0) kind.whileRaised?.(raised);
     const hasReason = kind.hasReason(local, handle.status());
     if (hasReason && !raised.includes(own)) this.#propose(kind, own, AlarmAction.ACTIVATE);
     else if (!hasReason && raised.includes(own)) this.#propose(kind, own, AlarmAction.DEACTIVATE);
     else if (handle.isReadyLeader) {
       const members = new Set(handle.members.map((member) => BigInt(member.id)));
-      const removed = raised.find((id) => !members.has(id));
-      if (removed !== undefined) this.#propose(kind, removed, AlarmAction.DEACTIVATE);
+      const obsolete = raised.find((id) => !members.has(id) || (id !== own && kind.isObsolete?.(id) === true));
+      if (obsolete !== undefined) this.#propose(kind, obsolete, AlarmAction.DEACTIVATE);
     }
   }
 

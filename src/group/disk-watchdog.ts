@@ -20,6 +20,7 @@ export type WatchedDriver = Pick<CoreDriver, "settings" | "ports" | "isFlushing"
 export class DiskWatchdog {
   readonly #driver: WatchedDriver;
   #stalled = false;
+  #isPaused = false;
 
   constructor(driver: WatchedDriver) {
     this.#driver = driver;
@@ -38,7 +39,13 @@ export class DiskWatchdog {
     // All groups share the log, and the meta group is always awake. So the node's log gets one line.
     const level = group === META_GROUP ? "warn" : "debug";
     ports.observer.observe({ type: stalled ? "disk-stalled" : "disk-recovered", level, group });
-    this.#driver.step({ type: "disk", stalled });
+    this.#driver.step({ type: "disk", stalled: stalled || this.#isPaused });
+  }
+
+  /** To the core, a paused replica has a stalled disk (space-guard/full-counts-as-down). */
+  setPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused;
+    this.#driver.step({ type: "disk", stalled: this.#stalled || isPaused });
   }
 
   /** disk-watchdog/lag-is-not-latency */

@@ -42,6 +42,8 @@ export class CoreDriver {
   readonly ports: Ports;
   readonly settings: GroupSettings;
   readonly core: ConsensusCore;
+  /** They get no entries and no snapshots until they respond again (space-guard/full-counts-as-down). */
+  pausedPeers: readonly NodeId[] = [];
   readonly #listener: CoreDriverListener;
   readonly #timers = new Set<Timer>();
   /** The newest ticket whose records are in the WAL, and the newest one that is durable. */
@@ -248,7 +250,8 @@ export class CoreDriver {
       this.#lastTicket = effects.persist.ticket;
       this.scheduleBatch();
     }
-    for (const { to, frame, hasEntries } of effects.send) this.send(to, { type: "consensus", frame, hasEntries });
+    for (const { to, frame, hasEntries } of effects.send)
+      if (!hasEntries || !this.pausedPeers.includes(to)) this.send(to, { type: "consensus", frame, hasEntries });
     if (effects.committed.length > 0) this.#listener.committed(effects.committed);
     for (const { context, index } of effects.reads) this.#listener.granted(context, index);
     for (const event of effects.events) this.#listener.event(event);

@@ -8,6 +8,7 @@ import type { SlotLog, WalDamage } from "../storage/wal/write-ahead-log.ts";
 import type { AwakeGroups } from "./awake-groups.ts";
 import type { Lag } from "./lag-monitor.ts";
 import type { Peers } from "./peers/peers.ts";
+import type { MemberSpace } from "./space-guard.ts";
 import type { StateMachine } from "./state-machine.ts";
 
 /** The settings that every part of a group may read. They do not depend on the state machine. */
@@ -45,6 +46,8 @@ export interface GroupSettings {
    * may have left.
    */
   readonly holders?: () => readonly NodeId[];
+  /** space-guard/full-counts-as-down. Undefined: the others' space is unknown, so a full leader rejects new data. */
+  readonly space?: () => MemberSpace | undefined;
   /** Called once, when the node cannot continue, for example after a disk failure. */
   readonly fatal: (error: unknown) => void;
 }

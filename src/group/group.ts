@@ -4,8 +4,8 @@
  * Owns    routing notifications between components; startup and shutdown order.
  * Leaves  everything else to the components: `README.md` lists them and traces a command through them.
  *
- * group/disk-failure-stops. A disk failure stops the node. A full disk stops only writes: a leader rejects new ones,
- *     and those in progress wait for space.
+ * group/disk-failure-stops. A disk failure stops the node. A full disk stops at most writes: a leader rejects new ones
+ *     unless the others have space (`space-guard.ts`), and those in progress wait for space.
  */
 import { type AlthingError, hasCode } from "../base/errors.ts";
 import type { LogIndex, NodeId, Term } from "../base/ids.ts";
@@ -47,6 +47,7 @@ import { Proposer, proposerLimits } from "./requests/proposer.ts";
 import { Reads } from "./requests/reads.ts";
 import { Checkpoints } from "./snapshots/checkpoints.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
+import { pausedError, SpaceGuard } from "./space-guard.ts";
 
 export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Query, QueryResult> {
   readonly #driver: CoreDriver;
@@ -65,6 +66,8 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   readonly #calls: GroupCalls;
   readonly #quiescence: Quiescence;
   readonly #housekeeping: Housekeeping;
+  readonly #watchdog: DiskWatchdog;
+  readonly #space: SpaceGuard;
 
   private constructor(ports: Ports, settings: GroupSettings, recovered: RecoveredGroup<Result, Query, QueryResult>) {
     const { replica } = recovered;
@@ -129,6 +132,8 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     );
     this.#admin = new GroupAdmin(this.#driver, (to, request, options) => this.#calls.callNode(to, request, options));
     this.#quiescence = this.#createQuiescence();
+    this.#watchdog = new DiskWatchdog(this.#driver);
+    this.#space = new SpaceGuard(this.#driver, () => this.#pauseChanged());
     this.#housekeeping = new Housekeeping(this.#driver, {
       proposer: this.#proposer,
       reads: this.#reads,
@@ -139,7 +144,8 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       checkpoints: this.#checkpoints,
       snapshots: this.#snapshots,
       quiescence: this.#quiescence,
-      watchdog: new DiskWatchdog(this.#driver),
+      watchdog: this.#watchdog,
+      space: this.#space,
     });
     replica.listen({
       sessionOpened: (nonce, session) => this.#proposer.sessionOpened(nonce, session),
@@ -230,6 +236,19 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     return this.#driver.core.status().damaged;
   }
 
+  get isPaused(): boolean {
+    return this.#space.isPaused;
+  }
+
+  /** As `SpaceGuard.isSpared`. Such a replica should not become the leader. */
+  get isSpared(): boolean {
+    return this.#space.isSpared;
+  }
+
+  hasSpaceWithout(node: NodeId): boolean {
+    return this.#space.hasSpaceWithout(node);
+  }
+
   status(): GroupStatus {
     const status = this.#driver.core.status();
     const { peers, wal } = this.#driver.settings;
@@ -276,7 +295,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     const deadlineMs = ports.clock.monotonicMs() + (options.timeoutMs ?? settings.timings.callTimeoutMs);
     // Only for local commands. Forwarded ones are accepted until the layer above raises a cluster-wide alarm.
     const acceptedBytes = this.#proposer.pendingBytes + command.length;
-    const full = !closed && options.urgent !== true && this.isLeader && !this.#checkpoints.space.admits(acceptedBytes);
+    const full = !closed && options.urgent !== true && this.isLeader && !this.#admits(acceptedBytes);
     const cause = this.#unavailable("write");
     const reason =
       cause !== undefined
@@ -294,10 +313,22 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     );
   }
 
-  /** The reason why no leader can respond now: this node was removed, or cannot reach a majority. */
+  /**
+   * space-guard/full-counts-as-down. A leader that is almost full lets a write use a part of its reserve. If it rejected
+   * such writes, it would never become full, and so would stay the leader.
+   */
+  #admits(bytes: number): boolean {
+    const { space } = this.#checkpoints;
+    if (space.hasSpaceFor(bytes)) return true;
+    const fits = space.isFull || space.hasSpaceFor(bytes - this.#driver.settings.limits.diskReserveBytes / 4);
+    return (fits && this.hasSpaceWithout(this.nodeId)) || space.admits(bytes);
+  }
+
+  /** The reason why no leader can respond now: this node was removed, is paused, or cannot reach a majority. */
   #unavailable(action: string): AlthingError | undefined {
     if (this.#removal.asOf !== undefined) return removedError(action);
     if (this.#driver.closed) return undefined; // the majority is no longer tracked, and the call fails as closed
+    if (this.isPaused) return pausedError(action, this.nodeId);
     const { missing } = this.#majority;
     return missing.length === 0 ? undefined : noMajorityError(action, missing);
   }
@@ -436,7 +467,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
 
   /** True if no local caller is waiting for the group, and the membership needs no change. */
   #isIdle(): boolean {
-    if (this.#housekeeping.hasWaitingCalls || this.#applier.isBehind) return false;
+    if (this.#housekeeping.hasWaitingCalls || this.#applier.isBehind || this.isPaused) return false;
     if (!this.#entries.isEmpty || !this.#snapshots.isIdle) return false;
     return this.#removal.asOf === undefined && !this.#members.isUnbound && this.#members.isPublished;
   }
@@ -495,6 +526,15 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     this.#leaderTracker.changed();
   }
 
+  #pauseChanged(): void {
+    this.#watchdog.setPaused(this.isPaused);
+    if (this.isPaused) {
+      this.#proposer.expire(Number.POSITIVE_INFINITY);
+      this.#reads.rejectAll(pausedError("read", this.nodeId));
+    }
+    this.#leaderTracker.changed();
+  }
+
   #event(event: CoreEvent): void {
     const { ports, settings, core } = this.#driver;
     observeCore(ports.observer, settings, event);
@@ -528,7 +568,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     switch (frame.type) {
       case "consensus":
         if (!this.#quiescence.isAwake && !this.#quiescence.beforeMessage(from)) return;
-        this.#driver.step({ type: "message", from, frame: frame.frame, isForeign });
+        if (!this.isPaused) this.#driver.step({ type: "message", from, frame: frame.frame, isForeign });
         this.#removal.onMessage(from);
         return;
       case "forward":
@@ -553,7 +593,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       case "snapshot-offer":
       case "snapshot-chunk":
       case "snapshot-progress":
-        this.#snapshots.handle(from, frame);
+        if (!this.isPaused || frame.type === "snapshot-progress") this.#snapshots.handle(from, frame);
         return;
       case "not-member":
         this.#removal.onNotMember(from, frame);

@@ -141,6 +141,10 @@ export interface GroupHandle<Result, Query, QueryResult> extends ReplicatedGroup
   queuedCommands(after: number): Iterable<QueuedCommand>;
   /** True once this node leads *and* has applied an entry of its own term, and so every committed write. */
   readonly isReadyLeader: boolean;
+  /** As `SpaceGuard.hasSpaceWithout`. If absent, treated as false. */
+  hasSpaceWithout?(node: NodeId): boolean;
+  /** space-guard/full-counts-as-down */
+  readonly isPaused?: boolean;
 }
 
 export interface GroupStatus extends CoreStatus {

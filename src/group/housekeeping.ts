@@ -19,6 +19,7 @@ import type { Proposer } from "./requests/proposer.ts";
 import type { Reads } from "./requests/reads.ts";
 import type { Checkpoints } from "./snapshots/checkpoints.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
+import type { SpaceGuard } from "./space-guard.ts";
 
 const ROUND_MS = 100;
 /** For a quiescent group whose last changes are not in a checkpoint yet. */
@@ -37,7 +38,8 @@ export interface HousekeepingPort {
   readonly removal: Removal;
   readonly majority: MajorityCheck;
   readonly checkpoints: Checkpoints;
-  readonly snapshots: Pick<Snapshots<unknown>, "discardAbandoned">;
+  readonly snapshots: Pick<Snapshots<unknown>, "discardAbandoned" | "isReceiving">;
+  readonly space: SpaceGuard;
   readonly quiescence: Quiescence;
   readonly watchdog: DiskWatchdog;
 }
@@ -84,6 +86,7 @@ export class Housekeeping {
     const { ports, settings } = this.#driver;
     const nowMs = ports.clock.monotonicMs();
     if (!quiescence.isQuiescent) watchdog.check(); // a slow disk is no reason to wake
+    if (!quiescence.isQuiescent) this.#port.space.check(nowMs, snapshots.isReceiving);
     proposer.expire(nowMs);
     reads.expire(nowMs);
     calls.expire(nowMs);

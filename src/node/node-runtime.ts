@@ -25,6 +25,7 @@ import type { GroupHandle } from "../group/handle.ts";
 import { ignoreOperatingError } from "../group/ignore-operating-error.ts";
 import { type Lag, LagMonitor } from "../group/lag-monitor.ts";
 import { Peers } from "../group/peers/peers.ts";
+import type { MemberSpace } from "../group/space-guard.ts";
 import type { StateMachine } from "../group/state-machine.ts";
 import { sleep } from "../ports/clock.ts";
 import type { Ports } from "../ports/ports.ts";
@@ -75,6 +76,8 @@ export class NodeRuntime {
   readonly host: GroupHost;
   /** Resolves with the reason when the node cannot continue. The owner then closes it. */
   readonly failed: Promise<unknown>;
+  /** For the meta group and for the hosted groups. Set by the owner once it can read the members' alarms. */
+  readonly space: { meta?: () => MemberSpace | undefined; hosted?: MemberSpace } = {};
   /** The reasons that were reported already. */
   readonly #reasons = new Set<string>();
   readonly #failed: Deferred<unknown>;
@@ -332,6 +335,7 @@ export class NodeRuntime {
       timings: config.timings,
       snapshotBytesPerSecond: config.snapshotBytesPerSecond,
       sessionsMax: config.sessionsMax,
+      space: group === META_GROUP ? () => this.space.meta?.() : () => this.space.hosted,
       fatal: (error) => this.fail(error),
     };
   }

@@ -17,6 +17,7 @@ import { META_VOTERS_MAX } from "../consensus/contract/learners.ts";
 import type { AutoCompactionMode } from "../coordination/auto-compaction.ts";
 import { Coordination } from "../coordination/coordination.ts";
 import type { Directory } from "../coordination/directory.ts";
+import { RowAlarm, STORE_FULL } from "../coordination/member-alarms.ts";
 import { Store, type StoreQuery, type StoreQueryResult } from "../coordination/store/store.ts";
 import type { StoreResult } from "../coordination/store/store-result.ts";
 import { timeBounds } from "../coordination/timestamps/clock-quorum.ts";
@@ -32,6 +33,7 @@ import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
+import { memberSpace } from "./member-space.ts";
 import { clusterId, NodeRuntime, type NodeStores } from "./node-runtime.ts";
 import { checkPeerAddress } from "./peer-address.ts";
 import { Readiness } from "./readiness.ts";
@@ -56,6 +58,8 @@ import { VoterController } from "./voters/voter-controller.ts";
 
 const META_DIRECTORY = "meta";
 const ENGINE_DIRECTORY = currentPaths.meta;
+/** A node serves no client while its meta group is paused. So it first waits for the alarms of the other nodes. */
+const META_PAUSE_DELAY_MS = 1_000;
 
 type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult> & { handOver?(): Promise<unknown> };
 
@@ -232,6 +236,10 @@ export class AlthingNode {
       const opened = scope.own(await Keyspace.open({ ...parts, whyNeeded }));
       keyspace = opened;
       for (const kind of opened.alarms) coordination.alarms.add(kind);
+      runtime.space.hosted = memberSpace(ports.clock, {
+        full: () => alarmed(RowAlarm.full),
+        isExhausted: () => opened.space.isExhausted,
+      });
       const { calls, database } = opened;
       const members = (): readonly Member[] => group.members;
       const shared = { runtime, directory, members, calls, database, tuning: tuning.files ?? {} };
@@ -259,6 +267,17 @@ export class AlthingNode {
       scope.own(new PeerCalls({ peers, clock: ports.clock, nodeId, callTimeoutMs, members: () => group.members }));
     const build = { version: tuning.packageVersion ?? "unknown", commit: COMMIT, clusterVersions: floor.supported };
     const version = scope.own(new ClusterVersion({ ports, build, floor, directory, calls, peers, meta: group }));
+    if (config.acceptor !== true) {
+      const isAnnounced = (): boolean => version.isActive("safe-defaults");
+      coordination.alarms.announceFullStore(isAnnounced);
+      const space = memberSpace(ports.clock, {
+        full: () => membersWithAlarm(store, STORE_FULL),
+        // Later than the tablets: a node with only the meta group still serves clients.
+        isExhausted: () => !runtime.wal.hasSpaceFor((-7 / 8) * config.limits.diskReserveBytes, engine.reusableBytes()),
+        delayMs: META_PAUSE_DELAY_MS,
+      });
+      runtime.space.meta = () => (isAnnounced() ? space : undefined);
+    }
     scope.defer(() => {
       isClosing = true;
     });
@@ -315,6 +334,7 @@ export class AlthingNode {
     if (this.config.acceptor === true) return ["this node is an acceptor and holds no state to serve"];
     const { damage, isComplete } = this.store;
     if (damage !== undefined) return ["the store is damaged, and the node is about to stop"];
+    if (this.group.isPaused === true) return ["the disk is full, so this node has stopped following the leader"];
     const reasons: string[] = [];
     if (missing.length > 0) reasons.push(noMajorityText(missing));
     else if (this.group.leader === undefined) reasons.push("no leader is known");

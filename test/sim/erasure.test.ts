@@ -2,7 +2,7 @@
  * Erasure coding on whole nodes. `lib/erasure-cluster.ts` checks all the time that no blob has less redundancy than
  * promised. ALTHING_LONG=1 kills each node at each write to its blobs, and runs more seeds.
  */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -11,6 +11,7 @@ import { erasureOf } from "../../src/fs/files/bucket-erasure.ts";
 import { InodePaths } from "../../src/fs/testing/inode-paths.ts";
 import { RandomRequests } from "../../src/fs/testing/random-requests.ts";
 import { blobHoldRows } from "../../src/fs/upkeep/holds.ts";
+import { RowDiskSpace } from "../../src/node/tablets/full-disk.ts";
 import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/faults.ts";
 import { BLOB_BYTES, BUCKET, ErasureCluster, type ErasureRun } from "./lib/erasure-cluster.ts";
 import { testSeeds } from "./lib/seeds.ts";
@@ -200,8 +201,10 @@ test("blob-upkeep/end-old-sessions: shards leave a drained node whose full disk 
     { type: "crash", atMs: BEGIN_MS + 3_000, node: 4, mode: "process", downMs: 300 },
   ];
   const run = { seed: 2, nodes: 4, durationMs: BEGIN_MS + 21_000, faults, layouts: [small] };
+  using isFull = vi.spyOn(RowDiskSpace.prototype, "isFull", "get");
   await ErasureCluster.run(run, async (cluster) => {
     await prepare(cluster, small);
+    isFull.mockReturnValue(true); // one full disk alone rejects no row
     await cluster.client.sleep(5_000);
     await cluster.until("the node is drained", ({ admin }) => admin.drain(nodeId(4), true), 1);
     await cluster.until("its shards have moved", async ({ files }) => {

@@ -4,6 +4,7 @@
  *
  * - New data is rejected with NO_SPACE (store-space/keep-reserve), and reads continue.
  * - Deleting the keys and compacting makes the cluster writable again, without a restart.
+ * - A minority of full disks stops no write (space-guard/full-counts-as-down).
  */
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
@@ -17,6 +18,7 @@ import { encodeKey } from "../../src/database/database-key.ts";
 import { HOLD_TTL_MS, holdRows, newSnapshot } from "../../src/database/held-snapshot.ts";
 import { newSessionId } from "../../src/database/liveness.ts";
 import type { Keyspace } from "../../src/node/tablets/keyspace.ts";
+import type { Fault } from "../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { upperLayerEngines } from "../../src/sim/testing/engines.ts";
@@ -242,6 +244,110 @@ test.each([1, 2])("disks filled by old versions of rows have room again, seed %i
     clients: 1,
     client: overwriteRows,
   });
+});
+
+const writes: Readonly<Record<string, (node: Node, name: string) => Promise<unknown> | undefined>> = {
+  key: ({ coordination }, name) => coordination.kv.put(PutRequest.make({ key: utf8(name), value: utf8(row) })),
+  row: ({ keyspace }, name) => keyspace?.database.put(name, row),
+  file: async ({ files }, name) => {
+    assert(files !== undefined, "a node with state has files");
+    const writer = files.objects.contents.write();
+    try {
+      await writer.write(new Uint8Array(20_000));
+      const fields = { content: await writer.finish(), etag: "", headers: {}, metadata: {}, tags: {} };
+      await files.objects.put({ bucket: "bucket", key: name, ...fields });
+    } catch (error) {
+      writer.abandon();
+      throw error;
+    }
+  },
+};
+
+/** `done`, `full`, or the error. */
+async function outcome(client: Client, at: number, work: (node: Node) => Promise<unknown> | undefined) {
+  const result = await client.call(at, async ({ node }) => await work(node), { timeoutMs: 5_000 });
+  if (result.type !== "error") return result.type === "response" ? "done" : result.type;
+  return isFull(result.error) || hasCode(result.error, "DISK_FULL") ? "full" : String(result.error);
+}
+
+/** Writes a key, a row and a file through one node until `untilMs`. Returns the different outcomes. */
+async function writeAll(client: Client, at: number, untilMs: number): Promise<readonly string[]> {
+  const outcomes = new Set<string>();
+  for (; client.nowMs < untilMs; await client.sleep(150))
+    for (const write of Object.values(writes))
+      outcomes.add(await outcome(client, at, (node) => write(node, `data/${Math.round(client.nowMs)}`)));
+  return [...outcomes];
+}
+
+describe.each(["raft", "paxos"] as const)("disks that other programs fill, on %s", (consensus) => {
+  async function run(faults: readonly Fault[], story: (client: Client, startMs: number) => Promise<void>) {
+    const { scenario } = kvRun({ seed: 1, nodes: 3, durationMs: 45_000, staleReads: false, consensus, faults, limits });
+    let isTold = false;
+    await runSimulation<KvSimNode>({
+      ...scenario,
+      clients: 1,
+      client: async (client) => {
+        const startMs = client.nowMs;
+        await client.call(1, async ({ node }) => await node.files?.objects.createBucket("bucket", { owner: "" }));
+        await story(client, startMs);
+        isTold = true;
+        while (!client.stopping) await untilDone(client, (db) => db.get("more")).then(() => client.sleep(1_000));
+      },
+    });
+    expect(isTold).toBe(true);
+  }
+  const fill = (node: number, atMs: number, forMs: number, freeBytes = 200_000): Fault => {
+    return { type: "full-disk", node, atMs, forMs, freeBytes };
+  };
+
+  // One of the three leads the meta group, and one leads the tablet.
+  test.each([1, 2, 3])("node %i counts as down, and later catches up (space-guard/full-counts-as-down)", (full) =>
+    run([fill(full, 2_000, 25_000)], async (client, startMs) => {
+      const other = (full % 3) + 1;
+      expect(await writeAll(client, other, startMs + 20_000)).not.toContain("full");
+      expect(await writeAll(client, other, startMs + 25_000)).toEqual(["done"]);
+      const read = await outcome(client, full, ({ coordination }) => coordination.directory.refresh());
+      expect(read).toMatch(`the disk of node ${full} is full`);
+      const state = () => client.call(full, async ({ node }) => node.unreadiness());
+      expect(await state()).toMatchObject({ value: [expect.stringContaining("the disk is full")] });
+
+      await client.sleep(startMs + 35_000 - client.nowMs);
+      expect(await state()).toMatchObject({ value: [] });
+      expect(await writeAll(client, full, startMs + 36_000)).toEqual(["done"]);
+      await client.sleep(1_000);
+      const applied = async (at: number) =>
+        await client.call(at, async ({ node }) => [...(node.keyspace?.replicas ?? [])].map((it) => it.group.applied));
+      expect(await applied(full)).toEqual(await applied(other));
+    }),
+  );
+
+  test("a disk without a free byte, and a full node that has stopped, block nothing", () =>
+    run(
+      [fill(1, 2_000, 40_000, 0), { type: "crash", node: 1, atMs: 12_000, mode: "process", downMs: 30_000 }],
+      async (client, startMs) => {
+        expect(await writeAll(client, 2, startMs + 8_000)).not.toContain("full");
+        expect(await writeAll(client, 2, startMs + 11_000)).toEqual(["done"]);
+        await client.sleep(4_000);
+        expect(await writeAll(client, 3, startMs + 18_000)).toEqual(["done"]);
+      },
+    ));
+
+  test.each([
+    ["is full too", fill(2, 6_000, 10_000)],
+    ["is down", { type: "crash", node: 2, atMs: 6_000, mode: "process", downMs: 10_000 }],
+  ] as const)("only reads and deletions work while a second node %s (space-guard/needed-resumes)", (_, fault) =>
+    run([fill(3, 2_000, 40_000), fault], async (client, startMs) => {
+      expect(await outcome(client, 1, (node) => writes["row"]?.(node, "old"))).toBe("done");
+      await writeAll(client, 1, startMs + 1_500);
+      await client.sleep(startMs + 8_000 - client.nowMs);
+      await writeAll(client, 1, startMs + 10_000); // an idle node does not measure its disk
+      expect(await writeAll(client, 1, startMs + 11_000)).toEqual(["full"]);
+      expect(await outcome(client, 3, ({ keyspace }) => keyspace?.database.get("old"))).toBe("done");
+      expect(await outcome(client, 3, ({ keyspace }) => keyspace?.database.delete("old"))).toBe("done");
+      await client.sleep(startMs + 22_000 - client.nowMs);
+      expect(await writeAll(client, 1, startMs + 23_000)).toEqual(["done"]);
+    }),
+  );
 });
 
 test("the runs above filled disks and emptied them", () => {

@@ -233,7 +233,9 @@ test("survey/real-copies: a node whose disk has stalled, or that shuts down, doe
     await until(9_000);
     expect((await report(client)).tablets.underReplicated).toBe(1);
     expect((await stop(client, 2)).join()).toMatch(/meta group.*tablets would be unavailable/);
-    expect(replicationAdvice(await report(client), String)[0]?.problem).toBe("the disk of node-3 has stalled");
+    expect(replicationAdvice(await report(client), String)[0]?.problem).toBe(
+      "the disk of node-3 has stalled or is full",
+    );
     await reportWhen(client, 8_000, isWhole);
     await at(client, 3, ({ node }) => node.beginShutdown());
     expect((await stop(client, 2)).join()).toContain("tablets would be unavailable");

@@ -8,7 +8,7 @@ import type { Advice } from "./diagnose-cluster.ts";
 import { ADD, type Command, canRepair } from "./unreachable-remedy.ts";
 
 const LISTED_MAX = 5;
-const STALLED = "check the stalled disk; if it does not recover, stop its node";
+const STALLED = "check that disk and its free space; if it does not recover, stop its node";
 const FAILED = "replace the disk, or repair it and restart the node, or remove it from blobDirs";
 
 /** The problems, most severe first. */
@@ -28,7 +28,7 @@ export function replicationAdvice(report: ReplicationReport, command: Command): 
     });
   }
   for (const { name } of nodes.filter(({ isStalled }) => isStalled))
-    advice.push({ problem: `the disk of ${name} has stalled`, next: STALLED });
+    advice.push({ problem: `the disk of ${name} has stalled or is full`, next: STALLED });
   for (const { name, disks } of nodes) {
     for (const { path, reason } of disks.filter(({ state }) => state === "failed"))
       advice.push({ problem: `the disk ${path} of ${name} has failed (${reason})`, next: FAILED });

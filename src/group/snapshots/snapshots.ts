@@ -135,6 +135,10 @@ export class Snapshots<Result> {
     return this.#transfers.size === 0 && this.#receiver.isIdle;
   }
 
+  get isReceiving(): boolean {
+    return !this.#receiver.isIdle;
+  }
+
   /** Sends a snapshot to a follower that needs entries that are trimmed here. */
   send(peer: NodeId): void {
     if (this.#transfers.has(peer) || this.#driver.closed) return;
@@ -193,6 +197,7 @@ export class Snapshots<Result> {
     const { group, peers } = this.#driver.settings;
     if (!applier.isComplete) return undefined; // this node's own state is being replaced
     if (!peers.isConnected(peer)) return undefined; // transfer/connected-only
+    if (this.#driver.pausedPeers.includes(peer)) return undefined;
     if (!peers.snapshotSlots.acquire(peer, group)) return undefined; // transfer/limited-concurrency
     try {
       return replica.machine.snapshot();

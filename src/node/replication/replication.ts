@@ -162,8 +162,10 @@ export class Replication {
   }
 
   get #condition(): NodeReport["condition"] {
-    const { runtime, meta } = this.#options;
+    const { runtime, meta, keyspace } = this.#options;
     if (runtime.wal.oldestOpenMs() > Math.max(SURVEY_MS, runtime.config.timings.diskStallMs)) return "stalled";
+    // space-guard/full-counts-as-down
+    if (!runtime.wal.hasSpace && [...keyspace.replicas].some(({ group }) => group.isPaused)) return "stalled";
     if (this.#isStopping) return "stopping";
     return meta.status().damaged ? "no-vote" : "ok";
   }

@@ -53,7 +53,7 @@ async function bodyOf(call: TabletCall, service: TabletService, self: NodeId): P
     return report.type === "content" ? report.bytes : undefined;
   }
   if (call.type === "admit") return Uint8Array.of(service.admitLeadership(call.work) ? 1 : 0);
-  if (call.type === "may-lead") return Uint8Array.of(service.mayLead ? 1 : 0);
+  if (call.type === "may-lead") return Uint8Array.of(service.mayLead && !replica.group.isSpared ? 1 : 0);
   // A closed group still names its last leader while the store is being destroyed.
   if (service.leader !== self || !replica.store.isReady) return undefined;
   switch (call.type) {

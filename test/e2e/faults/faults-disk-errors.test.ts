@@ -193,51 +193,41 @@ describeWithNeeds("a full disk", [root, loopDevices], () => {
     ...(isLong ? ([["leader", "below the reserve", 8 * MIB]] as const) : []),
   ];
   it.each(fills)(
-    "of the %s, %s: writes are rejected as in etcd, reads continue; with space again, writes continue too",
+    "of the %s, %s: the others continue, until a second disk is full; with space again, writes continue too",
     async (role, _, leave) => {
       await onSmallDisks(async (cluster, diskOf) => {
-        const victim = (await roles(cluster))[role];
-        const kv = new KvClient(victim.endpoint, { timeoutMs: 2_000 });
-        const admin = new AdminClient(victim.endpoint);
+        const first = (await roles(cluster))[role];
+        const [second, intact] = cluster.nodes.filter((node) => node !== first);
+        if (second === undefined || intact === undefined) throw new Error("Cannot find the other nodes");
+        const kv = new KvClient(intact.endpoint, { timeoutMs: 2_000 });
+        const admin = new AdminClient(intact.endpoint);
         const acknowledged: Acknowledged[] = [...(await writeMany(kv, "full/", 100, { valueBytes: 512 }))];
-
-        diskOf(victim).fill(leave);
-        await until("the rejection", LIMIT_MS, async () => {
-          const key = `full/late-${acknowledged.length}`;
+        let count = 0;
+        const isRejected = async (): Promise<boolean> => {
+          const key = `full/late-${count++}`;
           const outcome = await kv.put(key, "x".repeat(512));
           if (outcome.type === "done") acknowledged.push({ key, value: "x".repeat(512) });
-          return outcome.type === "failed" && outcome.reason.includes("etcdserver: mvcc: database space exceeded")
-            ? true
-            : undefined;
-        });
-        // A leader without space rejects writes locally. The alarm is in the store only if the leader can still
-        // write.
-        const expected = role === "follower" ? 1 : 0;
-        await until("the alarm", LIMIT_MS, async () => {
-          const alarms = await admin.noSpace();
-          return alarms.type === "done" && alarms.value.length >= expected ? alarms.value : undefined;
-        });
-        for (let i = 0; i < 5; i++) {
-          expect(await kv.put("full/refused", "x")).toMatchObject({
-            type: "failed",
-            reason: expect.stringMatching(/space/),
-          });
-          expect(await kv.get(acknowledged[0]?.key ?? "")).toMatchObject({ type: "done", value: { version: 1n } });
-          await sleep(50);
-        }
-        // Deletes must continue to work, as in etcd, because they free space.
-        if (role === "follower") expect(await kv.delete("full/nothing-is-here")).toMatchObject({ type: "done" });
-        expect(victim.process.running).toBe(true);
+          return outcome.type === "failed" && outcome.reason.includes("etcdserver: mvcc: database space exceeded");
+        };
 
-        diskOf(victim).free();
+        diskOf(first).fill(leave);
+        while (acknowledged.length < 130) {
+          expect(await isRejected()).toBe(false);
+          await sleep(100);
+        }
+        expect(await admin.noSpace()).toMatchObject({ type: "done", value: [] });
+
+        diskOf(second).fill(8 * MIB);
+        await until("the rejection", LIMIT_MS, async () => (await isRejected()) || undefined);
+        expect(await kv.get(acknowledged[0]?.key ?? "")).toMatchObject({ type: "done", value: { version: 1n } });
+        // Deletes must continue to work, as in etcd, because they free space.
+        expect(await kv.delete("full/nothing-is-here")).toMatchObject({ type: "done" });
+        expect(cluster.nodes.every((node) => node.process.running)).toBe(true);
+
+        for (const node of [first, second]) diskOf(node).free();
         await until("a write after space was freed", LIMIT_MS, async () =>
           (await kv.put("full/again", "x")).type === "done" ? true : undefined,
         );
-        const cleared = await until("no alarm", LIMIT_MS, async () => {
-          const alarms = await admin.noSpace();
-          return alarms.type === "done" && alarms.value.length === 0 ? true : undefined;
-        });
-        expect(cleared).toBe(true);
         acknowledged.push(...(await writeMany(kv, "full/after-", 50)));
         await expectWhole(cluster, "full/", acknowledged);
         kv.close();
