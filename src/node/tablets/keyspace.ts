@@ -47,7 +47,7 @@ import { AdminService, type AdminServiceOptions } from "./admin-service.ts";
 import { FollowerSnapshots } from "./follower-snapshots.ts";
 import { FreshReadClient } from "./fresh-read-client.ts";
 import { FRESH_READ_BYTES, FreshReadServer } from "./fresh-read-server.ts";
-import { type FullNodes, RowDiskSpace, rejectingWrites } from "./full-disk.ts";
+import { FullNodes, RowDiskSpace, rejectingWrites } from "./full-disk.ts";
 import { newProcess } from "./gateway-process.ts";
 import { GcController } from "./gc-controller.ts";
 import type { GcHorizon } from "./gc-progress.ts";
@@ -131,10 +131,7 @@ export class Keyspace {
   readonly #space: RowDiskSpace;
   readonly #gcController: GcController;
   readonly #gcWorker: GcWorker;
-  readonly #fullNodes: FullNodes = {
-    full: () => this.#alarmed(RowAlarm.full, "isFull"),
-    exhausted: () => this.#alarmed(RowAlarm.exhausted, "isExhausted"),
-  };
+  readonly #fullNodes: FullNodes;
   readonly #scope: Scope;
   readonly #tabletCalls: TabletCallClient;
   #isShuttingDown = false;
@@ -170,6 +167,7 @@ export class Keyspace {
       reusableBytes: () => this.reusableBytes,
       replicas: () => this.#replicas.open,
     });
+    this.#fullNodes = new FullNodes({ runtime, space: this.#space, map, alarmed: options.alarmed });
     const engine = new TabletEngine(ports, {
       engines,
       isAlone: () => this.#holdsOnlyCopy(),
@@ -329,7 +327,7 @@ export class Keyspace {
       checksNewKeys: gateway.checksNewKeys,
       begin: (options) => {
         const begun = this.#map.isBootstrapped ? gateway.begin(options) : this.#beginAfterBootstrap(options);
-        return this.#fullNodes.full().length > 0 ? rejectingWrites(begun, this.#fullNodes) : begun;
+        return this.#fullNodes.hasAny ? rejectingWrites(begun, this.#fullNodes) : begun;
       },
       readNow: (read) => gateway.readNow(read),
       readOnce: (keys, at) => (this.#map.isBootstrapped ? gateway.readOnce(keys, at) : Promise.resolve(undefined)),
@@ -370,7 +368,8 @@ export class Keyspace {
         alarm: RowAlarm.garbage,
         name: "row-garbage",
         hasReason: () => space.hasGarbage,
-        whileRaised: () => {
+        whileRaised: (members) => {
+          if (!members.some((id) => this.#fullNodes.isReachable(Number(id)))) return; // a stopped node frees nothing
           this.#gcController.expedite();
           this.#gcWorker.expedite();
         },
@@ -378,11 +377,8 @@ export class Keyspace {
     ];
   }
 
-  /** This node knows of its own disk before its alarm is in the log. */
-  #alarmed(alarm: number, condition: "isFull" | "isExhausted"): readonly number[] {
-    const { alarmed, runtime } = this.#options;
-    const members = alarmed(alarm);
-    return members.length === 0 && !runtime.wal.hasSpace && this.#space[condition] ? [runtime.nodeId] : members;
+  get space(): RowDiskSpace {
+    return this.#space;
   }
 
   /** Free space inside the tablets' file. */
