@@ -13,7 +13,10 @@ export interface OutboundResponse {
   readonly status: number;
   /** With names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
+  /** Decoded from the declared charset, or from UTF-8. Empty if `bytes` is set. */
   readonly body: string;
+  /** The body, if it is not text in that encoding. */
+  readonly bytes?: Uint8Array;
   /** The header Retry-After, whether it was a number or a date. */
   readonly retryAfterMs: number | undefined;
 }

@@ -129,7 +129,7 @@ export interface TxStepOptions<T, I> extends Omit<StepOptions<T, I>, "compensate
 export interface HttpOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
   /** Default POST. */
   readonly method?: string;
-  /** Sent as JSON. */
+  /** Sent as JSON, in which a `bigint` is a number. */
   readonly body?: JsonCompatible;
   readonly headers?: Readonly<Record<string, string>>;
   /** The URL that undoes the step, which receives the same body; or a function that returns the URL and body. */

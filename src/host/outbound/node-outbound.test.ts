@@ -13,6 +13,8 @@ beforeAll(async () => {
   server = createServer((request, response) => {
     seen.push(request.url ?? "");
     if (request.url === "/upgrade") response.writeHead(101, { connection: "upgrade", upgrade: "websocket" }).end();
+    else if (request.url?.startsWith("/text/") === true)
+      response.writeHead(200, { "content-type": request.url.slice(1) }).end(Uint8Array.of(0x67, 0xf6));
     else if (request.url === "/there") response.writeHead(302, { location: "/here" }).end();
     else response.writeHead(503, { "retry-after": "7" }).end("x".repeat(100));
   });
@@ -93,4 +95,13 @@ it("knows private addresses from public ones", () => {
 it("fails if the server switches to another protocol", async () => {
   const sent = new NodeOutbound({ allowPrivate: true }).send(request(`http://127.0.0.1:${port}/upgrade`));
   await expect(sent).rejects.toThrow("without a final response");
+});
+
+it.each([
+  ["text/plain;charset=iso-8859-1", { body: "gö" }],
+  ["text/plain", { body: "", bytes: Uint8Array.of(0x67, 0xf6) }],
+  ["text/plain;charset=unknown", { body: "", bytes: Uint8Array.of(0x67, 0xf6) }],
+])("loses no byte of a response that is not UTF-8: %s", async (type, expected) => {
+  const outbound = new NodeOutbound({ allowPrivate: [`http://127.0.0.1:${port}`] });
+  expect(await outbound.send(request(`http://127.0.0.1:${port}/${type}`))).toMatchObject(expected);
 });

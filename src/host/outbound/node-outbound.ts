@@ -8,6 +8,7 @@
  *     addresses were not checked.
  * outbound/no-redirects. Redirects are not followed.
  */
+import { isUtf8 } from "node:buffer";
 import { lookup } from "node:dns";
 import type { Agent, IncomingMessage, RequestOptions } from "node:http";
 import { isIP, type LookupFunction } from "node:net";
@@ -113,9 +114,20 @@ async function read(response: IncomingMessage, url: URL, bytesMax: number): Prom
   return {
     status: response.statusCode ?? 0,
     headers,
-    body: Buffer.concat(chunks).toString("utf8"),
+    ...decoded(Buffer.concat(chunks), headers["content-type"]),
     retryAfterMs: retryAfter(headers["retry-after"]),
   };
+}
+
+/** Valid UTF-8 is read as such whatever the header says, because many servers declare a wrong default. */
+function decoded(body: Buffer, contentType = ""): Pick<OutboundResponse, "body" | "bytes"> {
+  const [, charset = "utf-8"] = /;\s*charset="?([^";\s]+)/i.exec(contentType) ?? [];
+  if (isUtf8(body) && !/^utf-16/i.test(charset)) return { body: body.toString("utf8") };
+  try {
+    return { body: new TextDecoder(charset, { fatal: true }).decode(body) };
+  } catch {
+    return { body: "", bytes: new Uint8Array(body) };
+  }
 }
 
 /** Seconds, or a date. */

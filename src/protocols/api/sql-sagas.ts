@@ -16,6 +16,7 @@ import { NODE } from "../../access/principal.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
+import { parseJson } from "../../formats/text/json-lines.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import { admissionOf } from "../../saga/admission/start-options.ts";
@@ -248,7 +249,7 @@ function payloadOf(doing: string, json: string | undefined, isEncoded: boolean):
   checkShapes(doing, json);
   let text: JsonValue;
   try {
-    text = encodePayload(isEncoded ? decodePayload(json) : JSON.parse(json));
+    text = encodePayload(isEncoded ? decodePayload(json) : parseJson(json, BigInt));
   } catch (error) {
     throw invalid(doing, `its JSON cannot be stored: ${messageOf(error)}`);
   }

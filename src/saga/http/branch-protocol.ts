@@ -22,6 +22,7 @@ import { MessageSignature } from "../../access/message-signature.ts";
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
+import { parseJson } from "../../formats/text/json-lines.ts";
 import type { OutboundResponse } from "../../ports/outbound.ts";
 
 export type BranchOp = "action" | "compensate";
@@ -81,7 +82,7 @@ export function readResponse(response: OutboundResponse): BranchResponse {
   if (status === 202) return { type: "pending", afterMs, poll: headers["location"] };
   if (status === 425 || (status === 503 && retryAfterMs !== undefined))
     return { type: "pending", afterMs, poll: undefined };
-  const value = valueOf(response);
+  const value = valueOf(response, status === 409 ? String : BigInt); // the details of a failure are plain JSON
   if (status === 409)
     return { type: "rejected", reason: reasonOf(value, "the service rejected the request"), details: detailsOf(value) };
   if (status >= 200 && status < 300) {
@@ -95,12 +96,15 @@ export function readResponse(response: OutboundResponse): BranchResponse {
 
 const NO_JSON: unique symbol = Symbol("no JSON");
 
-/** Returns parsed JSON if the service declares it, otherwise the text, or undefined if there is no body. */
-function valueOf({ headers, body }: OutboundResponse): unknown {
-  if (body === "") return undefined;
-  if (!/^application\/(?:[\w.-]+\+)?json\b/i.test(headers["content-type"] ?? "")) return body;
+/**
+ * Returns parsed JSON if the service declares it, otherwise the text or the bytes, or undefined if there is no body.
+ * `ofDigits` converts an integer beyond 2^53.
+ */
+function valueOf({ headers, body, bytes }: OutboundResponse, ofDigits: (digits: string) => unknown): unknown {
+  if (body === "" && bytes === undefined) return undefined;
+  if (!/^application\/(?:[\w.-]+\+)?json\b/i.test(headers["content-type"] ?? "")) return bytes ?? body;
   try {
-    return JSON.parse(body.replace(/^\uFEFF/, "")) as unknown; // some servers send a byte order mark
+    return parseJson(body.replace(/^\uFEFF/, ""), ofDigits); // some servers send a byte order mark
   } catch {
     return NO_JSON;
   }
@@ -116,6 +120,6 @@ function reasonOf(value: unknown, otherwise: string): string {
 }
 
 function detailsOf(value: unknown): JsonCompatible | undefined {
-  if (typeof value !== "object" || value === null) return undefined;
+  if (typeof value !== "object" || value === null || value instanceof Uint8Array) return undefined;
   return (Reflect.get(value, "details") ?? value) as JsonCompatible; // it was parsed from JSON
 }

@@ -339,3 +339,20 @@ it("a JSON response may start with a byte order mark", () => {
 it.each([202, 425, 503])("status %i with Retry-After: 0 is not retried at once", (status) => {
   expect(readResponse({ status, headers: {}, body: "", retryAfterMs: 0 })).toMatchObject({ afterMs: 200 });
 });
+
+it("an integer beyond 2^53 keeps its digits from a response to the next request, and a binary response its bytes", async () => {
+  const rig = new SagaRig();
+  const bodies: unknown[] = [];
+  const json = { headers: { "content-type": "application/json" }, body: '{"id":9007199254740993}' };
+  const binary = { headers: {}, body: "", bytes: Uint8Array.of(0xff, 0) };
+  const send = ({ body }: OutboundRequest): Promise<OutboundResponse> =>
+    Promise.resolve({ status: 200, retryAfterMs: undefined, ...(bodies.push(body) === 1 ? json : binary) });
+  rig.services = { participants: new Participants({ send }, rig.clock, {}, undefined) };
+  const relay = saga("relay", async (ctx) => {
+    const { id } = await ctx.http<{ readonly id: bigint }>("create", shop);
+    return [id, await ctx.http("print", shop, { body: { ids: [id] } })];
+  });
+  const run = await rig.until((await rig.engine([relay])).start(relay, undefined));
+  expect(await rig.until(run.result())).toEqual([9007199254740993n, binary.bytes]);
+  expect(bodies[1]).toBe('{"ids":[9007199254740993]}');
+});

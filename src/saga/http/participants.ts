@@ -11,7 +11,9 @@
 import { utf8 } from "../../base/bytes.ts";
 import { hasCode, messageOf } from "../../base/errors.ts";
 import { redactedUrl } from "../../base/redacted-url.ts";
-import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
+import { isPlain } from "../../base/realm.ts";
+import { DEPTH_MAX, type JsonCompatible, jsonText } from "../../database/value-codec.ts";
+import { rawJSON } from "../../formats/text/json-lines.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Outbound, OutboundResponse } from "../../ports/outbound.ts";
 import type { Attempt } from "../context.ts";
@@ -125,10 +127,28 @@ export class Participants {
 
 function textOf(body: JsonCompatible, origin: string): string {
   try {
-    return jsonText(body);
+    return textWithBigints(body);
   } catch (error) {
     throw new UsageError(`Cannot call the service ${origin}: its body is not JSON: ${messageOf(error)}`);
   }
+}
+
+/** As `jsonText`, but a `bigint`, such as an id from an earlier response, is written as a number. */
+function textWithBigints(body: JsonCompatible): string {
+  try {
+    return jsonText(body);
+  } catch {
+    jsonText(withoutBigints(body, DEPTH_MAX) as JsonCompatible); // throws for anything else that JSON lacks
+    return JSON.stringify(body, (_, value: unknown) => (typeof value === "bigint" ? rawJSON(String(value)) : value));
+  }
+}
+
+function withoutBigints(value: unknown, depth: number): unknown {
+  if (typeof value === "bigint") return 0;
+  if (typeof value !== "object" || value === null || depth === 0) return value;
+  if (Array.isArray(value)) return value.map((item) => withoutBigints(item, depth - 1));
+  if (!isPlain(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, withoutBigints(item, depth - 1)]));
 }
 
 const lowerCase = (headers: Readonly<Record<string, string>>): Readonly<Record<string, string>> =>

@@ -3,6 +3,7 @@
  * needs no catalog: it describes its table as it was when the rows changed.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { hasLongInteger, parseJsonWith } from "../../formats/text/json-lines.ts";
 
 /** Attaches change logs to the tables of a session's database, with the session's permissions. */
 export interface TableSubscriptions {
@@ -109,7 +110,7 @@ export function rowAsJson({ columns }: ChangedTable, row: TextRow): Record<strin
 function jsonValueOf(text: string | null, type: number): unknown {
   if (text === null) return null;
   if (type === BOOL) return text === "t";
-  if (jsonTypes.has(type)) return JSON.parse(text) as unknown;
+  if (jsonTypes.has(type)) return hasLongInteger(text) ? parseJsonWith(text, String) : (JSON.parse(text) as unknown);
   const number = numberTypes.has(type) ? Number(text) : Number.NaN;
   return (type === INT8 ? Number.isSafeInteger(number) : Number.isFinite(number)) ? number : text;
 }
