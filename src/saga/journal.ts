@@ -269,7 +269,8 @@ export interface Journal {
   /**
    * Keeps a pending message with the same id. Fails with AlthingError NOT_FOUND, or CONFLICT if the run has ended,
    * except for the retry of a cancellation, which may have ended it (saga-journal/cancel-unstarted). Also
-   * fails with CONFLICT if the message is a decision, and differs from the pending one (saga-approval/one-per-request).
+   * fails with CONFLICT if the message is a decision, and differs from the pending one (saga-approval/one-per-request),
+   * and with QUOTA_EXCEEDED (saga-inbox/bounded).
    */
   send(run: string, message: InboxMessage): Promise<void>;
   /** New messages of a run that the worker owns. */

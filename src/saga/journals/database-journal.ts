@@ -8,7 +8,7 @@
  *     history, id, entry, number   entries that were written together; the number is that of the first
  *     at node, id, entry, number   the same in the home of an embedded node (`home.ts`)
  *     history, id, inbox, message  a signal that the program has not received yet
- *     history, id, signaled, 0     marks a run that has had signals
+ *     history, id, signaled, 0     marks a run that has had signals; higher numbers are tallies (`run-writes.ts`)
  *     history, id, input, 0        a long input; history, id, data, 0: a long result (`journal-rows.ts`)
  *     owned, worker, …             the worker's runs (`run-lists.ts`)
  *     shared, key                  rows that processes share: locks, queues, timers and schedules
@@ -503,7 +503,8 @@ export class DatabaseJournal implements Journal {
   }
 
   async send(run: string, message: InboxMessage, options?: SendOptions): Promise<void> {
-    const send = (): Promise<void> => this.#db.transaction((tx) => sendIn(this.within(tx), run, message, options));
+    const all = { ...options, outside: this.#db };
+    const send = (): Promise<void> => this.#db.transaction((tx) => sendIn(this.within(tx), run, message, all));
     // A run does not remember the id of a pause, so a second copy would stop it again after it was resumed.
     await (message.type === "pause" ? send() : retryIdempotent(send));
   }

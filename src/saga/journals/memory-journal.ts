@@ -22,6 +22,7 @@ import type {
 import { isDecision } from "../run/approval.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { type StoredUpdate, slotChanges, slotsOf, type UpdatesQuery } from "../updates.ts";
+import { inboxFullError, inboxLimitFor, isFull } from "./inbox-limit.ts";
 import {
   admittedState,
   awake,
@@ -205,6 +206,7 @@ export class MemoryJournal implements Journal {
       throw runEndedError(run, found.state.status);
     }
     const pending = found.inbox.get(message.id);
+    if (pending === undefined) checkInbox(run, found.inbox, message);
     if (pending === undefined) found.inbox.set(message.id, message);
     else if (isDecision(message.id) && (pending.sentMs !== message.sentMs || pending.data !== message.data))
       throw decidedError(run, message.name);
@@ -355,6 +357,14 @@ const sharedRows = (rows: Map<string, string>): SharedRows => ({
     return Promise.resolve(found.sort(([a], [b]) => compareBytes(utf8(a), utf8(b))).slice(0, limit));
   },
 });
+
+/** saga-inbox/bounded */
+function checkInbox(run: string, inbox: StoredRun["inbox"], message: InboxMessage): void {
+  const limit = inboxLimitFor(message);
+  let chars = 0;
+  for (const { name, data = "" } of inbox.values()) chars += name.length + data.length;
+  if (limit !== undefined && isFull({ count: inbox.size, chars }, limit)) throw inboxFullError(run, limit);
+}
 
 const isUnstarted = ({ state, entries }: StoredRun): boolean => mayBeUnstarted(state) && entries.size === 0;
 const viewOf = ({ header, state }: StoredRun): RunView => ({ ...header, ...state });

@@ -14,9 +14,12 @@ import { enter } from "../engine/queue-slots.ts";
 import type { Admission, InboxMessage, Resumption, RunHeader } from "../journal.ts";
 import { isDecision } from "../run/approval.ts";
 import type { SharedRows } from "../shared-rows.ts";
+import { INBOX_MAX, inboxFullError, inboxLimitFor, isFull } from "./inbox-limit.ts";
 import {
   accessOf,
+  firstRowOf,
   getText,
+  isFirst,
   key,
   lastOf,
   OUT_OF_LINE,
@@ -107,27 +110,63 @@ export interface SendOptions {
   readonly seed?: string;
   /** The wall time at which a cancellation ends the run, which starts its retention. Default: that of the message. */
   readonly nowMs?: number | undefined;
+  /** Measures the inbox without conflicting with other senders. Default: the transaction. */
+  readonly outside?: RowScanner;
 }
 
-/** Adds a message to a run's inbox. Fails with AlthingError NOT_FOUND, or CONFLICT, and then has written nothing. */
+/**
+ * saga-inbox/bounded. Measuring the inbox for each message would be quadratic, and one counter would serialize the
+ * senders. So each of several tallies sums up what was sent, and has the inbox measured when it reaches `TALLY_MAX`.
+ * The inbox exceeds its limit by at most a tenth and one message for each concurrent sender.
+ */
+const TALLIES = 16;
+const TALLY_MAX = INBOX_MAX.chars / 10 / TALLIES;
+const MESSAGE_CHARS_MIN = INBOX_MAX.chars / INBOX_MAX.count;
+
+function tallyOf(id: string): number {
+  let hash = 0;
+  for (let at = 0; at < id.length; at++) hash = (31 * hash + id.charCodeAt(at)) % 65_521;
+  return 1 + (hash % TALLIES);
+}
+
+async function checkInbox(reader: RowScanner, run: string, message: InboxMessage): Promise<void> {
+  const limit = inboxLimitFor(message);
+  if (limit === undefined) return;
+  const size = { count: 0, chars: 0 };
+  let id: string | undefined;
+  for await (const [row, text] of reader.scan({ prefix: key("history", run, "inbox") })) {
+    if (isFirst(row)) [id, size.count] = [lastOf(row), size.count + 1];
+    else if (lastOf(firstRowOf(row)) !== id) continue; // left by a long signal that was received
+    size.chars += text.length;
+    if (isFull(size, limit)) throw inboxFullError(run, limit);
+  }
+}
+
+/** Adds a message to a run's inbox. Fails with NOT_FOUND, CONFLICT or QUOTA_EXCEEDED, and has then written nothing. */
 export async function sendIn(
   tx: JournalTransaction,
   run: string,
   message: InboxMessage,
-  { seed, nowMs = message.sentMs }: SendOptions = {},
+  { seed, nowMs = message.sentMs, outside = tx }: SendOptions = {},
 ): Promise<void> {
   const found = await existingRun(tx, run, seed);
   const { header, state } = found;
   const stored: Stored<Omit<InboxMessage, "user">> = { ...message, data: message.data ?? null };
   const at = key("history", run, "inbox", message.id);
-  const [pending] = await tx.getMany([at]);
+  const tallyRow = key("history", run, "signaled", tallyOf(message.id));
+  const [pending, tally] = await tx.getMany([at, tallyRow]);
   if (hasEnded(state.status)) {
     if (message.type === "cancel" && pending !== undefined) return;
     throw runEndedError(run, state.status);
   }
   const text = JSON.stringify(stored);
-  if (pending === undefined) putText(tx, at, text);
-  else if (isDecision(message.id) && (await getText(tx, at)) !== text) throw decidedError(run, message.name);
+  if (pending === undefined) {
+    const sent = Number(tally ?? 0) + Math.max(text.length, MESSAGE_CHARS_MIN);
+    const isBelow = sent < TALLY_MAX; // false for a corrupt tally
+    if (!isBelow) await checkInbox(outside, run, message);
+    tx.put(tallyRow, String(isBelow ? sent : 0));
+    putText(tx, at, text);
+  } else if (isDecision(message.id) && (await getText(tx, at)) !== text) throw decidedError(run, message.name);
   tx.put(key("history", run, "signaled", 0), "");
   if (message.type === "cancel" && (await isUnstarted(tx, found))) return await endIn(tx, found, message.name, nowMs);
   if (state.wakeMs !== undefined) {

@@ -32,6 +32,7 @@ const states: Readonly<Partial<Record<ErrorCode, string>>> = {
   UNAUTHENTICATED: "42501",
   CONFLICT: "23505",
   SESSION_EXPIRED: "55000",
+  QUOTA_EXCEEDED: "53400",
 };
 
 /** Converts an error of `SqlSagas`. */

@@ -38,6 +38,7 @@ import {
   slotsOf,
   type UpdatesQuery,
 } from "../../updates.ts";
+import { inboxFullError, inboxLimitFor } from "../inbox-limit.ts";
 import {
   becomesFree,
   begun,
@@ -256,7 +257,9 @@ export class PostgresJournal implements Journal {
 
   async send(run: string, message: InboxMessage): Promise<void> {
     const { id, sentMs, ...rest } = message;
-    const [target] = await this.#link.query(sql.send, [run, id, sentMs, JSON.stringify(rest)]);
+    const limit = inboxLimitFor(message);
+    const values = [run, id, sentMs, JSON.stringify(rest), limit?.count ?? null, limit?.chars ?? null];
+    const [target] = await this.#link.query(sql.send, values);
     if (target === undefined) throw unknownRunError(run);
     const status = statusOf(target);
     const isCancel = message.type === "cancel";
@@ -264,6 +267,7 @@ export class PostgresJournal implements Journal {
       if (isCancel && (await this.inbox("", run)).some((pending) => pending.id === id)) return;
       throw runEndedError(run, status);
     }
+    if (limit !== undefined && target["is_full"] === true) throw inboxFullError(run, limit);
     if (isDecision(id) && target["has_other"] === true) throw decidedError(run, message.name);
     if (isCancel && target["owner"] === "") await this.#endUnstarted(run, message);
     this.#notify(WORK);

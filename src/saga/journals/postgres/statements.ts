@@ -262,21 +262,26 @@ export const admit: SqlStatement = statement(
 select is_committed from shared`,
 );
 
+/** $5 and $6: the limits of the inbox, or null (saga-inbox/bounded). */
 export const send: SqlStatement = statement(
   "send",
   `with target as materialized (
   select id, status, owner, wake_ms from althing_saga.run where id = $1 for no key update
+), size as materialized (
+  select coalesce((count(*) >= $5::integer or sum(octet_length(message)) >= $6::integer) and not bool_or(id = $2), false) as is_full
+  from althing_saga.inbox where run = $1
 ), woken as (
   update althing_saga.run set wake_ms = null where id = $1 and exists (select from target where wake_ms is not null)
 ), timer as (
   delete from althing_saga.shared where key = any(array(select ${timerKey} from target))
 ), added as (
   insert into althing_saga.inbox (run, id, sent_ms, message, unseen_by)
-  select id, $2, $3, $4, owner from target where status not in ('completed', 'aborted')
+  select id, $2, $3, $4, owner from target, size where status not in ('completed', 'aborted') and not is_full
   on conflict (run, id) do update set unseen_by = excluded.unseen_by
   returning sent_ms, message
 )
-select status, owner, exists (select from added where sent_ms <> $3 or message <> $4) as has_other from target`,
+select status, owner, is_full, exists (select from added where sent_ms <> $3 or message <> $4) as has_other
+from target, size`,
 );
 
 /** `xmin` identifies the version of the row. Every claim changes it, and only an owner writes entries. */
