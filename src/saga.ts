@@ -331,6 +331,13 @@ function warn(event: SagaEvent): void {
   }
   if (event.type === "subscription-overflowed")
     process.emitWarning(`No event starts the saga ${event.saga}: ${event.reason}`, "AlthingSaga");
+  if (event.type === "saga-redefined") {
+    const next = "its runs execute the registered one; after a reload, close the engine and open a new one";
+    process.emitWarning(
+      `The saga ${event.saga}, version ${event.version}, has two definitions: ${next}`,
+      "AlthingSaga",
+    );
+  }
   if (event.type === "journal-corrupt")
     process.emitWarning(`The journal has a corrupt row: ${event.message}`, "AlthingSaga");
   const state = needsOperator[event.type];
@@ -342,5 +349,6 @@ const needsOperator: Readonly<Partial<Record<SagaEvent["type"], string>>> = {
   "run-parked": "is parked",
   "run-stuck": "is stuck",
   "run-unserved": "waits",
+  "decision-dropped": "has dropped a decision",
   "schedule-failed": "was not started by its schedule",
 };

@@ -24,6 +24,10 @@ export type SagaEvent =
     }
   /** No worker has registered the run's version or has capacity for it. Emitted for one run of each version. */
   | { readonly type: "run-unserved"; readonly run: string; readonly saga: string; readonly reason: string }
+  /** The run has discarded a decision that was late, or that did not say which of several requests it answers. */
+  | { readonly type: "decision-dropped"; readonly run: string; readonly saga: string; readonly reason: string }
+  /** A run was started with another function than that of the registered saga, which is the one that executes. */
+  | { readonly type: "saga-redefined"; readonly saga: string; readonly version: number }
   /** A schedule could not start this run, and continues with its next occurrence. */
   | { readonly type: "schedule-failed"; readonly run: string; readonly saga: string; readonly reason: string }
   /**

@@ -2,6 +2,9 @@
  * Starts runs, and executes them if this process has registered their sagas.
  * Owns    the current worker, and its replacement after it was ended.
  * Leaves  ownership to `worker.ts`, waiting to `results.ts`.
+ *
+ * saga-engine/one-body. An engine executes only the definitions that it was opened with. A start with another one of
+ *     the same name and version, as after a hot reload, would otherwise run code that its own replay does not.
  */
 
 import { constantDelay } from "../../base/backoff.ts";
@@ -68,6 +71,8 @@ export class SagaEngine implements api.SagaEngine {
   readonly #scheduler: Scheduler;
   /** The last start of each key that is in flight. */
   readonly #keyStarts = new Map<string, Promise<unknown>>();
+  /** The registered sagas for which `saga-redefined` has been emitted. */
+  readonly #redefined = new Set<AnySaga>();
   #worker: Worker | undefined;
   #closing: Promise<void> | undefined;
   #isClosed = false;
@@ -293,16 +298,30 @@ export class SagaEngine implements api.SagaEngine {
 
   /** Resolves with false if another run has the id. */
   async #begin(saga: AnySaga, header: RunHeader, isNewId: boolean): Promise<boolean> {
+    const registered = this.#registered(saga);
     if (this.#ports.journal.start !== undefined || needsAdmission(header)) return await this.#createUnowned(header);
     const worker = this.#worker;
-    const isServed = this.#settings.sagas.some(({ name, version }) => name === saga.name && version === saga.version);
-    if (!isServed || worker?.acceptsStarts !== true || worker.owns(header.id) || this.#starting.has(header.id)) {
+    if (
+      registered === undefined ||
+      worker?.acceptsStarts !== true ||
+      worker.owns(header.id) ||
+      this.#starting.has(header.id)
+    ) {
       return await this.#ports.journal.create(header);
     }
     const begun = new Deferred<boolean>();
     this.#starting.set(header.id, begun);
-    worker.start(saga, header, isNewId);
+    worker.start(registered, header, isNewId); // saga-engine/one-body
     return await begun.promise;
+  }
+
+  #registered({ name: saga, version, run }: AnySaga): AnySaga | undefined {
+    const registered = this.#settings.sagas.find((one) => one.name === saga && one.version === version);
+    if (registered !== undefined && registered.run !== run && !this.#redefined.has(registered)) {
+      this.#redefined.add(registered);
+      this.#settings.onEvent({ type: "saga-redefined", saga, version });
+    }
+    return registered;
   }
 
   /** The starts of one key are sent one at a time, so that they keep their order and do not conflict. */

@@ -212,3 +212,12 @@ it.each(journalKinds)("stops releasing a worker that a repeated join has revived
   await rig.clock.advance(1_000);
   expect(releases).toBe(1);
 });
+
+it("saga-engine/one-body: a start with a reloaded definition executes the registered one", async () => {
+  const rig = new SagaRig();
+  const define = (text: string) => saga("greet", (ctx) => ctx.step("say", () => text));
+  const engine = await rig.engine([define("old")]);
+  for (const text of ["new", "newer"])
+    expect(await rig.until((await rig.until(engine.start(define(text), undefined))).result())).toBe("old");
+  expect(rig.events.filter(({ type }) => type === "saga-redefined")).toHaveLength(1);
+});
