@@ -81,6 +81,10 @@ export type Entry =
       readonly type: "checkpoint";
       readonly number: number;
       readonly received: readonly string[];
+      /** The names of the last approvals that the run has requested (saga-approval/named-request). */
+      readonly asked?: readonly string[];
+      /** saga-checkpoint/keeps-pivot */
+      readonly pivoted?: true;
       /** The id of the last update that the run has published. */
       readonly updates?: number;
       readonly data: JsonValue;
@@ -142,7 +146,13 @@ const shapes: Readonly<Record<Entry["type"], Shape>> = {
   unwinding: { failure: isFailure },
   "undo-retry": retry,
   undone: { path: isString, skipped: flag },
-  checkpoint: { number: isEntryNumber, received: arrayOf(isString), updates: optional(isEntryNumber) },
+  checkpoint: {
+    number: isEntryNumber,
+    received: arrayOf(isString),
+    asked: optional(arrayOf(isString)),
+    pivoted: flag,
+    updates: optional(isEntryNumber),
+  },
   parked: { reason: isString },
   ended: {},
 };

@@ -1,7 +1,7 @@
 /** `althing saga`: inspects and manages saga runs. Applications execute them; see `docs/guide/sagas.md`. */
 import { hasCode } from "../../base/errors.ts";
 import { plainOf } from "../../protocols/api/run-json.ts";
-import type { Run } from "../../saga/engine/run-handle.ts";
+import type { ApprovalDecision, Run } from "../../saga/engine/run-handle.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { RunView } from "../../saga/journal.ts";
 import { encodePayload, plainPayload } from "../../saga/payload.ts";
@@ -171,10 +171,14 @@ export async function decide(
   context: CommandContext,
   id: string,
   name: string,
-  options: ClientOptions & { readonly by?: string; readonly note?: string },
+  options: ClientOptions & ApprovalDecision,
 ): Promise<void> {
-  const { by, note } = options;
-  const response = { ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
+  const { request, by, note } = options;
+  const response = {
+    ...(request === undefined ? {} : { request }),
+    ...(by === undefined ? {} : { by }),
+    ...(note === undefined ? {} : { note }),
+  };
   const word = isApproved ? "approved" : "rejected";
   await change(context, id, options, { [word]: name }, `${name} ${word} in ${id}`, async (engine) => {
     const run = engine.run(id);
@@ -289,8 +293,9 @@ function cellsOf({
 }
 
 /** Describes a run that has no owner and is not parked: a worker knows its saga, but has not claimed it yet. */
-function noteOf({ saga, version, status, note, owner }: RunView): string {
-  const isWaiting = owner === "" && (status === "running" || status === "compensating" || status === "stuck");
+function noteOf({ saga, version, status, note, owner, wakeMs }: RunView): string {
+  const isFree = owner === "" && wakeMs === undefined; // an evicted run waits for its own timers and signals
+  const isWaiting = isFree && (status === "running" || status === "compensating" || status === "stuck");
   const wait = isWaiting
     ? [`it waits for a worker that has registered ${saga}, version ${version}, and has free capacity`]
     : [];

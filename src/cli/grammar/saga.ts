@@ -36,6 +36,7 @@ export function defineSaga(program: Command): void {
     byId(name)
       .description(description)
       .argument("<name>", "the name that the saga waits for")
+      .option("--request <step>", "the request, as `saga show` prints it; required once the name has recurred")
       .option("--by <person>", "the person who decided")
       .option("--note <text>", "a comment on the decision")
       .action(oneShot(async () => (await import("../commands/saga.ts")).decide.bind(undefined, isApproved)));

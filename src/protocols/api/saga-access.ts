@@ -209,12 +209,12 @@ export class PermittedRuns implements RunStore {
     return runs.length > limit ? { runs: runs.slice(0, limit), next: runs[limit - 1]?.id ?? null } : { runs, next };
   }
 
-  /** Whether a signal with this name is in the inbox. Fails with NOT_FOUND, or if the user may not signal the run. */
-  async hasSignal(run: string, name: string): Promise<boolean> {
+  /** The signals with this name in the inbox. Fails with NOT_FOUND, or if the user may not signal the run. */
+  async pendingSignals(run: string, name: string): Promise<readonly InboxMessage[]> {
     await this.#requireSignal(run);
     const { db, namespace } = this.#options;
     const messages = await journalRows(db, namespace).snapshot((snapshot) => readInbox(snapshot, run, READ_LIMITS));
-    return messages.some((message) => message.type === "signal" && message.name === name);
+    return messages.filter((message) => message.type === "signal" && message.name === name);
   }
 
   async newestEntries(run: string): Promise<{ readonly entries: readonly string[]; readonly isTruncated: boolean }> {

@@ -116,19 +116,17 @@ test("a decision applies only to the approval that the page showed", async () =>
   await decide("manager", true);
   for (const ok of [true, false]) await expect(decide("manager", ok)).rejects.toThrow("already has a decision");
   engine = await open();
-  await expect(decide("manager", true)).rejects.toThrow("no longer waits");
-  await expect(decide("map/1/manager", true)).rejects.toThrow("decide map/0/manager first");
+  await expect(decide("manager", true)).rejects.toThrow("no such request is open");
   await decide("map/0/manager", false);
   await cluster.pass(5_000);
   await cluster.until(engine.close());
   await cluster.pass(1_200_000);
-  await expect(decide("map/1/manager", true)).rejects.toThrow("no longer waits");
-  await expect(decide("map/2/manager", true)).rejects.toThrow("map/1/manager has the same name and would receive");
+  await expect(decide("map/1/manager", true)).rejects.toThrow("no such request is open");
+  await decide("map/2/manager", true); // before the timeout of the older request is recorded
   engine = await open();
-  await decide("map/2/manager", true);
   expect(await cluster.until(engine.run("r").result())).toEqual([true, false, false, true]);
 
-  // Another client's decision would leave the console's for the next approval with that name.
+  // Another client has decided first.
   call.names = ["s"];
   await cluster.until(engine.start(pay, undefined, { id: "s" }));
   await cluster.pass(1_000);

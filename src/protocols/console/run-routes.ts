@@ -6,7 +6,7 @@ import type { Ports } from "../../ports/ports.ts";
 import type { Run } from "../../saga/engine/run-handle.ts";
 import { decodeEntries } from "../../saga/entry.ts";
 import type { RunView } from "../../saga/journal.ts";
-import { decisionConflict, decisionId, type Requests, requestsOf } from "../../saga/run/approval.ts";
+import { answers, decisionConflict, decisionId, requestsOf } from "../../saga/run/approval.ts";
 import { nameOfPath, type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import { fields, flag, integerText, none, parseRequest, type Schema, text } from "../api/fields.ts";
 import type { JobAccess } from "../api/job-access.ts";
@@ -129,28 +129,21 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
     change("decide", approvalFields, async (run, { path, ok }, runs) => {
       const name = nameOfPath(path);
       // The inbox is read first, because a signal moves from there to the entries.
-      const isPending = await runs.hasSignal(run.id, name);
+      const pending = await runs.pendingSignals(run.id, name);
       const newest = await runs.newestEntries(run.id);
-      const requests = requestsOf(name, newest.entries.flatMap(decodeEntries));
+      const found = requestsOf(name, newest.entries.flatMap(decodeEntries));
+      // In a truncated history, a later request may look like the run's first one.
+      const requests = { ...found, hasEarlier: found.hasEarlier || newest.isTruncated };
+      const isFirst = !requests.hasEarlier && requests.all[0]?.path === path;
+      const isDecided = pending.some((signal) => answers(signal, path, isFirst));
       const obstacle =
-        obstacleTo(path, requests, ports.clock.wallMs()) ??
-        (isPending ? "it already has a decision, which a worker has yet to receive" : undefined);
+        decisionConflict(requests, path, ports.clock.wallMs()) ??
+        (isDecided ? "it already has a decision, which a worker has yet to receive" : undefined);
       if (obstacle !== undefined)
         throw new AlthingError("CONFLICT", `Cannot decide ${path} in the run ${run.id}: ${obstacle}; nothing was sent`);
-      // In a truncated history, a later request may look like the run's first one.
-      const id = decisionId({ ...requests, isFirst: requests.isFirst && !newest.isTruncated });
-      await run.signal(name, { by: "the console", ok }, { id });
+      await run.signal(name, { by: "the console", ok }, { id: decisionId(requests, path) });
     }),
   ];
-}
-
-/** A signal goes to the oldest wait for its name, or else to a future one. Undefined: that wait is `path`. */
-function obstacleTo(path: string, requests: Requests, nowMs: number): string | undefined {
-  const { open } = requests;
-  if (!open.some(({ path: wait, untilMs = Infinity }) => wait === path && untilMs > nowMs))
-    return "the run no longer waits for it";
-  if (open[0]?.path === path) return undefined;
-  return decisionConflict(requests, nowMs) ?? `decide ${open[0]?.path} first, which has the same name`;
 }
 
 function jobOf({ header, state, summary }: JobView): JobRow {

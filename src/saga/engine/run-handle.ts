@@ -1,6 +1,6 @@
 /** The handle of a run: its result and the operator actions. */
 import { endedByReturn } from "../../base/ended-by-return.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -11,11 +11,11 @@ import { cut, errorOf, type Failure, invalid, UsageError } from "../failure.ts";
 import type { InboxMessage, RunStore, RunView } from "../journal.ts";
 import { decidedError, isSuspended, unknownRunError } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
-import { decisionConflict, decisionId, requestsOf } from "../run/approval.ts";
+import { decisionConflict, decisionId, isDecision, type Requests, requestsOf } from "../run/approval.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { RunRecord } from "../run/run-record.ts";
 import { checkName } from "../saga.ts";
-import { ID_BYTES_MAX, isCount, isId } from "../stored-data.ts";
+import { ID_BYTES_MAX, isBoolean, isCount, isId, isString, objectOf, optional } from "../stored-data.ts";
 import { type TimelineRow, timelineOf } from "../timeline.ts";
 import { byOperator, resumeToUndo } from "./queue-slots.ts";
 import type { RunEnd } from "./results.ts";
@@ -41,6 +41,8 @@ export interface RunAccess {
 }
 
 export interface ApprovalDecision {
+  /** The `path` of the request in the run's timeline. Required once the run has asked with this name twice. */
+  readonly request?: string;
   readonly by?: string;
   readonly note?: string;
 }
@@ -59,6 +61,9 @@ export function publicCall<T>(
 
 /** PostgreSQL's text cannot have the character 0. */
 const isPortableId = (id: string): boolean => isId(id) && !id.includes("\0");
+
+/** The data of a signal that decides an approval. */
+const isDecisionData = objectOf({ ok: isBoolean });
 
 function checkReason(action: string, reason: unknown): void {
   if (typeof reason !== "string") throw invalid(action, "the reason must be a string; options are the second argument");
@@ -109,7 +114,8 @@ export class Run<O = unknown> {
 
   /**
    * Sends a signal, which is durable when this resolves and is delivered once. Signals with the same `id` are
-   * deduplicated. Fails with `AlthingError` NOT_FOUND, REQUEST_TOO_LARGE, or CONFLICT if the run has ended.
+   * deduplicated. Fails with `AlthingError` NOT_FOUND, REQUEST_TOO_LARGE, CONFLICT if the run has ended, or
+   * QUOTA_EXCEEDED if it has too many pending signals.
    */
   async signal(
     name: string,
@@ -121,13 +127,21 @@ export class Run<O = unknown> {
       const reason = `its id must be a string of 1 to ${ID_BYTES_MAX} bytes, without the character 0`;
       throw new AlthingError("REQUEST_INVALID", `Cannot send the signal ${name}: ${reason}`);
     }
-    const send = () => this.#send("signal", name, encodePayload(data), options.id);
+    const send = async (): Promise<void> => {
+      if (isDecisionData(data) && !isDecision(options.id ?? "")) {
+        const requests = requestsOf(name, await this.#entriesUnlessLong());
+        if (requests.isApproval)
+          this.#checkDecision(`send the signal ${name}`, requests, Reflect.get(Object(data), "request"));
+      }
+      await this.#send("signal", name, encodePayload(data), options.id);
+    };
     await this.#call(`send the signal ${name} to`, options, send, ["id"]);
   }
 
   /**
-   * Approves the oldest open request of `ctx.approve(name)`, or in advance the run's first one. Only the first decision
-   * for a request is delivered. Fails like `signal`, also with CONFLICT if the request is decided or has timed out.
+   * Approves the `request` of `ctx.approve(name)`. Without one, it approves the run's first request with this name, also
+   * in advance. Only the first decision for a request is delivered. Fails like `signal`, also with CONFLICT if the
+   * request is decided or has timed out, or if `request` is missing and the run has asked twice.
    */
   async approve(name: string, options: ApprovalDecision & WaitOptions = {}): Promise<void> {
     await this.#decide(name, true, options);
@@ -139,12 +153,13 @@ export class Run<O = unknown> {
   }
 
   async #decide(name: string, ok: boolean, options: ApprovalDecision & WaitOptions): Promise<void> {
-    const { signal, timeoutMs, ...decision } = options;
+    const { signal, timeoutMs, request, ...decision } = options;
     const verb = `${ok ? "approve" : "reject"} ${name}`;
-    checkKnownOptions(verb, options, ["by", "note", ...waitOptionNames]);
+    checkKnownOptions(verb, options, ["request", "by", "note", ...waitOptionNames]);
     checkName("decide an approval", name);
+    if (!optional(isString)(request)) throw invalid(verb, "request must be the path of a row of the run's timeline");
     await this.#call(`${verb} in`, { signal, timeoutMs }, async () => {
-      const { journal, clock } = this.#access;
+      const { journal } = this.#access;
       const read = async () => (await journal.entries(this.id)).flatMap(decodeEntries);
       const details = { run: this.id };
       const entries = await read();
@@ -154,18 +169,32 @@ export class Run<O = unknown> {
         throw new AlthingError("NOT_FOUND", `Cannot ${verb} in the run ${this.id}: ${why}`, { details });
       }
       const requests = requestsOf(name, entries);
-      const conflict = decisionConflict(requests, clock.wallMs());
-      if (conflict !== undefined) {
-        const message = `Cannot ${verb} in the run ${this.id}: ${conflict}; nothing was sent`;
-        throw new AlthingError("CONFLICT", message, { details });
-      }
-      const id = decisionId(requests);
+      this.#checkDecision(verb, requests, request);
+      const id = decisionId(requests, request);
       const data = encodePayload({ ...decision, ok });
       await this.#send("signal", name, data, id);
       // A worker may have moved another decision from the inbox to the entries in the meantime.
       if ((await read()).some((entry) => entry.type === "done" && entry.message === id && entry.data !== data))
         throw decidedError(this.id, name);
     });
+  }
+
+  /** saga-approval/named-request */
+  #checkDecision(verb: string, requests: Requests, request: unknown): void {
+    const conflict = decisionConflict(requests, isString(request) ? request : undefined, this.#access.clock.wallMs());
+    if (conflict === undefined) return;
+    const message = `Cannot ${verb} in the run ${this.id}: ${conflict}; nothing was sent`;
+    throw new AlthingError("CONFLICT", message, { details: { run: this.id } });
+  }
+
+  /** Empty if the caller cannot read them. The run's worker then makes the check. */
+  async #entriesUnlessLong(): Promise<readonly RecordedEntry[]> {
+    try {
+      return (await this.#access.journal.entries(this.id)).flatMap(decodeEntries);
+    } catch (error) {
+      if (hasCode(error, "REQUEST_TOO_LARGE") || hasCode(error, "DATA_CORRUPT")) return [];
+      throw error;
+    }
   }
 
   /**

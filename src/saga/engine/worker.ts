@@ -318,6 +318,11 @@ export class Worker implements RunHost {
     this.#settings.onAttempt?.(at);
   }
 
+  droppedDecision({ run, saga }: LiveRun, request: string): void {
+    const reason = `it is not for the open request ${request}; to decide that one, name it as the request`;
+    this.#settings.onEvent({ type: "decision-dropped", run, saga: saga.name, reason });
+  }
+
   restarted(run: LiveRun, next: LiveRun): void {
     if (this.#runs.get(run.run) === run) this.#runs.set(run.run, next);
   }

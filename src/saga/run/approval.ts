@@ -1,10 +1,19 @@
-/** An approver's decision, as `run.approve()` sends it. */
+/**
+ * An approver's decision, and which request it answers. The id of a request is its path, as in `manager#2`.
+ *
+ * saga-approval/named-request. A request receives only a decision that names it. One that names none is for the run's
+ *     first request with that name, and is rejected once there is a second. So a late answer to one question never
+ *     answers the next.
+ * saga-approval/one-per-request. All decisions for a request have the same signal id, so only one is delivered.
+ */
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
 import type { Approval } from "../context.ts";
 import type { RecordedEntry } from "../entry.ts";
+import { isString, objectOf, parseStored } from "../stored-data.ts";
 import { nameOfPath, type TimelineRow, timelineOf } from "../timeline.ts";
 import { beginningOf } from "./beginning.ts";
+import type { Message } from "./run-events.ts";
 
 /** The ids of other signals are the application's choice, so this must not be a likely one. */
 const DECISION = "althing-decision:";
@@ -12,42 +21,52 @@ const DECISION = "althing-decision:";
 /** Whether a signal's id is from `decisionId`. */
 export const isDecision = (id: string): boolean => id.startsWith(DECISION);
 
-/** A run's requests with one name, since its last checkpoint. */
+/** A run's waits for one name. */
 export interface Requests {
   readonly name: string;
-  /** Oldest first. A signal goes to the first. */
-  readonly open: readonly TimelineRow[];
-  /** The run's first request with this name is open, or has yet to be made. */
-  readonly isFirst: boolean;
+  /** Since its last checkpoint, oldest first. */
+  readonly all: readonly TimelineRow[];
+  /** There was a request before these. */
+  readonly hasEarlier: boolean;
+  /** The run has called `ctx.approve` with this name, and not only `ctx.signal`. */
+  readonly isApproval: boolean;
 }
 
 export function requestsOf(name: string, entries: readonly RecordedEntry[]): Requests {
-  const { prefix } = beginningOf(entries, undefined);
-  const all = timelineOf(entries).filter(
-    ({ type, path }) => type === "signal" && path.startsWith(prefix) && nameOfPath(path) === name,
-  );
-  const open = all.filter(({ state }) => state === "open");
-  return { name, open, isFirst: prefix === "" && all[0] === open[0] };
+  const { prefix, asked } = beginningOf(entries, undefined);
+  const isOwn = (path: string): boolean => path.startsWith(prefix) && nameOfPath(path) === name;
+  const all = timelineOf(entries).filter(({ type, path }) => type === "signal" && isOwn(path));
+  const hasEarlier = asked.includes(name);
+  const isAsked = entries.some((entry) => entry.type === "signal" && entry.question !== undefined && isOwn(entry.path));
+  return { name, all, hasEarlier, isApproval: hasEarlier || isAsked };
 }
 
-/**
- * saga-approval/one-per-request. The id of the signal that decides the oldest open request. A second decision has the
- * same id, so it does not remain in the inbox for a later request.
- */
-export function decisionId({ name, open, isFirst }: Requests): string {
-  // The first request can be decided in advance, when its path is still unknown.
-  const path = isFirst ? undefined : open[0]?.path;
-  return DECISION + hexOf(sha256(utf8(path ?? `#${name}`)));
+/** The first request can be decided in advance, when its path is still unknown. */
+const idOf = (name: string, path: string | undefined): string => DECISION + hexOf(sha256(utf8(path ?? `#${name}`)));
+
+/** saga-approval/one-per-request. The id of the signal that decides `request`. */
+export const decisionId = ({ name, all, hasEarlier }: Requests, request: string | undefined): string =>
+  idOf(name, !hasEarlier && request === all[0]?.path ? undefined : request);
+
+/** saga-approval/named-request. Returns the reason to reject a decision. */
+export function decisionConflict(requests: Requests, request: string | undefined, nowMs: number): string | undefined {
+  const { name, all, hasEarlier } = requests;
+  const open = all.filter(({ state, untilMs = Infinity }) => state === "open" && untilMs > nowMs);
+  const isAmbiguous = request === undefined && (hasEarlier || all.length > 1);
+  if (isAmbiguous && open.length > 0) {
+    const questions = open.slice(0, 3).map(({ path, reason }) => (reason === undefined ? path : `${path} (${reason})`));
+    return `the run has asked for ${name} more than once, so the decision must name its request, such as ${questions.join(" or ")}`;
+  }
+  const isInAdvance = request === undefined && !hasEarlier && all.length === 0;
+  if (isInAdvance || open.some(({ path }) => path === (request ?? path))) return undefined;
+  return "no such request is open; it may have been decided or have timed out";
 }
 
-/** Returns the reason to reject a decision, if it would reach a later request instead of the oldest open one. */
-export function decisionConflict({ open, isFirst }: Requests, nowMs: number): string | undefined {
-  const isInTime = ({ untilMs = Infinity }: TimelineRow): boolean => untilMs > nowMs;
-  const [oldest] = open;
-  if (oldest === undefined ? isFirst : isInTime(oldest)) return undefined;
-  return oldest !== undefined && open.some(isInTime)
-    ? `${oldest.path} has the same name and would receive the decision; retry when a worker has recorded its timeout`
-    : "no such request is open; it may have been decided or have timed out";
+/** saga-approval/named-request. `isFirst`: the run has made no earlier request with the name. */
+export function answers({ id, name, data }: Message, path: string, isFirst: boolean): boolean {
+  if (isDecision(id)) return id === idOf(name, path) || (isFirst && id === idOf(name, undefined));
+  const named = parseStored<{ readonly request: string }>(data ?? "", objectOf({ request: isString }));
+  return named === undefined ? isFirst : named.request === path;
 }
 
 /** Undefined: no decision arrived in time. Also accepts `true`, which a user may pass to `althing saga signal`. */

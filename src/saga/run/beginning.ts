@@ -9,6 +9,9 @@
  *     A timer that would overtake such a signal does not fire.
  * saga-checkpoint/races. The exception is a branch of `ctx.race` or `ctx.any` whose win would cancel such a step. It
  *     receives its signals and its timers fire, because the step may never end otherwise.
+ * saga-checkpoint/keeps-pivot. A run that has passed its pivot is not aborted after a checkpoint either, until it
+ *     begins its next transaction: a step with a compensation, or another pivot. A cancellation takes effect just before
+ *     that, so a loop with a pivot in each round can still be stopped.
  * saga-checkpoint/yields. After a checkpoint, the run continues in a later turn of the event loop. Otherwise a loop of
  *     checkpoints without I/O would block the process, and fill its heap with unwritten entries.
  */
@@ -19,6 +22,9 @@ export interface Beginning {
   /** The number of entries that precede them. */
   readonly before: number;
   readonly received: readonly string[];
+  /** As in the checkpoint. */
+  readonly asked: readonly string[];
+  readonly pivoted: boolean;
   readonly input: JsonValue;
   /** The prefix of all paths: "", or a string that ends in `/`. */
   readonly prefix: string;
@@ -27,8 +33,10 @@ export interface Beginning {
 export function beginningOf(entries: readonly Entry[], input: JsonValue): Beginning {
   const at = entries.findLastIndex(({ type }) => type === "checkpoint");
   const checkpoint = entries[at];
-  if (checkpoint?.type !== "checkpoint") return { entries, before: 0, received: [], input, prefix: "" };
-  const { number, received, data } = checkpoint;
+  if (checkpoint?.type !== "checkpoint")
+    return { entries, before: 0, received: [], asked: [], pivoted: false, input, prefix: "" };
+  const { number, received, asked = [], pivoted = false, data } = checkpoint;
+  const carried = { received, asked, pivoted };
   // saga-checkpoint/fresh-paths, saga-checkpoint/signals
-  return { entries: entries.slice(at + 1), before: number + 1, received, input: data, prefix: `#${number}/` };
+  return { entries: entries.slice(at + 1), before: number + 1, ...carried, input: data, prefix: `#${number}/` };
 }

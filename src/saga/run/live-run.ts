@@ -78,6 +78,8 @@ export interface RunHost extends AttemptHost {
     work: (tx: DatabaseTransaction<JsonCompatible>) => unknown,
     signal: AbortSignal,
   ): Promise<unknown>;
+  /** A decision has arrived while this request was open, and does not name it. */
+  droppedDecision?(run: LiveRun, request: string): void;
   /** `run` has written a checkpoint, and `next` continues from it. */
   restarted(run: LiveRun, next: LiveRun): void;
   /** The run has ended or is parked, and that is durable. */
@@ -156,13 +158,15 @@ export class LiveRun implements ProgramHost {
     this.seed = randomPartOf(start.seed);
     this.instance = instanceOf(start.seed);
     this.#beginning = beginningOf(start.entries ?? [], start.input);
-    const { entries, before, received } = this.#beginning;
+    const { entries, before, received, asked, pivoted } = this.#beginning;
     this.#recorded = before + entries.length;
     this.#durable = this.#recorded;
     this.#machine = new RunMachine({
       entries,
       before,
       received,
+      asked,
+      pivoted,
       status: start.status,
       random: () => host.random.unit(),
     });
@@ -501,8 +505,10 @@ export class LiveRun implements ProgramHost {
   #act(effect: RunEffect): void {
     switch (effect.type) {
       case "write":
-      case "drop":
       case "status":
+        return;
+      case "drop":
+        if (effect.unanswered !== undefined) this.#host.droppedDecision?.(this, effect.unanswered);
         return;
       case "attempt":
         this.#attempt(effect);

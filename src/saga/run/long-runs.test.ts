@@ -340,7 +340,7 @@ describe("ctx.approve()", () => {
         await wait(2 * DAY_MS);
         outcomes.push(await approve()); // the second request has timed out
         await wait(DAY_MS);
-        await run.reject("manager");
+        await run.reject("manager", { request: (await run.timeline()).at(-1)?.path ?? "" });
       },
     });
     expect(end).toMatchObject({ output: [true, false, false], durationMs: 3.5 * DAY_MS });
@@ -356,13 +356,14 @@ describe("ctx.approve()", () => {
     await rig.clock.advance(1_000);
     await rig.until(worker.close());
     const note = "x".repeat(400_000); // stored in chunks
-    await rig.until(run.approve("manager", { note }));
+    const request = "map/0/manager";
+    await rig.until(run.approve("manager", { request, note }));
     for (let i = 0; i < 2; i++) await rig.until(run.signal("other", 1, { id: "decision:1" }));
-    expect(await rig.failureOf(run.approve("manager"))).toMatchObject({ code: "CONFLICT" });
-    expect(await rig.failureOf(run.reject("manager", { note }))).toMatchObject({ code: "CONFLICT" });
+    expect(await rig.failureOf(run.approve("manager", { request }))).toMatchObject({ code: "CONFLICT" });
+    expect(await rig.failureOf(run.reject("manager", { request, note }))).toMatchObject({ code: "CONFLICT" });
     await rig.engine([two]);
     await rig.clock.advance(60_000);
-    await rig.until(run.reject("manager"));
+    await rig.until(run.reject("manager", { request: "map/1/manager" }));
     expect(await rig.until(run.result())).toEqual([true, false]);
   });
 });

@@ -124,8 +124,8 @@ export type RunEffect =
   | { readonly type: "tick" }
   /** The program's call gets its outcome. `reject`: the call was made in a cancelled branch, and has no entry. */
   | { readonly type: "settle" | "reject"; readonly path: string; readonly outcome: CallOutcome }
-  /** This message is a duplicate: remove it from the inbox. */
-  | { readonly type: "drop"; readonly message: string }
+  /** Remove this message from the inbox. `unanswered`: it is a decision that does not name this open request. */
+  | { readonly type: "drop"; readonly message: string; readonly unanswered?: string }
   /** Restart the program in a new machine, with the messages that are still pending. */
   | {
       readonly type: "restart";
@@ -136,12 +136,18 @@ export type RunEffect =
   /** The last entry is durable, and no more effects will follow. */
   | { readonly type: "finish" };
 
-export interface RunMachineOptions {
+/** What a checkpoint keeps of the entries before it. */
+export interface Carried {
+  readonly received?: readonly string[];
+  readonly asked?: readonly string[];
+  readonly pivoted?: boolean;
+}
+
+export interface RunMachineOptions extends Carried {
   /** The journal entries, if another process started the run. */
   readonly entries?: readonly Entry[];
-  /** How many entries the run had up to its last checkpoint, and ids of signals that it had received. */
+  /** How many entries the run had up to its last checkpoint. */
   readonly before?: number;
-  readonly received?: readonly string[];
   /** The run's status in the journal. */
   readonly status?: RunStatus | undefined;
   /** Uniform in [0, 1), for retry jitter. */

@@ -7,7 +7,7 @@ import type { Entry } from "../entry.ts";
 import { quote } from "./divergence.ts";
 import type { CallOutcome } from "./outcome.ts";
 import { RecordedOutcomes } from "./recorded-outcomes.ts";
-import type { RunEffect, RunStatus } from "./run-events.ts";
+import type { Carried, RunEffect, RunStatus } from "./run-events.ts";
 import { type RunOperation, RunRecord } from "./run-record.ts";
 
 /** After this many failed attempts of one step or compensation, the run needs an operator's attention. */
@@ -28,8 +28,8 @@ export class RunLedger {
   readonly #stuck = new Set<string>();
 
   /** `status`: the stored status of a run that was taken over from another process. */
-  constructor(entries: readonly Entry[], before: number, received: readonly string[], status: RunStatus | undefined) {
-    this.record = new RunRecord(received);
+  constructor(entries: readonly Entry[], before: number, carried: Carried, status: RunStatus | undefined) {
+    this.record = new RunRecord(carried);
     const outcomes = new RecordedOutcomes();
     for (const entry of entries) {
       this.#apply(entry);

@@ -32,6 +32,7 @@ import { assert } from "../../base/assert.ts";
 import type { Failure } from "../failure.ts";
 import { encodePayload } from "../payload.ts";
 import { announcementOf, isPatch, outcomeWhenClosed } from "./announcement.ts";
+import { answers } from "./approval.ts";
 import { divergenceMessage, noCompensationMessage, quote, uncaughtMessage } from "./divergence.ts";
 import { type CallOutcome, cancelled, lastFailure } from "./outcome.ts";
 import { retryDelayMs, undoRetry } from "./retry-rule.ts";
@@ -44,13 +45,16 @@ import { SignalQueue } from "./signal-queue.ts";
 const REJECTIONS_MAX = 1_000;
 /** A timer does not overtake a signal that arrived in time: it is checked again after this delay. */
 const SIGNAL_PAUSE_MS = 10;
-/** Ids of signals that a checkpoint remembers, so that they are not received again. */
+/** The ids of signals, and the names of approvals, that a checkpoint remembers. */
 const RECEIVED_MAX = 1_000;
 
 type Ending = Extract<RunEvent, { readonly type: "returned" | "restart" | "failed" }>;
 
 const hasLost = (path: string, choice: string, winner: string): boolean =>
   path.startsWith(`${choice}/`) && !path.startsWith(`${choice}/${winner}/`);
+
+/** saga-checkpoint/keeps-pivot */
+const beginsTransaction = (call: Call): boolean => call.type === "step" && (call.owes || call.role === "pivot");
 
 export class RunMachine {
   readonly #ledger: RunLedger;
@@ -66,7 +70,9 @@ export class RunMachine {
   readonly #running = new Set<RunOperation>();
   /** Choices whose losers are not undone yet. */
   readonly #choices = new Set<RunOperation>();
-  readonly #signals = new SignalQueue();
+  readonly #signals = new SignalQueue((message, { path }) =>
+    answers(message, path, this.#record.asked.get(message.name) === path),
+  );
   /** Timers that expired while no process executed the run. They fire after the replay, the earliest one first. */
   readonly #overdue: RunOperation[] = [];
   /** Timers that are due, and would overtake a signal while a checkpoint waits (saga-checkpoint/signals). */
@@ -80,9 +86,9 @@ export class RunMachine {
   /** saga/reverse-order: the next compensation waits for the entries up to here. */
   #undoAfter: number;
 
-  constructor({ entries = [], before = 0, received = [], status, random }: RunMachineOptions) {
+  constructor({ entries = [], before = 0, status, random, ...carried }: RunMachineOptions) {
     this.#random = random;
-    this.#ledger = new RunLedger(entries, before, received, status);
+    this.#ledger = new RunLedger(entries, before, carried, status);
     this.#record = this.#ledger.record;
     for (const operation of this.#record.operations.values()) {
       operation.mayHaveBegun = true;
@@ -202,6 +208,8 @@ export class RunMachine {
 
   #mustWait(path: string, call: Call): boolean {
     if (this.#uncalled.size > 0 && call.type !== "value") return true; // saga/divergence
+    // saga-checkpoint/keeps-pivot: the cancellation takes effect instead
+    if (this.#cancelled !== undefined && this.#record.keepsPivot && beginsTransaction(call)) return true;
     return this.#wouldStrandStep(path, call) || this.#wouldProlongFailure(path, call);
   }
 
@@ -390,7 +398,9 @@ export class RunMachine {
   }
 
   #wouldOvertakeSignal(timer: RunOperation): boolean {
-    return (timer.call?.type === "signal" && this.#signals.has(timer.call.name)) || this.#signals.hasEarlier(timer);
+    return (
+      (timer.call?.type === "signal" && this.#signals.has(timer, timer.call.name)) || this.#signals.hasEarlier(timer)
+    );
   }
 
   /** saga-checkpoint/races: the signal may have been received, or the timer's race may have begun a step. */
@@ -577,6 +587,8 @@ export class RunMachine {
     if (this.#uncalled.size === 0) {
       if (this.#overdue.length > 0) this.#expireOverdue();
       for (const [path, call] of this.#held) this.#call(path, call);
+      for (const [{ id }, { path }] of this.#signals.takeMisdirected())
+        this.#ledger.emit({ type: "drop", message: id, unanswered: path });
     }
     const reason = this.#record.unwinding === undefined ? this.#reasonToUnwind() : undefined;
     if (this.#isParked) return;
@@ -599,7 +611,9 @@ export class RunMachine {
 
   /** Why the run must be compensated now, or undefined. */
   #reasonToUnwind(): Failure | undefined {
-    const { hasPivoted, open } = this.#record;
+    const { open, keepsPivot } = this.#record;
+    const isKept = keepsPivot && (this.#uncalled.size > 0 || ![...this.#held.values()].some(beginsTransaction));
+    const hasPivoted = this.#record.hasPivoted || isKept; // saga-checkpoint/keeps-pivot
     const failure = this.#ending?.type === "failed" && this.#uncalled.size === 0 ? this.#ending.failure : undefined;
     if (failure === undefined && (this.#cancelled === undefined || hasPivoted)) return undefined; // saga/pivot
     for (const operation of open) if (operation.pivot) return undefined; // saga/pivot
@@ -617,9 +631,15 @@ export class RunMachine {
     if (this.#choices.size > 0) return;
     for (const operation of this.#record.open) this.#stop(operation);
     if (type === "restart") {
-      const { received } = this.#record;
-      const number = this.#ledger.recorded;
-      const checkpoint = { type: "checkpoint", number, received: [...received].slice(-RECEIVED_MAX), data } as const;
+      const { received, asked, hasPivoted, keepsPivot } = this.#record;
+      const checkpoint = {
+        type: "checkpoint",
+        number: this.#ledger.recorded,
+        received: [...received].slice(-RECEIVED_MAX),
+        ...(asked.size > 0 && { asked: [...asked.keys()].slice(-RECEIVED_MAX) }),
+        ...((hasPivoted || keepsPivot) && { pivoted: true as const }),
+        data,
+      } as const;
       this.#ledger.write(checkpoint);
       this.#ledger.emit({ type: "restart", checkpoint, messages: this.#signals.takeAll(), cancelled: this.#cancelled });
       return;

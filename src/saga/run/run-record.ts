@@ -4,8 +4,9 @@
  */
 import type { Entry } from "../entry.ts";
 import type { Failure } from "../failure.ts";
+import { nameOfPath } from "../timeline.ts";
 import { type CallOutcome, cancelled } from "./outcome.ts";
-import type { Call, RequestType } from "./run-events.ts";
+import type { Call, Carried, RequestType } from "./run-events.ts";
 
 /** This process's current activity for an operation. It is not in the journal. */
 export type RunWork =
@@ -55,22 +56,30 @@ export class RunRecord {
   readonly received: Set<string>;
   /** The authenticated sender of each received signal that has one, by path. */
   readonly senders: Map<string, string> = new Map();
+  /** The names of approvals, the most recent last, with the path of the first request or "" if it is forgotten. */
+  readonly asked: Map<string, string>;
   hasPivoted = false;
+  /** saga-checkpoint/keeps-pivot */
+  keepsPivot: boolean;
   unwinding: Failure | undefined;
   hasEnded = false;
 
-  constructor(received: readonly string[] = []) {
+  constructor({ received = [], asked = [], pivoted = false }: Carried = {}) {
     this.received = new Set(received);
+    this.asked = new Map(asked.map((name) => [name, ""]));
+    this.keepsPivot = pivoted;
   }
 
   apply(entry: Entry): void {
     this.#stepCounts = undefined;
     switch (entry.type) {
       case "step":
+        if (entry.owes ?? entry.pivot) this.keepsPivot = false;
         this.#begin(entry.path, entry.type, entry);
         return;
       case "sleep":
       case "signal":
+        if ("question" in entry) this.#ask(entry.path);
         this.#begin(entry.path, entry.type, { dueMs: entry.untilMs });
         return;
       case "value":
@@ -95,6 +104,13 @@ export class RunRecord {
         if (entry.type === "done" && entry.user !== undefined) this.senders.set(entry.path, entry.user);
         this.#change(entry);
     }
+  }
+
+  #ask(path: string): void {
+    const name = nameOfPath(path);
+    const first = this.asked.get(name) ?? path;
+    this.asked.delete(name);
+    this.asked.set(name, first);
   }
 
   /** The pivot has succeeded, or has begun and has no outcome yet. */

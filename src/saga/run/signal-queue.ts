@@ -11,9 +11,12 @@
 import type { Message } from "./run-events.ts";
 import type { RunOperation } from "./run-record.ts";
 
+/** Whether an approval may receive this signal (saga-approval/named-request). */
+type Answers = (message: Message, approval: RunOperation) => boolean;
 type Filter = (operation: RunOperation) => boolean;
 
 const everyOperation: Filter = () => true;
+const isApproval: Filter = ({ call }) => call?.type === "signal" && call.question !== undefined;
 
 export class SignalQueue {
   readonly #messages: Message[] = [];
@@ -21,6 +24,13 @@ export class SignalQueue {
   readonly #listeners = new Map<string, RunOperation[]>();
   #hasRequestedTick = false;
   #mayReceive = everyOperation;
+  readonly #answers: Answers;
+  /** The names with a new signal or listener since `takeMisdirected`. */
+  readonly #changed = new Set<string>();
+
+  constructor(answers: Answers) {
+    this.#answers = answers;
+  }
 
   get isClosed(): boolean {
     return this.#mayReceive !== everyOperation;
@@ -29,10 +39,28 @@ export class SignalQueue {
   /** A message can be delivered several times, until its entry is durable. */
   add(message: Message): void {
     if (!this.#messages.some(({ id }) => id === message.id)) this.#messages.push(message);
+    this.#changed.add(message.name);
   }
 
-  has(name: string): boolean {
-    return this.#messages.some((message) => message.name === name);
+  /** Whether a signal for this operation is pending. */
+  has(operation: RunOperation, name: string): boolean {
+    return this.#messages.some((message) => message.name === name && this.#accepts(operation, message));
+  }
+
+  /** Removes the signals for which only approvals wait that they do not answer. Returns each with the oldest one. */
+  takeMisdirected(): readonly (readonly [Message, RunOperation])[] {
+    const taken: (readonly [Message, RunOperation])[] = [];
+    for (const name of this.#changed) {
+      const [oldest] = this.#listenersOf(name);
+      if (oldest === undefined || !isApproval(oldest)) continue;
+      for (const message of this.#messages.splice(0)) {
+        if (message.name === name && this.#listenerOf(message, everyOperation) === undefined)
+          taken.push([message, oldest]);
+        else this.#messages.push(message);
+      }
+    }
+    this.#changed.clear();
+    return taken;
   }
 
   /**
@@ -49,6 +77,7 @@ export class SignalQueue {
     const listeners = this.#listenersOf(name);
     listeners.push(operation);
     this.#listeners.set(name, listeners);
+    this.#changed.add(name);
   }
 
   /** Only exempt operations receive further signals. The other signals remain for `takeAll`. */
@@ -71,7 +100,7 @@ export class SignalQueue {
     this.#hasRequestedTick = false;
     const at = this.#next(this.#mayReceive);
     const [message] = at < 0 ? [] : this.#messages.splice(at, 1);
-    const operation = message && this.#listenerOf(message.name, this.#mayReceive);
+    const operation = message && this.#listenerOf(message, this.#mayReceive);
     return message && operation && [operation, message];
   }
 
@@ -79,15 +108,23 @@ export class SignalQueue {
     if (this.#listeners.size === 0) return -1;
     // Thousands of signals may be held back, so the listeners of each name are searched only once.
     const searched = new Set<string>();
-    return this.#messages.findIndex(({ name }) => {
+    return this.#messages.findIndex((message) => {
+      const { name } = message;
       if (searched.has(name)) return false;
-      searched.add(name);
-      return this.#listenerOf(name, counts) !== undefined;
+      if (this.#listenerOf(message, counts) !== undefined) return true;
+      if (!this.#listenersOf(name).some((one) => isApproval(one) && counts(one))) searched.add(name);
+      return false;
     });
   }
 
-  #listenerOf(name: string, counts: Filter): RunOperation | undefined {
-    return this.#listenersOf(name).find((operation) => operation.outcome === undefined && counts(operation));
+  #listenerOf(message: Message, counts: Filter): RunOperation | undefined {
+    return this.#listenersOf(message.name).find(
+      (operation) => operation.outcome === undefined && counts(operation) && this.#accepts(operation, message),
+    );
+  }
+
+  #accepts(operation: RunOperation, message: Message): boolean {
+    return !isApproval(operation) || this.#answers(message, operation);
   }
 
   #listenersOf(name: string): RunOperation[] {
