@@ -64,7 +64,8 @@ export function ConfirmButton({ label, of, isDisabled = false, onConfirm }: Conf
     const timer = setTimeout(() => setArmed(false), CONFIRM_MS);
     return () => clearTimeout(timer);
   }, [isArmed]);
-  const click = (): void => {
+  const click = ({ detail }: MouseEvent): void => {
+    if (detail > 1) return; // the second half of a double click is no confirmation
     setArmed(!isArmed);
     if (isArmed) onConfirm();
   };

@@ -2,6 +2,7 @@
 import type { Identity } from "../../src/protocols/api/login-routes.ts";
 import { API, RequestError, request } from "./request.ts";
 import { hasToken, restoreToken, session, setToken, takeTokenFromFragment, tokensByOrigin } from "./session.ts";
+import { deleteStoredHistory } from "./sql-history.ts";
 
 const RETRY_MS = 1_000;
 /** Any user of the machine can listen at such an origin after its node has exited. */
@@ -14,6 +15,7 @@ interface Issued {
 /** Call it once, before anything reads the route. */
 export function startSession(): void {
   if (!takeTokenFromFragment()) restoreToken();
+  deleteStoredHistory();
   addEventListener("hashchange", () => {
     if (takeTokenFromFragment()) void identify();
   });
@@ -34,6 +36,8 @@ async function activate(): Promise<void> {
   const identity = await request<Identity>("whoami");
   if (hasToken() && UNAUTHENTICATED_ORIGIN.test(location.origin))
     setToken((await request<Issued>("console/token", { body: {} })).token); // console/token-ends-with-node
+  // A link with another user's token can arrive while a page shows the previous user's data.
+  if (session.value.type === "active" && session.value.identity.user !== identity.user) return location.reload();
   session.set({ type: "active", identity });
 }
 

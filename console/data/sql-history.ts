@@ -1,28 +1,39 @@
-/** The history of SQL text run in this browser, newest first. */
+/**
+ * The text of the SQL editor, and the history of what was run, newest first.
+ *
+ * console/sql-stays-private. Statements can contain passwords and data. They stay in the page's memory, never in its
+ *     URL or in the browser's storage, and are forgotten when another user logs in.
+ */
+import { session } from "./session.ts";
 
-const KEY = "althing-statements";
 const COUNT_MAX = 30;
 const CHARACTERS_MAX = 10_000;
 
-let entries: readonly string[] = read();
-
-export const sqlHistory = (): readonly string[] => entries;
-
-export function addToHistory(text: string): void {
-  if (text.length > CHARACTERS_MAX) return;
-  entries = [text, ...entries.filter((other) => other !== text)].slice(0, COUNT_MAX);
-  try {
-    localStorage.setItem(KEY, JSON.stringify(entries));
-  } catch {
-    // localStorage is blocked: the history lasts until the tab is closed
-  }
+interface SqlMemory {
+  draft: string;
+  history: readonly string[];
 }
 
-function read(): readonly string[] {
+let memory: SqlMemory & { readonly user: string | undefined } = { user: undefined, draft: "", history: [] };
+
+export function sqlMemory(): SqlMemory {
+  const now = session.value;
+  if (now.type === "active" && now.identity.user !== memory.user)
+    memory = { user: now.identity.user, draft: "", history: [] };
+  return memory;
+}
+
+export function addToHistory(text: string): void {
+  const own = sqlMemory();
+  if (text.length > CHARACTERS_MAX) return;
+  own.history = [text, ...own.history.filter((other) => other !== text)].slice(0, COUNT_MAX);
+}
+
+/** The console of 0.1.0 has left its history in the browser, where every later user can read it. */
+export function deleteStoredHistory(): void {
   try {
-    const found: unknown = JSON.parse(localStorage.getItem(KEY) ?? "[]");
-    return Array.isArray(found) ? found.filter((text) => typeof text === "string").slice(0, COUNT_MAX) : [];
+    localStorage.removeItem("althing-statements");
   } catch {
-    return []; // localStorage is blocked or contains invalid JSON
+    // localStorage is blocked, so nothing was stored.
   }
 }

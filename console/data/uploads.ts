@@ -10,6 +10,8 @@ export interface Upload {
   readonly sent: number;
   readonly state: "waiting" | "running" | "done" | "failed";
   readonly why: string | undefined;
+  /** Set if it has failed because the file exists. Uploads it again, in place of that file. */
+  readonly replace?: () => void;
 }
 
 const CONCURRENCY = 3;
@@ -18,14 +20,21 @@ const RETENTION_MS = 4_000;
 
 export const uploads: Observable<readonly Upload[]> = new Observable<readonly Upload[]>([]);
 
-const waiting: { readonly path: string; readonly file: File; readonly onSettled: () => void }[] = [];
+interface Task {
+  readonly path: string;
+  readonly file: File;
+  readonly onSettled: () => void;
+  readonly mayReplace: boolean;
+}
+
+const waiting: Task[] = [];
 let running = 0;
 
 /** Queues an upload. `onSettled` is called when it succeeds or fails. */
-export function upload(path: string, file: File, onSettled: () => void): void {
+export function upload(path: string, file: File, onSettled: () => void, mayReplace = false): void {
   const fresh: Upload = { path, bytes: file.size, sent: 0, state: "waiting", why: undefined };
   uploads.set([...uploads.value.filter((one) => one.path !== path), fresh]);
-  waiting.push({ path, file, onSettled });
+  waiting.push({ path, file, onSettled, mayReplace });
   next();
 }
 
@@ -38,7 +47,7 @@ function next(): void {
   if (task === undefined) return;
   running++;
   update(task.path, { state: "running" });
-  send(task.path, task.file)
+  send(task)
     .then(
       () => {
         update(task.path, { state: "done", sent: task.file.size });
@@ -47,8 +56,11 @@ function next(): void {
           RETENTION_MS,
         );
       },
-      (error: unknown) =>
-        update(task.path, { state: "failed", why: error instanceof Error ? error.message : undefined }),
+      (error: unknown) => {
+        update(task.path, { state: "failed", why: error instanceof Error ? error.message : undefined });
+        if (error instanceof RequestError && ["ALREADY_EXISTS", "CHECK_FAILED"].includes(error.code))
+          update(task.path, { replace: () => upload(task.path, task.file, task.onSettled, true) });
+      },
     )
     .finally(() => {
       running--;
@@ -70,11 +82,12 @@ export function fileUrl(path: string): string {
 }
 
 /** Uses XMLHttpRequest, because `fetch` does not report upload progress. */
-function send(path: string, file: File): Promise<void> {
+function send({ path, file, mayReplace }: Task): Promise<void> {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.open("PUT", fileUrl(path));
     for (const [name, value] of Object.entries(authorization())) request.setRequestHeader(name, value);
+    if (!mayReplace) request.setRequestHeader("if-none-match", "*");
     if (file.type !== "") request.setRequestHeader("content-type", file.type);
     request.upload.onprogress = ({ loaded }) => update(path, { sent: loaded });
     request.onerror = () => reject(new RequestError("UNREACHABLE", "the connection was lost"));

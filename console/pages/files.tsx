@@ -9,7 +9,7 @@ import { Alert, ConfirmButton, Pager, ProgressBar } from "../components/basics.t
 import { DownloadLink } from "../components/download-link.tsx";
 import { FileSessions } from "../components/file-sessions.tsx";
 import { Icon } from "../components/icon.tsx";
-import { formatBytes, formatTime } from "../data/format.ts";
+import { formatBytes, formatTime, plural } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
 import { request } from "../data/request.ts";
@@ -312,10 +312,19 @@ function Uploads(): JSX.Element | null {
   if (all.length === 0) return null;
   const left = all.filter(({ state }) => state === "waiting" || state === "running").length;
   const shown = all.filter(({ state }) => state !== "waiting").slice(-8);
+  const replacements = all.flatMap(({ replace }) => replace ?? []);
+  const replaceAll = (): void => {
+    for (const replace of replacements) replace();
+  };
   return (
     <section aria-label="Uploads" class="uploads">
       <header>
         <h2>{left === 0 ? "Uploads" : `${left} ${left === 1 ? "file" : "files"} to upload`}</h2>
+        {replacements.length > 0 && (
+          <button type="button" class="small confirm" onClick={replaceAll}>
+            Replace {plural(replacements.length, "existing file")}
+          </button>
+        )}
         {all.some(({ state }) => state === "failed") && (
           <button type="button" class="small" onClick={clearFailures}>
             Clear
@@ -323,11 +332,15 @@ function Uploads(): JSX.Element | null {
         )}
       </header>
       <ul>
-        {shown.map(({ path, bytes, sent, state, why }) => (
+        {shown.map(({ path, bytes, sent, state, why, replace }) => (
           <li key={path}>
             <span>{path}</span> <ProgressBar value={bytes === 0 ? 1 : sent / bytes} label={path} />{" "}
             <span class={state === "failed" ? "bad" : "quiet"}>
-              {state === "failed" ? `failed: ${why ?? ""}` : state}
+              {replace !== undefined
+                ? "not uploaded: the file exists"
+                : state === "failed"
+                  ? `failed: ${why ?? ""}`
+                  : state}
             </span>
           </li>
         ))}

@@ -12,15 +12,10 @@ import { useObservable } from "../data/observable.ts";
 import { errorMessage } from "../data/request.ts";
 import { hrefOf, route } from "../data/route.ts";
 import { useSqlRun } from "../data/sql-api.ts";
-import { addToHistory, sqlHistory } from "../data/sql-history.ts";
+import { addToHistory, sqlMemory } from "../data/sql-history.ts";
 import { type Fragment, offsetOf, statementAt } from "../data/sql-text.ts";
 
-/** Longer SQL text is not stored in the URL. */
-const URL_TEXT_MAX = 2_000;
 const RUN_KEYS = navigator.userAgent.includes("Mac") ? "⌘ Enter" : "Ctrl+Enter";
-
-/** The editor's text, retained while other pages are open. */
-let draft = "";
 
 interface SqlQueryProps {
   readonly database: string;
@@ -38,7 +33,7 @@ export function SqlQuery({ database, relations, onFinished }: SqlQueryProps): JS
     const fragment = fragmentOf(text, editor.selection(), mode);
     if (fragment.text.trim() === "") return;
     addToHistory(text);
-    history.replaceState(null, "", hrefOf("sql", "", text.length > URL_TEXT_MAX ? { database } : { database, text }));
+    history.replaceState(null, "", hrefOf("sql", "", { database })); // console/sql-stays-private
     editor.markError(undefined);
     const prefix = mode === "explain" ? "explain " : "";
     const position = (await run.start(database, prefix + fragment.text))?.failure?.position;
@@ -110,11 +105,11 @@ function useEditor(
       ({ createSqlEditor }) => {
         if (host.current === null) return; // unmounted while loading
         editor = createSqlEditor(host.current, {
-          text: draft,
+          text: sqlMemory().draft,
           relations: () => latest.current.relations,
           onRun: () => latest.current.onRun(),
           onChange: (text) => {
-            draft = text;
+            sqlMemory().draft = text;
           },
         });
         setState({ editor });
@@ -132,7 +127,7 @@ function useEditor(
 }
 
 function History({ onSelect }: { readonly onSelect: (text: string) => void }): JSX.Element | null {
-  const entries = sqlHistory();
+  const entries = sqlMemory().history;
   if (entries.length === 0) return null;
   return (
     <select

@@ -375,6 +375,12 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       }
       await page.getByRole("link", { name: "dropped.txt" }).waitFor();
       expect(await api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 7 });
+
+      await page.getByLabel("Upload").setInputFiles({ name: "dropped.txt", mimeType: "", buffer: Buffer.from("new") });
+      await page.getByText("not uploaded: the file exists").waitFor();
+      expect(await api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 7 });
+      await page.getByRole("button", { name: "Replace 1 existing file" }).click();
+      await expect.poll(() => api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 3 });
     });
 
     test("the SQL editor runs statements, completes names and marks errors; a URL does not run its text", async () => {
@@ -395,6 +401,10 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await replaceText(`insert into menu values (1, '${HTML}') returning *`);
       await page.getByRole("button", { name: "Run" }).click();
       await page.getByRole("cell", { name: HTML }).waitFor();
+      // console/sql-stays-private
+      expect(await page.evaluate("JSON.stringify([location.href, localStorage, sessionStorage])")).not.toContain(
+        "menu",
+      );
 
       await replaceText("select * from menu m where 1 ");
       await editor.pressSequentially("= 1 order by m.di"); // the digit is not a page shortcut here
