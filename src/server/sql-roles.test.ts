@@ -485,6 +485,20 @@ describe("one tenant against another", () => {
     expect(await run(helper, "select onboard()")).toBe("");
   });
 
+  test("session-roles/trusted-code: a routine keeps its author's limits after a revocation and a removal", async () => {
+    await admin.query("create database vacated");
+    await node.addUser("lodger", "all database:vacated");
+    const root = await node.connectSql("root", "vacated");
+    const define = "create or replace function hook() returns void language sql as 'create role planted superuser'";
+    await root.query("create function hook() returns void language sql as ''");
+    await (await node.connectSql("lodger", "vacated")).query(define);
+    await node.users.change("lodger", () => ({ permissions: [] }));
+    expect(await run(root, "select hook()")).toBe("42501");
+    await node.users.remove("lodger");
+    expect(await run(root, "alter function hook() cost 1; select hook()")).toBe("42501");
+    expect(await run(root, `${define}; select hook()`)).toBe("");
+  });
+
   test("activity/own-sessions: shows no passwords, and no statements of databases beyond the client's", async () => {
     await node.addUser("local", "all database:other");
     await admin.query("alter role local superuser; create role rotated");

@@ -14,6 +14,8 @@ export interface Routine extends Ownership {
   readonly name: string;
   readonly acl?: Acl | undefined;
   readonly comment?: string;
+  /** Set if a user with the permission `ddl` may have written it (session-roles/trusted-code). */
+  readonly author?: Ownership | undefined;
   readonly routineKind: "function" | "procedure" | "aggregate";
   /** An aggregate has the language `internal`. */
   readonly language: "sql" | "plpgsql" | "internal";

@@ -11,6 +11,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogLeases } from "../catalog/catalog-leases.ts";
 import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { Routine } from "../catalog/routine.ts";
 import type { ClientConnection, DatabaseReport } from "../contract/activity.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type {
@@ -200,8 +201,8 @@ export type BoundParameters = Pick<RunOptions, "parameters" | "parameterTypes">;
 /** `routines/routine-runner.ts` */
 export interface SessionRoutines extends RoutineCalls<SessionExecution> {
   readonly isRunning: boolean;
-  /** A function or a procedure is running, and not only DO blocks. */
-  readonly isInStoredCode: boolean;
+  /** The running functions and procedures. DO blocks are not among them. */
+  readonly storedCode: readonly Routine[];
   readonly triggerDepth: number;
   /** For CLOSE. Fails with 24000 if a FOR loop reads this cursor, or without a name, if one reads any query. */
   checkUnpinned(cursor: string | undefined): void;

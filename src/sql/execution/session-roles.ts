@@ -18,7 +18,8 @@
  * session-roles/trusted-code. A user with the permission `ddl` can change every function of the database, and have it
  *     run as another role: by a trigger, a referential action or a SECURITY DEFINER function. So a function reaches
  *     beyond its database, to roles and to other databases and their sessions, only if all these users are members of
- *     the current user.
+ *     the current user. A routine records such an author, and keeps that limit after the author has lost `ddl` or is
+ *     removed.
  * session-roles/narrowed-ddl. Objects belong to the user of a token, and their code later runs without its limits. So a
  *     narrowed token runs no DDL if its user has rights beyond the database, unless it has the permission `users`.
  * session-roles/removal-last. A transaction removes roles only after it has committed, so a failed commit never costs a
@@ -43,6 +44,7 @@ import {
   type RoleDraft,
   reachesBeyondDatabase,
 } from "../catalog/roles.ts";
+import type { Routine } from "../catalog/routine.ts";
 import type { QueryPeers } from "../contract/activity.ts";
 import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
 import type { RoleClient } from "../ddl/privileges/role-changes.ts";
@@ -62,7 +64,7 @@ interface RoleSession {
   settings: SessionSettings;
   readonly block: TransactionBlock | undefined;
   readonly permissions: SqlPermissions | undefined;
-  readonly runner: { readonly routines: { readonly isRunning: boolean; readonly isInStoredCode: boolean } };
+  readonly runner: { readonly routines: { readonly isRunning: boolean; readonly storedCode: readonly Routine[] } };
   closePortals(since: number): void;
   /** Reports a bug, and terminates the session. */
   abandon(why: string): void;
@@ -309,7 +311,8 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** session-roles/trusted-code: a user who may have written the running function, and lacks its privileges. */
   get untrustedAuthor(): string | undefined {
     const { runner, database } = this.#session;
-    if (!runner.routines.isInStoredCode) return undefined;
+    const routines = runner.routines.storedCode;
+    if (routines.length === 0) return undefined;
     const { user, catalog } = this;
     if (this.#author?.catalog !== catalog || this.#author.user !== user) {
       const isAuthor = ({ name, connectsTo }: SqlRole): boolean =>
@@ -318,15 +321,28 @@ export class SessionRoles implements RoleRules, RoleClient {
         !this.authorityOf(name).isMemberOf(user);
       this.#author = { catalog, user, name: this.#store.list().find(isAuthor)?.name };
     }
-    return this.#author.name;
+    const isGone = (one: Ownership): boolean =>
+      catalog.isReplaced(one) || (catalog.role(one.owner) === undefined && this.wasRemoved(one.owner));
+    const isUntrusted = (one: Ownership): boolean => isGone(one) || !this.authorityOf(one.owner).isMemberOf(user);
+    // The routines of 0.1.0 record no author, so the owner stands in.
+    const authors = routines.flatMap((routine) => routine.author ?? (isGone(routine) ? routine : []));
+    return this.#author.name ?? authors.find(isUntrusted)?.owner;
+  }
+
+  /** session-roles/trusted-code */
+  get author(): Ownership | undefined {
+    const { login, catalog } = this;
+    const hasDdl = !this.isSuperuser(login) && catalog.holds(login, "ddl", this.#session.database.name);
+    const owner = this.untrustedAuthor ?? (hasDdl ? login : undefined);
+    return owner === undefined ? undefined : { owner, ownerSerial: catalog.role(owner)?.serial ?? 0 };
   }
 
   requireTrustedCode(action: string): void {
     const { user, untrustedAuthor: author } = this;
     if (author === undefined) return;
     throw new SqlError("42501", `permission denied to ${action} from within a function`, {
-      detail: `User "${author}" can change the functions of this database, and is not a member of "${user}".`,
-      hint: "Run the statement directly, or in a DO block.",
+      detail: `User "${author}" may have written the function, and is not a member of "${user}".`,
+      hint: "Run the statement directly, or in a DO block. If that user no longer has the permission ddl, replace the function.",
     });
   }
 

@@ -1,5 +1,6 @@
 /** The state of one running routine, and the stack of these in a session. */
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { Routine } from "../catalog/routine.ts";
 import { beforeNestedStatement } from "../execution/nested-effects.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import { awaited, type Coroutine, type MaybePromise } from "../maybe-promise.ts";
@@ -132,8 +133,8 @@ export class Frame {
   /** The error that an exception handler is handling. */
   handled: { readonly error: SqlError; readonly place: Place } | undefined;
   isTrigger = false;
-  /** It runs a DO block. */
-  isInline = false;
+  /** Undefined: it runs a DO block. */
+  routine: Routine | undefined;
   #hasPreparedCaller = false;
   #hasCallerFailed = false;
 

@@ -69,9 +69,11 @@ export class RoutineRunner implements SessionRoutines {
     return this.#stack.top !== undefined;
   }
 
-  get isInStoredCode(): boolean {
-    for (let frame = this.#stack.top; frame !== undefined; frame = frame.parent) if (!frame.isInline) return true;
-    return false;
+  get storedCode(): readonly Routine[] {
+    const routines: Routine[] = [];
+    for (let frame = this.#stack.top; frame !== undefined; frame = frame.parent)
+      if (frame.routine !== undefined) routines.push(frame.routine);
+    return routines;
   }
 
   /** The relations that the callers of the running routines, their FOR loops and the session's cursors use. */
@@ -230,8 +232,8 @@ function invoke(
   session.budget.spend(CALL_WORK);
   const isPlain = routine === undefined || (routine.settings.length === 0 && !routine.isSecurityDefiner);
   const isDeep = depth % LEVELS_PER_STACK === LEVELS_PER_STACK - 1;
-  if (isPlain && !isDeep && !session.budget.isDue) return runFrame(stack, options, args, prepare);
-  const run = (): MaybePromise<Frame> => runFrame(stack, options, args, prepare);
+  if (isPlain && !isDeep && !session.budget.isDue) return runFrame(stack, routine, options, args, prepare);
+  const run = (): MaybePromise<Frame> => runFrame(stack, routine, options, args, prepare);
   const enter = isPlain ? run : (): MaybePromise<Frame> => asRoutine(session, routine, run);
   if (!isDeep && !session.budget.isDue) return enter();
   session.check();
@@ -240,11 +242,13 @@ function invoke(
 
 function runFrame(
   stack: CallStack,
+  routine: Routine | undefined,
   options: FrameOptions,
   args: readonly SqlValue[],
   prepare: Prepare,
 ): MaybePromise<Frame> {
   const frame = new Frame(stack, options, args as SqlValue[]); // programs copy them before they assign
+  frame.routine = routine;
   stack.enter(frame);
   let outcome: unknown;
   try {
@@ -374,7 +378,6 @@ async function runInline(
   }
   const options = { caller: undefined, isReadOnly: false, mayEndTransaction };
   await invoke(stack, undefined, options, NONE, (frame) => {
-    frame.isInline = true;
     return located(() => inlineProgram(frame, source, body, compileCall));
   });
 }

@@ -41,6 +41,7 @@ export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () =>
       if (old !== undefined) await completeChange(ddl, node, old, object);
       else if (database !== undefined) completeNew(ddl, object, database);
       checkDefiner(ddl, old, object);
+      recordAuthor(ddl, node, object.oid);
     }
     followRenames(ddl, before, changed);
   }
@@ -187,4 +188,12 @@ function checkDefiner({ authority }: DdlContext, old: CatalogObject | undefined,
   const { roles } = authority.scope;
   const owner = roles.role(object.owner) ?? authority.role;
   if (reachesBeyondDatabase(owner) || owner.origin === "cluster") authority.requireMember(object.owner);
+}
+
+/** session-roles/trusted-code. Only a replacement of the whole routine removes its author. */
+function recordAuthor({ change, roles }: DdlContext, node: Node, oid: number): void {
+  const routine = change.catalog.objectOf(oid);
+  if (routine?.kind !== "routine" || !("CreateFunctionStmt" in node || "AlterFunctionStmt" in node)) return;
+  const author = ("AlterFunctionStmt" in node ? routine.author : undefined) ?? roles.client.author;
+  if (author !== routine.author) change.put({ ...routine, author });
 }

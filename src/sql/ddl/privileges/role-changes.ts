@@ -40,6 +40,8 @@ export interface RoleClient {
   readonly isNested: boolean;
   /** session-roles/owners-code */
   readonly isRestricted: boolean;
+  /** The `Routine.author` of the code that the statement stores. */
+  readonly author: Ownership | undefined;
   /** Fails with 42501 if another user may have written the running function. `action` follows "denied to". */
   requireTrustedCode(action: string): void;
   /** As `SqlRoleStore.wasRemoved`. */
