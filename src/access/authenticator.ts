@@ -67,7 +67,9 @@ export interface Client {
   readonly address: string;
   readonly token: string | undefined;
   /** Verified by TLS. A token takes precedence. */
-  readonly certificate: { readonly commonName: string; readonly expiresAtMs: number } | undefined;
+  readonly certificate:
+    | { readonly commonName: string; readonly expiresAtMs: number; readonly issuedAtMs?: number }
+    | undefined;
   /** The request came through a proxy, which may be reachable from other machines. */
   readonly isForwarded: boolean;
   /** The client is not known to run as the node's operating system user, and only that user may be a guest. */
@@ -107,8 +109,8 @@ const rejections = {
     "create one with POST files/link",
   ],
   "invalid-certificate": [
-    "the client certificate has expired, or its common name is no user",
-    "create that user, or renew it",
+    "the client certificate has expired, its common name is no user, or it is that of a deleted user",
+    "create that user, or issue a new certificate",
   ],
 } as const;
 
@@ -339,7 +341,9 @@ export class Authenticator {
       return isHere ? atAddress(principal, address) : undefined; // authenticate/audience
     }
     if (certificate === undefined) return undefined;
-    const { commonName, expiresAtMs } = certificate;
+    const { commonName, expiresAtMs, issuedAtMs = Number.POSITIVE_INFINITY } = certificate;
+    // users/name-confers-nothing
+    if (issuedAtMs < (this.#options.users?.former(commonName).lastRemovedAtMs ?? 0)) return undefined;
     if (this.#options.verdicts?.isValid({ user: commonName }) === false) return undefined;
     const credential = { type: "certificate", serial: this.#options.users?.record(commonName)?.serial ?? -1 } as const;
     return { user: commonName, credential, address, expiresAtMs, restrictions: NO_RESTRICTIONS };

@@ -184,6 +184,23 @@ describe("Authenticator", () => {
     expect([userOf(node), node.access.allow(GUEST, "read", shop)]).toEqual(["(anonymous)", false]);
   });
 
+  test("users/name-confers-nothing: a deleted user's certificate is not that of a later user", async () => {
+    const { users, authenticator } = memoryAccess();
+    const create = () => users.create({ name: "heir", isAdmin: false, permissions: [] });
+    const identify = (issuedAtMs: number) => () =>
+      authenticator.identifyNow(
+        clientWith({ certificate: { commonName: "heir", expiresAtMs: 2 ** 50, issuedAtMs } }),
+        "etcd",
+      );
+    const before = Date.now() - 1_000;
+    await create();
+    expect(identify(before)().user).toBe("heir");
+    await users.remove("heir");
+    await create();
+    expect(identify(before)).toThrow("that of a deleted user");
+    expect(identify(Date.now() + 1_000)().user).toBe("heir");
+  });
+
   test("a client certificate is its common name's user until it expires", async () => {
     const { authenticator, addUser } = memoryAccess();
     await addUser("anna");

@@ -15,6 +15,7 @@ import { BytesError, hexOf } from "../base/bytes.ts";
 import { AlthingError, isCoreError } from "../base/errors.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { AuditEvent, AuditLog } from "./audit/audit-log.ts";
+import { labelOf } from "./former-users.ts";
 import { Grants } from "./grants.ts";
 import type { MemberVerdicts } from "./member-verdicts.ts";
 import {
@@ -268,6 +269,11 @@ export class Authorizer implements AccessControl {
   principalOf(user: string): Principal {
     const serial = this.#user(user)?.record.serial;
     return serial === undefined ? GUEST : { ...ANONYMOUS, user, credential: { type: "certificate", serial } };
+  }
+
+  /** users/name-confers-nothing: the label of the user who has this name, or who gets it next. */
+  labelOf(name: string): string {
+    return this.#users === undefined ? name : labelOf(name, this.#users.former(name));
   }
 
   /** The owner of leases: the same for all credentials of a user, and different for a later user of that name. */

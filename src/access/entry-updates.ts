@@ -51,3 +51,9 @@ export function userError(reason: UserErrorReason, operation: string, name: stri
   const code = reason.endsWith("-exists") ? "ALREADY_EXISTS" : "NOT_FOUND";
   return new AlthingError(code, `Cannot ${operation}: ${causes[reason](name.slice(0, 128))}`, { details: { reason } });
 }
+
+/** One update that applies all of these, or none. */
+export const together = (updates: readonly DirectoryUpdate[]): DirectoryUpdate => ({
+  expect: updates.flatMap(({ expect }) => expect),
+  changes: updates.flatMap(({ changes }) => changes),
+});

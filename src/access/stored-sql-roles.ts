@@ -9,8 +9,10 @@
 import { AlthingError } from "../base/errors.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
 import { DIRECTORY_BYTES_MAX, DIRECTORY_ENTRIES_MAX } from "../coordination/store/directory-state.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Random } from "../ports/random.ts";
-import { newSerial, replaceEntry } from "./entry-updates.ts";
+import { newSerial, replaceEntry, together } from "./entry-updates.ts";
+import { renumbering } from "./former-users.ts";
 import { Grants } from "./grants.ts";
 import {
   type DatabaseAction,
@@ -42,15 +44,15 @@ interface UserRecords {
 export class StoredSqlRoles implements SqlRoleStore {
   readonly #users: UserRecords;
   readonly #directory: Directory;
-  readonly #random: Random;
+  readonly #ports: { readonly clock: Clock; readonly random: Random };
   readonly #roles = new WeakMap<UserRecord, SqlRole>();
   /** `entries`: those of users and cluster roles at the directory version `seen`. */
   #state = { seen: -1, version: 0, entries: [] as readonly DirectoryEntry[] };
 
-  constructor(users: UserRecords, directory: Directory, random: Random) {
+  constructor(users: UserRecords, directory: Directory, ports: { readonly clock: Clock; readonly random: Random }) {
     this.#users = users;
     this.#directory = directory;
-    this.#random = random;
+    this.#ports = ports;
   }
 
   /** Most changes of the directory concern tablets, and must not invalidate plans. */
@@ -93,10 +95,15 @@ export class StoredSqlRoles implements SqlRoleStore {
 
   async apply(changes: readonly RoleChange[]): Promise<boolean> {
     if (!changes.every(({ name, before }) => isSameRole(this.role(name), before))) return false;
-    const updates = changes.map((change) => this.#updateOf(change));
-    const entries = updates.flatMap((update) => update.changes);
-    this.#checkRoom(entries);
-    return await this.#directory.update({ expect: updates.flatMap(({ expect }) => expect), changes: entries });
+    const replaced = changes.filter(({ before, after }) => before?.serial !== after?.serial);
+    const numbers = renumbering(this.#directory, {
+      created: replaced.flatMap(({ name, before }) => (before === undefined ? name : [])),
+      removed: replaced.flatMap(({ name, before }) => (before === undefined ? [] : name)),
+      nowMs: this.#ports.clock.wallMs(),
+    });
+    const update = together([...changes.map((change) => this.#updateOf(change)), ...numbers]);
+    this.#checkRoom(update.changes);
+    return await this.#directory.update(update);
   }
 
   /** sql-roles/bounded. Fails with REQUEST_TOO_LARGE. */
@@ -135,7 +142,7 @@ export class StoredSqlRoles implements SqlRoleStore {
   #recordOf(role: SqlRole, stored: UserRecord | undefined): UserRecord {
     const { name, serial, verifier, isAdmin: _, connectsTo, ...sql } = role;
     const passwordSerial =
-      stored !== undefined && stored.verifier === verifier ? stored.passwordSerial : newSerial(this.#random);
+      stored !== undefined && stored.verifier === verifier ? stored.passwordSerial : newSerial(this.#ports.random);
     const changed = { name, serial, verifier, passwordSerial, sql };
     if (stored !== undefined) return { ...stored, ...changed };
     const permissions: UserRecord["permissions"] =

@@ -7,8 +7,9 @@ import { nodeKernels } from "../host/node-kernels.ts";
 import { MapDirectory } from "../node/tablets/testing/map-directory.ts";
 import { fakeRandom } from "../sim/testing/fake-ports.ts";
 import { ManualClock, settle } from "../sim/testing/manual-clock.ts";
+import { labelOf } from "./former-users.ts";
 import { withoutPermission, withPermission } from "./permissions.ts";
-import type { Permission, Resource } from "./principal.ts";
+import { NODE, type Permission, type Resource } from "./principal.ts";
 import { defaultSqlAttributes } from "./sql-roles.ts";
 import { StoredUsers, type StoredUsersOptions } from "./stored-users.ts";
 import { USER_KEYS_MAX } from "./user-rows.ts";
@@ -48,6 +49,32 @@ const ending = (call: Promise<unknown>): Promise<string> =>
   );
 
 describe("StoredUsers", () => {
+  test("users/bounded-memory: no label repeats, however many names are forgotten", async () => {
+    const [users, random, labels] = [usersOf(new MapDirectory()), fakeRandom(1), new Map<string, string>()];
+    const seen = new Set<string>();
+    for (let step = 0; step < 1_500; step++) {
+      const name = `user-${random.below(200)}`;
+      if (labels.has(name)) expect(labelOf(name, users.former(name))).toBe(labels.get(name));
+      if (labels.delete(name)) await users.remove(name);
+      else {
+        await users.create({ name, isAdmin: false, permissions: [] });
+        const label = labelOf(name, users.former(name));
+        expect(seen).not.toContain(label);
+        seen.add(label);
+        labels.set(name, label);
+      }
+    }
+  });
+
+  test("users/last-administrator: of two administrators who remove each other, one stays", async () => {
+    const users = usersOf(slowDirectory());
+    for (const name of ["a", "b"]) await users.create({ name, isAdmin: true, permissions: [] });
+    const by = { ...NODE, user: "a", credential: { type: "password", serial: 1 } } as const;
+    expect(await Promise.all(["a", "b"].map((name) => ending(users.remove(name, by))))).toEqual(["done", "CONFLICT"]);
+    expect(await ending(users.change("b", () => ({ isAdmin: false }), by))).toBe("CONFLICT");
+    expect(await ending(users.remove("b", NODE))).toBe("done");
+  });
+
   test("rejects a name whose OID a SQL role has", async () => {
     const users = usersOf(new MapDirectory());
     await users.create({ ...anna, name: "tenant_3523" });
@@ -162,7 +189,7 @@ describe("StoredUsers", () => {
     await here.createKey("anna");
     const outcomes = await Promise.all([ending(here.remove("anna")), ending(there.createKey("anna"))]);
     expect(outcomes).toEqual(["done", "NOT_FOUND"]);
-    expect(directory.list("").map(({ name }) => name)).toEqual(["removed-user/anna"]);
+    expect(directory.list("").map(({ name }) => name)).toEqual(["former-user/anna", "removed-user/anna"]);
   });
 
   test("a user has a bounded number of keys, so that one update can remove them all", async () => {
@@ -172,7 +199,7 @@ describe("StoredUsers", () => {
     for (let i = 0; i < USER_KEYS_MAX; i++) await users.createKey("anna");
     expect(await ending(users.createKey("anna"))).toBe("REQUEST_TOO_LARGE");
     await users.remove("anna");
-    expect(directory.list("").map(({ name }) => name)).toEqual(["removed-user/anna"]);
+    expect(directory.list("").map(({ name }) => name)).toEqual(["former-user/anna", "removed-user/anna"]);
   });
 
   test("two nodes change one user concurrently, and no change is lost", async () => {

@@ -13,6 +13,8 @@
  *     start. Otherwise a lagging node would serve unsigned S3 requests as those of guests.
  * users/no-inherited-privileges. SQL catalogs name a user by name. A removal never waits for them, but leaves a
  *     tombstone, and a name with a tombstone is not given out again while a catalog has it.
+ * users/last-administrator. No user can remove or demote the last administrator. The update expects the entry of
+ *     another one, so two administrators cannot remove each other at the same time.
  *
  * Example for users/key-has-user: node 1 removes anna, while node 2 creates a key for her.
  *   1. Both have read version 7 of her record.
@@ -25,8 +27,10 @@ import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
-import { newSerial, replaceEntry, serialOf, updateEntries, userError } from "./entry-updates.ts";
+import { newSerial, replaceEntry, serialOf, together, updateEntries, userError } from "./entry-updates.ts";
+import { type FormerUsers, formerUsers, renumbering } from "./former-users.ts";
 import { checkPermissions } from "./permissions.ts";
+import { isUser, type Principal } from "./principal.ts";
 import { BOOTSTRAP_ROLE, isPredefinedRole, oidOfRole } from "./role-oids.ts";
 import { isVerifier, SCRAM_SALT_BYTES, scramVerifier } from "./scram-verifier.ts";
 import { SecretBox } from "./secret-box.ts";
@@ -91,7 +95,7 @@ export class StoredUsers implements Users {
     this.roles = new StoredRoles(options.directory, options.ports.random, () =>
       this.list({ limit: Number.POSITIVE_INFINITY }).some(({ isAdmin }) => isAdmin),
     );
-    this.sqlRoles = new StoredSqlRoles(this, options.directory, options.ports.random);
+    this.sqlRoles = new StoredSqlRoles(this, options.directory, options.ports);
     void this.#catchUp();
   }
 
@@ -149,6 +153,10 @@ export class StoredUsers implements Users {
 
   passwordVerifier(user: string): string | undefined {
     return this.record(user)?.verifier;
+  }
+
+  former(name: string): FormerUsers {
+    return formerUsers(this.#options.directory, name);
   }
 
   get isEmpty(): boolean {
@@ -223,8 +231,9 @@ export class StoredUsers implements Users {
         keys: [],
         tokens: [],
       });
-      const all = [user, ...(await this.#clearTombstones(name, operation))];
-      return { expect: all.flatMap(({ expect }) => expect), changes: all.flatMap(({ changes }) => changes) };
+      const { directory, ports } = this.#options;
+      const numbers = renumbering(directory, { created: [name], nowMs: ports.clock.wallMs() });
+      return together([user, ...numbers, ...(await this.#clearTombstones(name, operation))]);
     });
   }
 
@@ -262,18 +271,38 @@ export class StoredUsers implements Users {
     return [own, ...unneeded.slice(0, TOMBSTONES_MAX / 2)];
   }
 
-  async remove(name: string): Promise<void> {
+  async remove(name: string, by?: Principal): Promise<void> {
+    const { directory, ports } = this.#options;
     const operation = `remove the user ${name}`;
     await this.#update(operation, () => {
-      const { keys } = this.#require(name, operation);
+      const record = this.#require(name, operation);
       const { expect, changes: removal } = this.#replace(name, undefined);
-      const changes = [...removal, { name: TOMBSTONE_PREFIX + name, bytes: Uint8Array.of(1) }];
-      // users/key-has-user
-      return { expect, changes: [...changes, ...keys.map((id) => ({ name: accessKeyRow(id), bytes: undefined }))] };
+      const changes = [
+        ...removal,
+        { name: TOMBSTONE_PREFIX + name, bytes: Uint8Array.of(1) },
+        ...record.keys.map((id) => ({ name: accessKeyRow(id), bytes: undefined })), // users/key-has-user
+      ];
+      return together([
+        { expect: [...expect, ...this.#expectOtherAdministrator(record, by, operation)], changes },
+        ...renumbering(directory, { removed: [name], nowMs: ports.clock.wallMs() }),
+      ]);
     });
   }
 
-  async change(name: string, change: Parameters<Users["change"]>[1]): Promise<void> {
+  /** users/last-administrator. Fails with CONFLICT. */
+  #expectOtherAdministrator(
+    { name, isAdmin }: UserRecord,
+    by: Principal | undefined,
+    operation: string,
+  ): DirectoryUpdate["expect"] {
+    if (!isAdmin || by === undefined || !isUser(by)) return [];
+    const other = this.list({ limit: Number.POSITIVE_INFINITY }).find((one) => one.isAdmin && one.name !== name);
+    if (other !== undefined) return this.#replace(other.name, undefined).expect;
+    const next = "nothing was changed; first create another one with `althing user create NAME --admin`";
+    throw new AlthingError("CONFLICT", `Cannot ${operation}: it is the last administrator; ${next}`);
+  }
+
+  async change(name: string, change: Parameters<Users["change"]>[1], by?: Principal): Promise<void> {
     const operation = `change the user ${name}`;
     await this.#update(operation, () => {
       const record = this.#require(name, operation);
@@ -284,7 +313,11 @@ export class StoredUsers implements Users {
       const sql =
         user.isAdmin && !isAdmin && record.sql !== undefined ? { ...record.sql, isSuperuser: false } : record.sql;
       const references = this.roles.references(roles, operation);
-      return this.#replace(name, { ...record, isAdmin, permissions, roles: references, sql });
+      const { expect, changes } = this.#replace(name, { ...record, isAdmin, permissions, roles: references, sql });
+      return {
+        expect: [...expect, ...(isAdmin ? [] : this.#expectOtherAdministrator(record, by, operation))],
+        changes,
+      };
     });
   }
 

@@ -16,6 +16,8 @@ export const ROLE_PREFIX = "role/";
 export const ACCESS_KEY_PREFIX = "access-key/";
 /** users/no-inherited-privileges */
 export const TOMBSTONE_PREFIX = "removed-user/";
+/** users/name-confers-nothing */
+export const FORMER_USER_PREFIX = "former-user/";
 export const AUTH_ENABLED_ROW = "auth/enabled";
 /** first-administrator/once */
 export const FIRST_ADMINISTRATOR_ROW = "first-administrator";
@@ -25,9 +27,15 @@ export const accessKeyRow = (id: string): string => `${ACCESS_KEY_PREFIX}${id}`;
 
 /** Whether a directory entry is one of these. A restored cluster retains them. */
 export const isAccessRow = (name: string): boolean =>
-  [USER_PREFIX, ROLE_PREFIX, ACCESS_KEY_PREFIX, TOMBSTONE_PREFIX, AUTH_ENABLED_ROW, FIRST_ADMINISTRATOR_ROW].some(
-    (prefix) => name.startsWith(prefix),
-  );
+  [
+    USER_PREFIX,
+    ROLE_PREFIX,
+    ACCESS_KEY_PREFIX,
+    TOMBSTONE_PREFIX,
+    FORMER_USER_PREFIX,
+    AUTH_ENABLED_ROW,
+    FIRST_ADMINISTRATOR_ROW,
+  ].some((prefix) => name.startsWith(prefix));
 
 /** One update of the directory must hold a user and all their keys. */
 export const USER_KEYS_MAX = 100;

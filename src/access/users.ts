@@ -5,7 +5,7 @@
  * `stored-users.ts` and `stored-roles.ts` implement it.
  */
 
-import type { Permission } from "./principal.ts";
+import type { Permission, Principal } from "./principal.ts";
 import type { SqlRoleStore } from "./sql-roles.ts";
 
 export interface User {
@@ -103,10 +103,10 @@ export interface Users {
    * methods below. When they resolve, this node has applied the change; other nodes follow shortly.
    */
   create(user: NewUser): Promise<void>;
-  /** Also invalidates the user's access keys and tokens. */
-  remove(name: string): Promise<void>;
+  /** Also invalidates the user's access keys and tokens. `by`: who asks (users/last-administrator). */
+  remove(name: string, by?: Principal): Promise<void>;
   /** `change` returns the fields that change. It is retried if the user is modified concurrently. */
-  change(name: string, change: (user: User) => Partial<Omit<User, "name">>): Promise<void>;
+  change(name: string, change: (user: User) => Partial<Omit<User, "name">>, by?: Principal): Promise<void>;
   /** Also ends the sessions and login tokens of the old password. */
   setPassword(name: string, password: string): Promise<void>;
   /** Creates a key with the given id and secret, or with random ones. */

@@ -9,7 +9,7 @@
 import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { AlthingError } from "../base/errors.ts";
-import { commonNameOf, expiryOf, nodeOf } from "../host/tls/certificate.ts";
+import { BACKDATE_MS, commonNameOf, expiryOf, nodeOf } from "../host/tls/certificate.ts";
 import type { NodeCertificates } from "../host/tls/node-certificates.ts";
 import { type ClientCertificate, recordSecurity, securityOf } from "./connection-security.ts";
 import { type ClientProtocol, rejectionIn } from "./unsupported-protocol.ts";
@@ -66,5 +66,9 @@ export function acceptTls(
 function clientOf(certificate: X509Certificate): ClientCertificate | undefined {
   const commonName = commonNameOf(certificate);
   if (commonName === undefined || nodeOf(certificate) !== undefined) return undefined; // client-tls/nodes-are-not-users
-  return { commonName, expiresAtMs: expiryOf(certificate) };
+  return {
+    commonName,
+    expiresAtMs: expiryOf(certificate),
+    issuedAtMs: Date.parse(certificate.validFrom) + BACKDATE_MS,
+  };
 }

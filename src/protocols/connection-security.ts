@@ -18,6 +18,8 @@ export interface ClientCertificate {
   readonly commonName: string;
   /** The end of its validity, in milliseconds since 1970. */
   readonly expiresAtMs: number;
+  /** Not before the real time of issue, rounded down to a second. */
+  readonly issuedAtMs?: number;
 }
 
 const encrypted = new WeakMap<Duplex, ConnectionSecurity>();

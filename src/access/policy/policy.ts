@@ -28,6 +28,8 @@ export const POLICY_BYTES_MAX: number = 20 * 1024;
 export interface PolicyRequest {
   /** The name of a user. Undefined: anonymous. */
   readonly user: string | undefined;
+  /** The name had another holder when the policy was stored (users/name-confers-nothing). */
+  readonly isSuccessor?: boolean;
   readonly action: S3Action;
   /** `bucket`, or `bucket/key`. */
   readonly resource: string;
@@ -100,6 +102,8 @@ export interface BucketPolicy {
   evaluate(request: PolicyRequest, aliases?: readonly PolicyRequest[]): "allow" | "deny" | undefined;
   /** Whether an `Allow` is for all principals, without a condition on the user's name or a small network. */
   readonly isPublic: boolean;
+  /** The names of its principals. */
+  readonly users: ReadonlySet<string>;
   /** The keys of its conditions. */
   readonly keys: ReadonlySet<KeyName>;
 }
@@ -142,7 +146,8 @@ export function parsePolicy(text: string, bucket: string | undefined): BucketPol
       : undefined;
   };
   const keys = new Set(statements.flatMap(conditionsOf).map(([, key]) => keyNameOf(key)));
-  return { evaluate, isPublic: allows.some(({ isPublic }) => isPublic), keys };
+  const users = new Set(compiled.flatMap((one) => one.users));
+  return { evaluate, isPublic: allows.some(({ isPublic }) => isPublic), users, keys };
 }
 
 function conditionsOf({ Condition = {} }: Statement): readonly Parameters<typeof compileCondition>[] {
@@ -179,6 +184,7 @@ function parseJson(text: string): unknown {
 }
 
 interface CompiledStatement {
+  readonly users: readonly string[];
   readonly matches: (request: PolicyRequest) => boolean;
   /** Whether `NotResource` or a negated condition keeps the statement from applying. */
   readonly excludes: (request: PolicyRequest) => boolean;
@@ -207,10 +213,14 @@ function compileStatement(statement: Statement, bucket: string | undefined): Com
   );
   const namesResource = ({ user, resource, isPrefix }: PolicyRequest): boolean =>
     pathsFor(user).some((pattern) => (isPrefix === true ? hasPrefix : isLike)(pattern, resource));
+  const isNamingAFavor = (Effect === "Allow") === (Principal !== undefined);
+  const namesUser = ({ user, isSuccessor = false }: PolicyRequest): boolean =>
+    users.some((name) => name === "*" || (name === user && !(isSuccessor && isNamingAFavor)));
   return {
+    users,
     matches: (request) =>
       actions.has(request.action) === (Action !== undefined) &&
-      users.some((name) => name === "*" || name === request.user) === (Principal !== undefined) &&
+      namesUser(request) === (Principal !== undefined) &&
       namesResource(request) === (Resource !== undefined) &&
       conditions.every((holds) => holds(request.conditionContext)),
     excludes: (request) =>

@@ -17,7 +17,7 @@ import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeIdentity } from "../../ports/network.ts";
-import { commonNameOf, DAY_MS, expiryOf, type KeyPair, nodeUri } from "./certificate.ts";
+import { BACKDATE_MS, commonNameOf, DAY_MS, expiryOf, type KeyPair, nodeUri } from "./certificate.ts";
 import * as der from "./der.ts";
 
 export type Subject =
@@ -38,8 +38,6 @@ const AUTHORITY_DAYS = 3_650;
 /** Apple's systems reject server certificates that are valid for more than 825 days. */
 const CERTIFICATE_DAYS = 730;
 export const LOOPBACK_HOSTS: readonly string[] = ["localhost", "127.0.0.1", "::1"];
-/** A new certificate is valid on machines whose clocks are behind by up to this much. */
-const BACKDATE_MS = 60 * 60 * 1_000;
 
 const ECDSA_WITH_SHA256 = der.sequence(der.objectId("1.2.840.10045.4.3.2"));
 const SERVER_AUTH = der.objectId("1.3.6.1.5.5.7.3.1");

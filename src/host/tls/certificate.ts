@@ -137,3 +137,6 @@ export function channelBindingOf({ raw }: X509Certificate): Uint8Array | undefin
   const [, hash] = Object.entries(signatureHashes).find(([id]) => head.includes(id)) ?? [];
   return hash === undefined ? undefined : createHash(hash).update(raw).digest();
 }
+
+/** A new certificate is valid on machines whose clocks are behind by up to this much. */
+export const BACKDATE_MS: number = 60 * 60 * 1_000;

@@ -108,7 +108,7 @@ async function subscribe({ subscriptions, access, guard, sql }: EventRoutesOptio
   await checkSubscriber(parts, principal, client, { ...request, source });
   const old = await subscriptions.get(`${namespace}/${saga}`);
   if (old?.type === "saga") await checkSuccessor(parts, principal, client, old, () => subscriptions.hasBacklog(old));
-  const owner = isUser(principal) ? { user: principal.user, client } : undefined;
+  const owner = isUser(principal) ? { user: access.labelOf(principal.user), client } : undefined;
   return await subscriptions.subscribe({ ...request, source }, owner, tableLogs(sql, sqlClientOf(access, principal)));
 }
 

@@ -10,7 +10,8 @@
  *     source. The events of a dropped table need `ddl`, because its privileges are no longer known.
  */
 import type { Authorizer } from "../../access/authorizer.ts";
-import { isUser, type Principal } from "../../access/principal.ts";
+import { nameInLabel } from "../../access/former-users.ts";
+import { GUEST, isUser, type Principal } from "../../access/principal.ts";
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
@@ -103,7 +104,8 @@ export async function checkOwner(
   const { access } = parts;
   const { user, client = { address: "", isSecure: false } } = subscription;
   if (user === "") return;
-  const owner = access.principalOf(user);
+  const name = nameInLabel(user);
+  const owner = access.labelOf(name) === user ? access.principalOf(name) : GUEST; // users/name-confers-nothing
   if (access.isAdministrator(owner)) return;
   const denial = (why: string, cause?: unknown): AlthingError => {
     const next = "they are retained; restore the permissions, or open the engine as another user";

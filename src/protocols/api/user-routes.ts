@@ -116,7 +116,7 @@ function accountRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
         const name = nameOf(call);
         parseRequest(none, call.input, `remove ${name}`);
         const event = { category: "permission", action: "user.remove", target: name } as const;
-        await access.audited(call.principal, event, () => users.remove(name));
+        await access.audited(call.principal, event, () => users.remove(name, call.principal));
         return { name };
       },
     },
@@ -237,7 +237,7 @@ async function changeUser(
   };
   const details = grantDetails(admin === true, named, namedRoles);
   await access.audited(call.principal, { category: "permission", action: `user.${verb}`, target: name, details }, () =>
-    users.change(name, changed),
+    users.change(name, changed, call.principal),
   );
   const user = users.user(name);
   return user === undefined ? { name } : userJson(users, user);

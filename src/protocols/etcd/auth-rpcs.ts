@@ -6,7 +6,7 @@
 import { type Authenticator, LOGIN_TTL_MS } from "../../access/authenticator.ts";
 import { userError } from "../../access/entry-updates.ts";
 import { withoutPermission, withPermission } from "../../access/permissions.ts";
-import { actionsOn, isWholeUser, type Permission } from "../../access/principal.ts";
+import { actionsOn, isWholeUser, type Permission, type Principal } from "../../access/principal.ts";
 import { changeRole, ROOT_ROLE, type User, type UserErrorReason, type Users } from "../../access/users.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
@@ -61,11 +61,13 @@ class AuthContext {
     request: Message<Request, RequestIn>,
     [path, action]: readonly [path: string, action: string],
     targetOf: (request: Request) => string | undefined,
-    work: (users: Users, request: Request) => Promise<void>,
+    work: (users: Users, request: Request, by: Principal) => Promise<void>,
   ): Rpc {
     const options = { paths: [`/auth/${path}`], rule: managesUsers, changesAccess: true };
     return call(request, m.HeaderResponse, options, async (q, _, caller) => {
-      await caller.audited("permission", action, targetOf(q), () => work(this.users, q)).catch(throwAsEtcd);
+      await caller
+        .audited("permission", action, targetOf(q), () => work(this.users, q, caller.principal))
+        .catch(throwAsEtcd);
       return { header: await this.header() };
     });
   }
@@ -135,9 +137,9 @@ function userRpcs(context: AuthContext): Rpcs {
     UserList: context.query([m.EmptyRequest, m.UserListResponse], "user/list", managesUsers, (users) => ({
       users: users.list({ limit: Number.POSITIVE_INFINITY }).map(nameOf),
     })),
-    UserDelete: context.change(m.NameRequest, ["user/delete", "user.remove"], nameOf, async (users, { name }) => {
+    UserDelete: context.change(m.NameRequest, ["user/delete", "user.remove"], nameOf, async (users, { name }, by) => {
       if (name === ROOT_USER && users.isAuthEnabled) throw new EtcdError("AUTH_MANAGEMENT_INVALID");
-      await users.remove(name);
+      await users.remove(name, by);
     }),
     UserChangePassword: context.change(
       m.UserChangePasswordRequest,
@@ -155,14 +157,15 @@ function userRpcs(context: AuthContext): Rpcs {
       m.UserRevokeRoleRequest,
       ["user/revoke", "user.revoke"],
       ({ name, role }) => `${name}: role ${role}`,
-      async (users, { name, role }) => {
+      async (users, { name, role }, by) => {
         if (name === ROOT_USER && role === ROOT_ROLE && users.isAuthEnabled)
           throw new EtcdError("AUTH_MANAGEMENT_INVALID");
-        await users.change(name, (before) => {
+        const revoked = (before: User): User => {
           const after = changeRole(before, "revoke", role);
           if (after === undefined) throw userError("role-not-granted", `revoke a role from ${name}`, role);
           return after;
-        });
+        };
+        await users.change(name, revoked, by);
       },
     ),
   };

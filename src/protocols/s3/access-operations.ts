@@ -22,7 +22,7 @@ const XML_BYTES_MAX = 64 * 1024;
 
 /** The ACL of an object that a request creates, with its owner. Fails as `aclOfHeaders` and `checkNewAcl` do. */
 export function aclOfUpload(
-  { hasUser }: S3Context,
+  { labelOf }: S3Context,
   { caller, headers }: S3Request,
   { owner: bucketOwner, settings }: BucketInfo & { readonly settings: BucketSettings },
 ): string | undefined {
@@ -33,8 +33,8 @@ export function aclOfUpload(
   const writer = isWriters ? nameOf(caller) : "";
   const acl = aclOfHeaders(headers, {
     bucketOwner,
-    hasUser,
-    owner: writer === "" || writer === bucketOwner ? undefined : writer,
+    labelOf,
+    owner: writer === "" || writer === bucketOwner ? undefined : caller.access.labelOf(writer),
   });
   if (acl !== undefined) checkNewAcl(settings, acl);
   return acl;
@@ -57,7 +57,7 @@ export async function getBucketAcl({ store }: S3Context, { bucket }: S3Request):
 
 export async function putBucketAcl(context: S3Context, request: S3Request): Promise<S3Response> {
   const { owner: bucketOwner } = await context.store.bucket(request.bucket);
-  const acl = await aclOfRequest(context, request, { bucketOwner, hasUser: context.hasUser });
+  const acl = await aclOfRequest(context, request, { bucketOwner, labelOf: context.labelOf });
   await storeDocument(context, request.bucket, "acl", acl, (settings) => checkNewAcl(settings, acl));
   return { status: 200 };
 }
@@ -73,7 +73,7 @@ export async function getObjectAcl({ store }: S3Context, { bucket, key, query }:
 }
 
 export async function putObjectAcl(context: S3Context, request: S3Request): Promise<S3Response> {
-  const { store, hasUser } = context;
+  const { store, labelOf } = context;
   const { bucket, key, query } = request;
   const [{ info }, { owner: bucketOwner, settings }] = await Promise.all([
     store.get({ bucket, key }, versionOf(query)),
@@ -81,7 +81,7 @@ export async function putObjectAcl(context: S3Context, request: S3Request): Prom
   ]);
   const acl = await aclOfRequest(context, request, {
     bucketOwner,
-    hasUser,
+    labelOf,
     owner: ownerIn(effectiveAcl(settings, info.acl)),
   });
   checkNewAcl((await store.bucket(bucket)).settings, acl); // s3/authorize-when-read

@@ -507,3 +507,29 @@ describe("a cluster without users", () => {
     await fresh.close();
   });
 });
+
+test("users/name-confers-nothing: a policy or an ACL does not apply to a later user of the name", async () => {
+  const Bucket = "heirs";
+  await client.send(new s3.CreateBucketCommand({ Bucket, ObjectOwnership: "ObjectWriter" }));
+  const addHeir = () => rig.addUser({ name: "heir", isAdmin: false, permissions: [] });
+  const grant = async () => {
+    const allow = { Effect: "Allow", Principal: { AWS: "heir" }, Action: "s3:GetObject" };
+    const Policy = JSON.stringify({
+      Version: "2012-10-17",
+      Statement: [{ ...allow, Resource: "arn:aws:s3:::heirs/policy" }],
+    });
+    await client.send(new s3.PutBucketPolicyCommand({ Bucket, Policy }));
+    await client.send(new s3.PutObjectCommand({ Bucket, Key: "policy", Body: "a" }));
+    await client.send(new s3.PutObjectCommand({ Bucket, Key: "acl", Body: "a", GrantRead: "id=heir" }));
+  };
+  let key = await addHeir();
+  const reads = () =>
+    Promise.all(["policy", "acl"].map((name) => codeOf({ method: "GET", path: `/heirs/${name}`, key })));
+  for (let holder = 0; holder < 2; holder++) {
+    await grant();
+    expect(await reads()).toEqual([200, 200]);
+    await rig.users.remove("heir");
+    key = await addHeir();
+    expect(await reads()).toEqual(["AccessDenied", "AccessDenied"]);
+  }
+});

@@ -3,14 +3,17 @@
  * the name of a canned ACL if one says the same, and JSON otherwise.
  * Source  "Access control list (ACL) overview" of the Amazon S3 user guide.
  *
+ * An ACL stores and shows the labels of its users (users/name-confers-nothing).
+ *
  * s3-acl/creator-has-no-grant. A grant to the user who created the bucket is stored and shown, but allows nothing.
  *     Every ACL starts with one, and it must not outlast the revocation of that user's permissions.
  */
+import { nameInLabel } from "../../access/former-users.ts";
 import type { AclPermission } from "../../access/policy/actions.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { childOf, childrenOf, readXml, textOf } from "../aws/xml-reader.ts";
 import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
-import type { S3Request } from "./s3-request.ts";
+import type { S3Context, S3Request } from "./s3-request.ts";
 
 type Group = "AllUsers" | "AuthenticatedUsers";
 type Grantee = Group | "BucketOwner" | `user:${string}`;
@@ -25,7 +28,7 @@ interface Acl {
 /** What a request's ACL refers to. */
 export interface AclScope extends Pick<Acl, "owner"> {
   readonly bucketOwner: string;
-  readonly hasUser: (name: string) => boolean;
+  readonly labelOf: S3Context["labelOf"];
 }
 
 /** The grants of each canned ACL beyond the owner's full control. */
@@ -79,7 +82,7 @@ export const isPrivateAcl = (stored: string | undefined): boolean =>
 export const ownerIn = (stored: string | undefined): string | undefined =>
   stored?.startsWith("{") === true ? decodeAcl(stored).owner : undefined;
 
-/** `user` is undefined for an anonymous client. The owner of an object may always read and write its ACL. */
+/** `user` is a label, and undefined for an anonymous client. The owner of an object may always read and write its ACL. */
 export function aclGrants(
   stored: string | undefined,
   permission: AclPermission,
@@ -145,7 +148,7 @@ export async function readAcl(text: string, scope: AclScope): Promise<string> {
 
 function granteeOf(
   { id, uri, emailaddress }: Readonly<Record<string, string | undefined>>,
-  { bucketOwner, owner, hasUser }: AclScope,
+  { bucketOwner, owner, labelOf }: AclScope,
 ): Grantee {
   if (emailaddress !== undefined) throw new S3Error("UnresolvableGrantByEmailAddress");
   if (uri !== undefined) {
@@ -154,7 +157,8 @@ function granteeOf(
     throw new S3Error("InvalidArgument", "The groups of an ACL are AllUsers and AuthenticatedUsers");
   }
   if (id === ownerId(bucketOwner)) return "BucketOwner";
-  if (id !== undefined && (id === owner || hasUser(id))) return `user:${id}`;
+  const label = id === undefined || id === owner ? id : labelOf(nameInLabel(id));
+  if (label !== undefined && (id === label || id === nameInLabel(label))) return `user:${label}`;
   throw new S3Error("InvalidArgument", "The ID of a grantee must be the name of a user; nothing was changed");
 }
 

@@ -12,7 +12,7 @@ import { corsDocument, readCors } from "./cors.ts";
 import { lifecycleDocument, readLifecycle } from "./lifecycle.ts";
 import { readToken, tokenOf } from "./list-operations.ts";
 import { flagOf } from "./lock-operations.ts";
-import { isBucketVisible } from "./permission.ts";
+import { isBucketVisible, POLICY_LABELS } from "./permission.ts";
 import {
   nameOf,
   noContent,
@@ -60,10 +60,10 @@ export async function listBuckets({ store, region }: S3Context, { caller, query 
   );
 }
 
-export async function createBucket({ store, kernels, hasUser }: S3Context, request: S3Request): Promise<S3Response> {
+export async function createBucket({ store, kernels, labelOf }: S3Context, request: S3Request): Promise<S3Response> {
   const { bucket, caller, headers } = request;
   const owner = nameOf(caller);
-  const acl = aclOfHeaders(headers, { bucketOwner: owner, hasUser });
+  const acl = aclOfHeaders(headers, { bucketOwner: owner, labelOf });
   const ownership = headers["x-amz-object-ownership"];
   if (ownership !== undefined && !ownerships.some((one) => one === ownership)) {
     throw new S3Error("InvalidArgument", `x-amz-object-ownership must be one of ${ownerships.join(", ")}`);
@@ -194,9 +194,13 @@ export async function getBucketPolicyStatus(context: S3Context, { bucket }: S3Re
 
 export async function putBucketPolicy(context: S3Context, request: S3Request): Promise<S3Response> {
   const text = await receiveText(context.kernels, request, POLICY_BYTES_MAX);
-  const { isPublic } = parsePolicy(text, request.bucket);
-  await storeDocument(context, request.bucket, "policy", text, (settings) => {
+  const { isPublic, users } = parsePolicy(text, request.bucket);
+  const labels = [...users].map((name) => request.caller.access.labelOf(name)).filter((label) => !users.has(label));
+  await context.store.changeBucket(request.bucket, (settings) => {
     if (isPublic && isBlocked(settings, "BlockPublicPolicy")) throw blocked("BlockPublicPolicy");
+    const { [POLICY_LABELS]: _, ...others } = settings.documents;
+    const documents = { ...others, policy: text, ...(labels.length > 0 && { [POLICY_LABELS]: labels.join(" ") }) };
+    return { ...settings, documents };
   });
   return noContent;
 }

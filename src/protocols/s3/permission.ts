@@ -71,6 +71,9 @@ export interface Listing {
   readonly maxKeys?: string | undefined;
 }
 
+/** The bucket's document with the labels that the names in its policy had when it was stored, where they differ. */
+export const POLICY_LABELS = "policy-users";
+
 /** pinned-bucket/object-checked, by key. */
 export type ObjectChecks = Map<string, readonly ObjectCheck[]>;
 
@@ -124,10 +127,12 @@ export function decisionOf(context: RequestContext, access: Access, settings: Bu
   const text = settings?.documents["policy"];
   const policy = text === undefined ? undefined : policyOf(text, bucket);
   const user = caller.type === "user" ? principal.user : undefined;
+  const label = user === undefined ? undefined : authorizer.labelOf(user);
+  const isSuccessor = label !== user && settings?.documents[POLICY_LABELS]?.split(" ").includes(label ?? "") !== true;
   const decide = (tags: Tags): Decision => {
     if (policy !== undefined) {
       const ignoresPublic = policy.isPublic && isBlocked(settings, "RestrictPublicBuckets");
-      const verdictOn = (one: Access): Verdict => evaluate(policy, context, one, { tags, ignoresPublic });
+      const verdictOn = (one: Access): Verdict => evaluate(policy, context, one, { tags, ignoresPublic, isSuccessor });
       const isNullVersion = action !== access.action && settings?.versioning === "never";
       // s3-access/null-version
       if (isNullVersion && verdictOn({ ...access, versionId: undefined }) === "deny") return false;
@@ -140,7 +145,7 @@ export function decisionOf(context: RequestContext, access: Access, settings: Bu
     const { acl } = s3Actions[access.isOfUpload === true ? "s3:PutObject" : action];
     if (acl === undefined || areAclsDisabled(settings)) return false; // s3-ownership/acls-disabled
     const [of, needed] = acl;
-    const grantee = { user, ignoresPublic: isBlocked(settings, "IgnorePublicAcls") }; // s3-public/ignored-when-used
+    const grantee = { user: label, ignoresPublic: isBlocked(settings, "IgnorePublicAcls") }; // s3-public/ignored-when-used
     if (of === "bucket") return aclGrants(settings?.documents["acl"], needed, grantee);
     if (pathsOutsideSnapshots(key).length > 0) return false; // an ACL in a snapshot could not be revoked
     return (info) => aclGrants(info?.acl, needed, grantee);
@@ -239,14 +244,14 @@ function evaluate(
   policy: BucketPolicy,
   context: RequestContext,
   access: Access,
-  { tags, ignoresPublic }: { readonly tags: Tags; readonly ignoresPublic: boolean },
+  { tags, ...flags }: Pick<PolicyRequest, "ignoresPublic" | "isSuccessor"> & { readonly tags: Tags },
 ): Verdict {
   const { action, bucket, key, isPrefix = false } = access;
   const user = context.caller.type === "user" ? context.caller.principal.user : undefined;
   const given = conditionContextOf(context, access, tags);
   const at = (path: string, conditionContext: ConditionContext): PolicyRequest => {
     const resource = s3Actions[action].on === "object" ? `${bucket}/${path}` : bucket;
-    return { user, action, resource, isPrefix, conditionContext, ignoresPublic };
+    return { user, action, resource, isPrefix, conditionContext, ...flags };
   };
   // s3-access/deny-in-snapshots
   const outsideOf = (path = ""): readonly string[] => pathsOutsideSnapshots(path, SNAPSHOT_FOLDERS_MAX + 1);

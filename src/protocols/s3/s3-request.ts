@@ -79,7 +79,8 @@ export interface S3Context {
   readonly kernels: Kernels;
   /** The region that `?location` returns. */
   readonly region: string;
-  readonly hasUser: (name: string) => boolean;
+  /** As `Authorizer.labelOf`. Undefined: there is no such user. */
+  readonly labelOf: (name: string) => string | undefined;
   readonly subscriptions?: Pick<Subscriptions, "notifications" | "setNotifications"> | undefined;
 }
 

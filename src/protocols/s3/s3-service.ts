@@ -80,7 +80,7 @@ import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
 import { type ByteSource, type S3Caller, type S3Context, type S3Request, type S3Response } from "./s3-request.ts";
 import { isStsRequest, serveSts } from "./sts.ts";
 
-export interface S3ServiceOptions extends Omit<S3Context, "hasUser"> {
+export interface S3ServiceOptions extends Omit<S3Context, "labelOf"> {
   readonly authenticator: Authenticator;
   readonly observer: Observer;
   /** The operator has made the address public, so any host name may point to it. */
@@ -105,7 +105,8 @@ export class S3Service {
   readonly #authentication: Authentication;
 
   constructor(options: S3ServiceOptions) {
-    this.#options = { ...options, hasUser: (name) => options.authenticator.users?.user(name) !== undefined };
+    const { users, access } = options.authenticator;
+    this.#options = { ...options, labelOf: (name) => users?.user(name) && access.labelOf(name) };
     this.#authentication = new Authentication(options.authenticator, options.kernels, options.settings);
   }
 
