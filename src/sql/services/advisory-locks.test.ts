@@ -80,6 +80,15 @@ describe("advisory/exclusive-claim: under new leaders", () => {
     },
   );
 
+  test("a deadlock ends if its lock is one of many, whose holders wait for different keys", async () => {
+    const { pass, a, b, starts } = await setUp();
+    await a.run("select pg_advisory_lock(i) from generate_series(1, 70) i");
+    await b.run("select pg_advisory_lock(0)");
+    const waits = [await starts(a, "select pg_advisory_lock(0)"), await starts(b, "select pg_advisory_lock(69)")];
+    await pass(3_000);
+    expect(waits.map(({ answer }) => answer)).toContain("40P01 deadlock detected");
+  });
+
   test("a deadlock ends if another waiter has the queue of one of its locks", async () => {
     const { server, pass, a, b, starts, changeLeaders } = await setUp();
     const c = await server.connect();

@@ -11,6 +11,7 @@
  * session-wait/never-hidden. No wait stays hidden after a leader change. If another transaction acquires the key, the
  *     waiter has lost it, and its call fails with 40001.
  */
+import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { isCoreError } from "../../base/errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type {
@@ -24,6 +25,8 @@ import type {
 const DETECTION_DELAY_MS = 200;
 /** The other transactions wait in rounds, because they have their own calls to make. */
 const ROUND_MS = 1_000;
+/** A lock request costs time for each waiter of its key, so a session with many locks spreads them over several keys. */
+const WAITERS_PER_KEY = 32;
 /** Higher than any client savepoint. */
 const SAVEPOINT = Number.MAX_SAFE_INTEGER;
 
@@ -50,15 +53,17 @@ export async function callWithDependents(
   key: Uint8Array,
 ): Promise<StepResult> {
   const state: { hasKey: boolean; isDone: boolean; outcome?: TransactionOutcome } = { hasKey: false, isDone: false };
-  waiter.run([], { type: "lock", keys: [key], strength: "update" }).then(
+  const length = Math.max(1, Math.ceil(waits.holders().length / WAITERS_PER_KEY));
+  const keys = Array.from({ length }, (_, i) => (i === 0 ? key : concatBytes([key, utf8(` ${i}`)])));
+  waiter.run([], { type: "lock", keys, strength: "update" }).then(
     ({ type }) => (state.hasKey = type === "locked"),
     () => undefined, // the call fails too
   );
   const waiting = new Set<PlainTransaction>();
-  const waitForKey = async (other: PlainTransaction): Promise<void> => {
+  const waitForKey = async (other: PlainTransaction, awaited: Uint8Array): Promise<void> => {
     // Queue all steps together, so that no other call of that transaction comes between them.
     const saved = other.run([], { type: "savepoint", number: SAVEPOINT });
-    const locked = other.run([], { type: "lock", keys: [key], strength: "share", waitMs: ROUND_MS });
+    const locked = other.run([], { type: "lock", keys: [awaited], strength: "share", waitMs: ROUND_MS });
     const restored = Promise.allSettled([
       locked,
       other.run([], { type: "roll-back-to", number: SAVEPOINT }), // session-wait/keeps-locks
@@ -85,11 +90,11 @@ export async function callWithDependents(
   const startWaits = (): void => {
     timer = waits.clock.timer(DETECTION_DELAY_MS, startWaits);
     if (!state.hasKey) return;
-    for (const other of waits.holders()) {
+    for (const [i, other] of waits.holders().entries()) {
       if (other === waiter || pending.has(other)) continue;
       pending.set(
         other,
-        waitForKey(other).then(() => pending.delete(other)),
+        waitForKey(other, keys[i % length] ?? key).then(() => pending.delete(other)),
       );
     }
   };
