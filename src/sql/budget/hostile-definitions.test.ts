@@ -1,5 +1,6 @@
 /** Definitions whose naive processing takes minutes or years, in one step. Such a regression hangs its test. */
 import { expect, test } from "vitest";
+import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { BudgetServer } from "./testing/budget-server.ts";
 
 const list = (count: number, item: (i: number) => string, separator = ","): string =>
@@ -89,4 +90,28 @@ test("long options are rejected at once", async () => {
     `create function f() returns int language sql ${list(20_000, (i) => `set a.b${i} = 1`, " ")} as 'select 1'`,
   );
   expect(states).toEqual(["22023", "22023", "54000"]);
+});
+
+test("pg_depend does not expand the checks of domains", async () => {
+  const client = await server.connect();
+  const check = (i: number): string => `check (value::d${i} > 0 and value::d${i} < 9) not valid`;
+  await client.run(`begin; ${list(23, (i) => `create domain d${i} int`, ";")}; create table z (a int check (a::d22 > 0));
+    ${list(22, (i) => `alter domain d${22 - i} add ${check(21 - i)}`, ";")}`);
+  const since = stepsSpent();
+  expect(await client.run("select count(*) from pg_depend where refobjid = 'd22'::regtype and deptype = 'n'")).toEqual([
+    "1",
+  ]);
+  expect(stepsSpent() - since).toBeLessThan(STEPS_MAX / 10);
+  await client.run("rollback");
+});
+
+test("what cannot be bound or encoded in one step is rejected", async () => {
+  const states = await statesAfter(
+    "create table t (a int); create table k (a numeric[] primary key)",
+    `create index on t (${list(1_601, (i) => `(a + ${i})`)})`,
+    `do $$ declare v varchar(${list(40_000, () => "1")}); begin end $$`,
+    "insert into k values (array_fill(1e131000, array[300]))",
+    "insert into k values (array_fill(1e131000, array[2]))",
+  );
+  expect(states).toEqual(["54011", "54000", "54000", "ok"]);
 });

@@ -18,6 +18,11 @@ import { indexPartitions } from "./partitions/inherited-parts.ts";
 import { checkTablespace, collationOf, withParameters } from "./storage-options.ts";
 import { checkIndexPredicate, indexExpression } from "./stored-expression.ts";
 
+/** As many as in a table. Each statement that writes the table binds them all in one step. */
+const INDEX_COLUMNS_MAX = 1_600;
+/** Printing, parsing and binding a short expression. */
+const PART_WORK = 100_000;
+
 export async function createIndex(ddl: DdlContext, statement: IndexStmt, startOnline?: OnlineStart): Promise<string> {
   const created = await newIndex(ddl, statement, "public");
   if (created === undefined) return "CREATE INDEX";
@@ -97,7 +102,13 @@ export async function defineIndex(
   const method = methodOf(ddl, statement.accessMethod);
   const isUnique = statement.unique === true;
   checkFeatures(method, { isUnique, hasInclude: others.length > 0, hasExclusion, elements });
-  const parts = elements.map((element) => partOf(ddl, table, method, element));
+  if (elements.length + others.length > INDEX_COLUMNS_MAX)
+    throw ddl.error("54011", `cannot use more than ${INDEX_COLUMNS_MAX} columns in an index`);
+  const parts: IndexPart[] = [];
+  for (const element of elements) {
+    parts.push(partOf(ddl, table, method, element));
+    await ddl.pace(PART_WORK);
+  }
   const included = others.map(({ name }) => {
     if (name === undefined) throw notSupported("an expression in INCLUDE");
     return columnOf(ddl, table, name, `column "${name}" does not exist`).number;

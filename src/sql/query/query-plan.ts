@@ -63,7 +63,7 @@ export interface PlanContext {
   readonly changes?: ChangePlanner;
   /** The text comes from the catalog, and its names were checked when it was stored. */
   readonly isStored?: boolean;
-  /** Binds only the columns of views, whose queries can expand exponentially. The result cannot be planned. */
+  /** Skips the queries of views and the checks of domains, which can expand exponentially. Cannot be planned. */
   readonly skipsViews?: boolean;
   /** Called when a policy or a security barrier hides rows from the current user. */
   readonly onHiddenRows?: () => void;

@@ -1,7 +1,8 @@
 /** `pg_depend`, from the dependency graph of DDL. pg_dump orders its output by it. */
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
-import { allDependencies, type DependencyRow } from "../ddl/dependency-graph.ts";
+import { allDependencies, type DependencyRow, objectsWithin } from "../ddl/dependency-graph.ts";
+import { stepsSpent, workSince } from "../query/bound/planning-steps.ts";
 import { classOid, partOid } from "./object-ids.ts";
 import { planContextOf } from "./plan-context.ts";
 import type { SystemCall, SystemPart, SystemRow } from "./system-part.ts";
@@ -51,7 +52,25 @@ function* derivedRows(catalog: Catalog): Iterable<SystemRow> {
 /** Binding stored SQL needs a session, but the result depends only on the catalog. */
 const cache = new WeakMap<Catalog, readonly SystemRow[]>();
 
-function dependencyRows({ catalog, execution }: SystemCall): readonly SystemRow[] {
+/** Binding one object, apart from its planning steps. */
+const OBJECT_WORK = 20_000;
+
+/** Binds the objects in time slices. `objectsWithin` keeps the results. */
+async function bindObjects({ catalog, execution }: SystemCall): Promise<void> {
+  const [context, { budget }] = [planContextOf(execution), execution.environment];
+  for (const object of catalog.objects()) {
+    const since = stepsSpent();
+    objectsWithin(object, context);
+    budget.spend(OBJECT_WORK + workSince(since));
+    if (!budget.isDue) continue;
+    execution.check?.();
+    await execution.pause?.();
+  }
+}
+
+async function dependencyRows(call: SystemCall): Promise<readonly SystemRow[]> {
+  const { catalog, execution } = call;
+  if (!cache.has(catalog)) await bindObjects(call);
   let rows = cache.get(catalog);
   rows ??= allDependencies(planContextOf(execution))
     .map((it) => {

@@ -20,6 +20,7 @@
  *         floating-point numbers.
  */
 import { ByteWriter, concatBytes, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
+import { SqlError } from "../sql-error.ts";
 import { intervalMicros, withoutPadding } from "./comparison.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import type { Numeric } from "./numeric.ts";
@@ -79,6 +80,12 @@ const SCRATCH_BYTES_MAX = 64 * 1024;
 /** Far above the longest key that can be stored. */
 const VALUE_LENGTH_MAX = 1024 * 1024;
 
+/** Converting a long number to decimal is slow, although its trailing zeros take no space in the key. */
+const LONG_DIGITS = 1_000;
+/** The digits of all long numbers in one key: about 0.1 s. */
+const LONG_DIGITS_MAX = 1_000_000;
+let digitsLeft = Number.POSITIVE_INFINITY;
+
 /** The rest of a longer value cannot change its order among stored keys, and encoding it would block the event loop. */
 function truncated(value: SqlValue, { type }: KeyColumn): SqlValue {
   if (typeof value === "string")
@@ -94,10 +101,15 @@ export function encodeKey(
   prefix: Uint8Array = EMPTY_BYTES,
 ): Uint8Array {
   const out = scratch.clear().raw(prefix);
-  // i is below both lengths
-  for (let i = 0; i < values.length; i++) {
-    const column = columns[i] as KeyColumn;
-    writeKey(out, truncated(values[i] as SqlValue, column), column, types);
+  digitsLeft = LONG_DIGITS_MAX;
+  try {
+    // i is below both lengths
+    for (let i = 0; i < values.length; i++) {
+      const column = columns[i] as KeyColumn;
+      writeKey(out, truncated(values[i] as SqlValue, column), column, types);
+    }
+  } finally {
+    digitsLeft = Number.POSITIVE_INFINITY;
   }
   const bytes = new Uint8Array(out.length);
   out.copyTo(bytes, 0);
@@ -280,6 +292,8 @@ function writeNumber(out: ByteWriter, value: Numeric): void {
   }
   const isNegative = coefficient < 0n;
   const digits = (isNegative ? -coefficient : coefficient).toString();
+  if (digits.length > LONG_DIGITS && (digitsLeft -= digits.length) < 0)
+    throw new SqlError("54000", `the numbers in a key can have at most ${LONG_DIGITS_MAX} digits in total`);
   const exponent = digits.length - scale;
   const mask = isNegative ? 0xff : 0;
   out.u8(isNegative ? NUMERIC.negative : NUMERIC.positive);

@@ -102,7 +102,7 @@ export function withDomainChecks(binding: Binding, e: Expression, type: SqlType)
     const error = (): SqlError => new SqlError("23502", `${title} does not allow null values`, fields);
     body = guarded("domain_not_null", body, isNull, error);
   }
-  for (const domain of chain) {
+  for (const domain of binding.context.skipsViews === true ? [] : chain) {
     for (const { name, expression } of domain.domain.checks.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
       const message = `value for ${title} violates check constraint "${name}"`;
       const error = (): SqlError => new SqlError("23514", message, { ...fields, constraint: name });
