@@ -18,6 +18,14 @@ export interface StepContext {
   readonly check?: () => void;
 }
 
+/** For work that is known to be short. */
+export function withoutPauses<T>(steps: Steps<T>): T {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
 /** Charges the result until it is complete; then that is up to the caller. Fails with 53200 or 57014. */
 export async function runSteps<T>(steps: Steps<T>, context: StepContext): Promise<T> {
   const { budget } = context.environment;

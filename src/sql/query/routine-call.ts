@@ -2,6 +2,7 @@
 import type { Table, View } from "../catalog/relation.ts";
 import type { Routine } from "../catalog/routine.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
+import type { ParseText } from "../syntax/parse-statement.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -47,4 +48,6 @@ export interface RoutineCalls<E> {
   rows(call: RoutineCall, execution: E, args: readonly SqlValue[]): MaybePromise<readonly SqlValue[]>;
   /** Returns the row that the function has returned, with the types of the relation's columns, or null. */
   trigger(routine: number, execution: E, call: TriggerCall): MaybePromise<SqlRow | null>;
+  /** For the SQL in the body of a routine. */
+  readonly parse: ParseText;
 }

@@ -20,7 +20,7 @@ import { currentType } from "../query/bind/routine-variables.ts";
 import { NameScope } from "../query/bind/scope.ts";
 import type { Expression, Variable } from "../query/bound/bound-tree.ts";
 import { childrenOf, hasAnyEffects, mapChildren, some, variableOf } from "../query/bound/expression.ts";
-import { withinSteps } from "../query/bound/planning-steps.ts";
+import { stepsSpent, withinSteps, workSince } from "../query/bound/planning-steps.ts";
 import { expressionPlanner } from "../query/plan-query.ts";
 import { rowExpression } from "../query/row-expressions.ts";
 import { compileAsync, isAsync } from "../query/run/compile-expression.ts";
@@ -76,19 +76,23 @@ export function overSlots(binding: Binding, bound: Expression): Evaluate {
 
 function compiled(binding: Binding, bound: Expression): Evaluate {
   if (some(bound, ({ type }) => type === "subquery")) return withSubqueries(binding, bound);
-  const variables: Variable[] = [];
-  const unused = binding.variable("", binding.type("bool"));
+  // Only the slots that it reads, because a body may have thousands of both expressions and variables.
+  const bySlot = new Map<number, Variable>();
   const replace = (e: Expression): Expression => {
     if (e.type !== "parameter") return mapChildren(e, replace);
-    while (variables.length <= e.index) variables.push(unused);
-    if (variables[e.index] === unused) variables[e.index] = binding.variable("", e.dataType, e.typmod);
-    return variableOf(variables[e.index] as Variable); // just set
+    const variable = bySlot.get(e.index) ?? binding.variable("", e.dataType, e.typmod);
+    bySlot.set(e.index, variable);
+    return variableOf(variable);
   };
   const e = replace(bound);
-  const compute = compileAsync(e, expressionPlanner(binding, variables).layout);
-  if (!isAsync(e)) return (frame) => compute(frame.slots, frame.runtime);
-  return (frame) => calling(frame, compute);
+  const positions = new Map(Array.from(bySlot, ([slot, { id }]) => [id, slot]));
+  const compute = compileAsync(e, expressionPlanner(binding, []).layout.over(positions));
+  return overFrame(compute, isAsync(e));
 }
+
+/** Separate, so that the closure does not retain the binding. */
+const overFrame = (compute: AsyncCompute, mayCall: boolean): Evaluate =>
+  mayCall ? (frame) => calling(frame, compute) : (frame) => compute(frame.slots, frame.runtime);
 
 /** For the subscripts of a target, which are no query of their own. */
 function withSubqueries(binding: Binding, bound: Expression): Evaluate {
@@ -155,7 +159,9 @@ export class ExpressionSite {
   }
 
   value(frame: Frame): MaybePromise<SqlValue> {
-    const { evaluate } = this.#current(frame);
+    const prepared = this.#current(frame);
+    if (prepared === undefined) return this.#valueAfterPause(frame);
+    const { evaluate } = prepared;
     if (evaluate === undefined) return andThen(runCoroutine(this.#asQuery(frame)), valueOf);
     const value = evaluate(frame);
     return isPending(value) ? this.#valueLater(frame, value) : value;
@@ -167,7 +173,9 @@ export class ExpressionSite {
   }
 
   typed(frame: Frame): MaybePromise<TypedValue> {
-    const { evaluate, type } = this.#current(frame);
+    const prepared = this.#current(frame);
+    if (prepared === undefined) return this.#typedAfterPause(frame);
+    const { evaluate, type } = prepared;
     if (evaluate === undefined || type === undefined) return runCoroutine(this.#asQuery(frame));
     const value = evaluate(frame);
     if (!(value instanceof Promise)) return { value, type };
@@ -196,20 +204,33 @@ export class ExpressionSite {
     return await again();
   }
 
-  #current(frame: Frame): Prepared {
+  #valueAfterPause(frame: Frame): MaybePromise<SqlValue> {
+    return andThen(frame.spend(0), () => this.value(frame));
+  }
+
+  #typedAfterPause(frame: Frame): MaybePromise<TypedValue> {
+    return andThen(frame.spend(0), () => this.typed(frame));
+  }
+
+  /** Returns undefined if the expression has to be bound, and the time slice is over (routines/compiled-in-slices). */
+  #current(frame: Frame): Prepared | undefined {
     const known = this.#prepared;
     if (known?.scope === frame.scope && known.guards.length === 0) return known;
     return this.#checked(frame, known);
   }
 
-  #checked(frame: Frame, known: Prepared | undefined): Prepared {
+  #checked(frame: Frame, known: Prepared | undefined): Prepared | undefined {
     if (known?.scope === frame.scope && known.guards.every((holds) => holds(frame))) return known;
-    const { source } = this.#site();
+    const { budget } = frame.stack.session;
+    if (budget.isDue) return undefined;
+    const [{ source }, since] = [this.#site(), stepsSpent()];
     try {
-      return (this.#prepared = withinSteps(() => this.#prepare(frame, source)));
+      this.#prepared = withinSteps(() => this.#prepare(frame, source));
     } catch (error) {
       throw inSource(error, source);
     }
+    budget.created(BOUND_BYTES, workSince(since));
+    return this.#prepared;
   }
 
   #site(): StatementSite {
@@ -260,6 +281,8 @@ export class ExpressionSite {
 }
 
 const BINDING_WORK = 100_000;
+/** The tree and the closures of a short expression. */
+const BOUND_BYTES = 4_096;
 
 const valueOf = ({ value }: TypedValue): SqlValue => value;
 

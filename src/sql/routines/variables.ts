@@ -1,4 +1,5 @@
 /** The types of the variables of a PL/pgSQL routine, and how the binder sees the variables. */
+import { BYTE_WORK } from "../budget/budget.ts";
 import { RECORD_TYPE } from "../catalog/routine.ts";
 import type { Binding, RoutineVariables } from "../query/bind/binding.ts";
 import { recordOf } from "../query/bind/coercion.ts";
@@ -123,7 +124,7 @@ export function variablesAt(
 ): RoutineVariables {
   const isRecord = (variable: Variable): boolean => typeOfVariable(typed, variable).type.representation === "record";
   // A plan may keep this object to bind the statement again, so it keeps the values of now, and not the frame.
-  const snapshot = { slots: frame.slots.map((value) => (value instanceof SqlRecord ? withoutValues(value) : null)) };
+  const snapshot = { slots: shapesIn(frame) };
   return {
     text,
     // The setting accepts only the values of this field.
@@ -145,7 +146,21 @@ export function variablesAt(
   };
 }
 
-const withoutValues = ({ typeOids, names }: SqlRecord): SqlRecord => new SqlRecord([], typeOids, names);
+const SHAPE_BYTES = 80;
+
+/** The records of a frame without their values. The array is sparse, because each expression of a body retains one. */
+function shapesIn({ slots, stack }: Frame): SqlValue[] {
+  const shapes: SqlValue[] = [];
+  let count = 0;
+  for (let slot = 0; slot < slots.length; slot++) {
+    const value = slots[slot];
+    if (!(value instanceof SqlRecord)) continue;
+    shapes[slot] = new SqlRecord([], value.typeOids, value.names);
+    count++;
+  }
+  stack.session.budget.created(count * SHAPE_BYTES, slots.length * BYTE_WORK);
+  return shapes;
+}
 
 /** `first`: the slot of the first transition table. */
 export function transitionTable(

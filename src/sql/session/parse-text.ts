@@ -4,10 +4,13 @@ import type { SessionContext } from "../execution/session-context.ts";
 import { SqlError } from "../sql-error.ts";
 import { liftLiterals, withLiterals } from "../syntax/long-literals.ts";
 import { openStatements, type ParsedText, parsedText } from "../syntax/packed-statements.ts";
-import { checkStatementLength, parseStatements, statementCharactersMax } from "../syntax/parse-statement.ts";
+import {
+  checkStatementLength,
+  LARGE_TEXT,
+  parseStatements,
+  statementCharactersMax,
+} from "../syntax/parse-statement.ts";
 
-/** The number of characters that can be parsed in a few milliseconds. */
-export const LARGE_TEXT: number = 16 * 1024;
 /** In a SQL string above `LONG_VALUE_LENGTH`, longer literals bypass the parser. */
 const LITERAL_LENGTH = 16 * 1024;
 

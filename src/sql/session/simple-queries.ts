@@ -11,8 +11,8 @@ import type { TemplateMatch } from "../execution/statement-cache.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
 import { CompleteRows, completeResult, endingWith, Portal, type RowGuard, type StatementRun } from "../state/portal.ts";
-import type { ParsedStatement } from "../syntax/parse-statement.ts";
-import { LARGE_TEXT, parseText } from "./parse-text.ts";
+import { LARGE_TEXT, type ParsedStatement } from "../syntax/parse-statement.ts";
+import { parseText } from "./parse-text.ts";
 import type { DirectStatement } from "./statement-runner.ts";
 import { parametersOf } from "./template-plans.ts";
 

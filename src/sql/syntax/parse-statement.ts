@@ -15,6 +15,12 @@ import { startOfNode, tagOf } from "./node-tag.ts";
 /** Longer SQL text is rejected before the parser copies it. PostgreSQL's own limit is 1 GB. */
 export const statementCharactersMax: number = 64 * 1024 * 1024;
 
+/** A text of this length takes milliseconds to parse, so it is parsed off the main thread where possible. */
+export const LARGE_TEXT: number = 16 * 1024;
+
+/** Like `parseStatements`, but a `LARGE_TEXT` does not block the main thread. */
+export type ParseText = (text: string) => Promise<readonly ParsedStatement[]>;
+
 /** One statement of a SQL string. */
 export interface ParsedStatement {
   readonly node: Node;

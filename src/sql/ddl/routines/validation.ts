@@ -3,6 +3,7 @@
  * is only parsed, and the statements of an SQL body are also bound.
  */
 
+import { runSteps } from "../../budget/steps.ts";
 import { isInput, isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
 import { searchPathIn } from "../../catalog/temporary-objects.ts";
 import { changesInWith, isChange, planChange } from "../../dml/plan-change.ts";
@@ -12,12 +13,12 @@ import { Binding } from "../../query/bind/binding.ts";
 import { bodyOf, variableTypes } from "../../query/bind/declared-types.ts";
 import { checkNames } from "../../query/bind/qualified-names.ts";
 import { withOutputs } from "../../query/bind/routine-resolution.ts";
-import { declaredVariables, statementsOf } from "../../query/bind/routine-variables.ts";
+import { declaredVariables, hasLongBody, parseLongBody, statementsOf } from "../../query/bind/routine-variables.ts";
 import { planQuery } from "../../query/plan-query.ts";
 import type { PlanContext } from "../../query/query-plan.ts";
 import { resultFormOf } from "../../query/routine-results.ts";
 import { SqlError } from "../../sql-error.ts";
-import type { ParsedStatement } from "../../syntax/parse-statement.ts";
+import { type ParsedStatement, type ParseText, parseStatements } from "../../syntax/parse-statement.ts";
 import { checkSql, inStatement } from "../../syntax/plpgsql/sql-text.ts";
 import type { ResultColumn } from "../../values/sql-row.ts";
 import { requireType, type SqlType } from "../../values/sql-type.ts";
@@ -70,6 +71,9 @@ function checkPseudoTypes(ddl: DdlContext, { language, parameters, resultType }:
 
 const pace = (ddl: DdlContext, length: number): Promise<void> => ddl.pace(CHARACTER_WORK * (20 + length));
 
+const parserOf = ({ execution }: DdlContext): ParseText =>
+  execution.routines?.parse ?? ((text) => Promise.resolve(parseStatements(text)));
+
 async function validatePlpgsql(ddl: DdlContext, routine: Routine, context: PlanContext): Promise<void> {
   const { name, source, parameters } = routine;
   if (routine.resultType === TRIGGER_TYPE && parameters.length > 0) {
@@ -81,22 +85,24 @@ async function validatePlpgsql(ddl: DdlContext, routine: Routine, context: PlanC
   const names = parameters.map((parameter) => parameter.name);
   const twice = names.find((each, i) => each !== "" && names.indexOf(each) < i);
   if (twice !== undefined) throw invalidDefinition(`parameter name "${twice}" used more than once`);
-  const body = bodyOf(routine);
+  const body = await runSteps(bodyOf(routine), ddl.execution);
   const { types } = ddl.change.catalog;
   const parameterTypes = parameters.map(({ type }) => requireType(types, type));
-  variableTypes(new Binding(context, ddl.text, binders), body, {
+  const typing = variableTypes(new Binding(context, ddl.text, binders), body, {
     name,
     source,
     parameterTypes,
     resultType: requireType(types, routine.resultType),
   });
+  await runSteps(typing, ddl.execution);
   for (const sql of body.texts) {
-    checkSql(source, sql);
+    await checkSql(source, sql, parserOf(ddl));
     await pace(ddl, sql.text.length);
   }
 }
 
 async function validateSql(ddl: DdlContext, routine: Routine, context: PlanContext): Promise<void> {
+  if (hasLongBody(routine)) await parseLongBody(routine, parserOf(ddl));
   const statements = statementsOf(routine);
   const { types } = ddl.change.catalog;
   const parameterTypes = routine.parameters.map(({ type }) => requireType(types, type));

@@ -1,8 +1,10 @@
 /** Resolves the declared types of PL/pgSQL variables and of parameters, including %TYPE and %ROWTYPE. */
 
 import type { TypeName } from "@pgsql/types";
+import type { Steps } from "../../budget/steps.ts";
 import { withDeclaredCollation } from "../../catalog/collations.ts";
 import { isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
+import { NAME_BYTES_MAX } from "../../name-limit.ts";
 import { SqlError } from "../../sql-error.ts";
 import { namesOf } from "../../syntax/node-tag.ts";
 import { compilationContext, parseBody } from "../../syntax/plpgsql/parse-body.ts";
@@ -46,13 +48,17 @@ export function signatureType(binding: Binding, name: TypeName | undefined): Sql
   return typeOf(binding, { ...name, setof: false }).type;
 }
 
+/** Resolving a type name takes some microseconds. */
+const VARIABLES_PER_PIECE = 32;
+
 /** The types of all variables, by slot. Errors have positions in the body. */
-export function variableTypes(
+export function* variableTypes(
   binding: Binding,
   { variables }: Body,
   call: Pick<RoutineCall, "parameterTypes" | "resultType"> & { readonly name: string; readonly source: string },
-): readonly ValueType[] {
+): Steps<readonly ValueType[]> {
   const types: ValueType[] = [];
+  const names = new Map<string, TypeName>();
   const resolve = ({ type: declared }: Variable): ValueType => {
     if (declared.type === "builtin") return { type: binding.type(declared.name), typmod: -1 };
     if (declared.type === "parameter")
@@ -61,7 +67,8 @@ export function variableTypes(
       try {
         return binding.within(TYPE_PREFIX + declared.text, binding.searchPath, () => {
           binding.isStored = false; // the names in a body are checked for each role that runs it
-          const name = parseTypeName(declared.text);
+          const name = names.get(declared.text) ?? parseTypeName(declared.text);
+          names.set(declared.text, name);
           checkName({ parts: namesOf(name?.names), kind: "other" }, binding.context.database);
           return typeOf(binding, name);
         });
@@ -92,6 +99,8 @@ export function variableTypes(
       if (!(error instanceof SqlError) || error.position !== undefined) throw error;
       throw error.with({ where: compilationContext(call.name, variable.line) });
     }
+    const isLong = variable.type.type === "name" && variable.type.text.length > NAME_BYTES_MAX;
+    if (isLong || types.length % VARIABLES_PER_PIECE === 0) yield 0;
   }
   return types;
 }
@@ -99,13 +108,18 @@ export function variableTypes(
 const bodies = new WeakMap<Routine, Body>();
 
 /** The parsed body of a PL/pgSQL routine. */
-export function bodyOf(routine: Routine): Body {
+export function* bodyOf(routine: Routine): Steps<Body> {
   let body = bodies.get(routine);
   if (body !== undefined) return body;
   const { name, source, parameters, resultType, returnsSet, routineKind } = routine;
   const plain = resultType === VOID_TYPE ? "void" : resultType === TRIGGER_TYPE ? "trigger" : "value";
   const result = routineKind === "procedure" ? "procedure" : parameters.some(isOutput) ? "outputs" : plain;
-  body = parseBody(source, { name, parameters: parameters.map((parameter) => parameter.name), result, returnsSet });
+  body = yield* parseBody(source, {
+    name,
+    parameters: parameters.map((parameter) => parameter.name),
+    result,
+    returnsSet,
+  });
   bodies.set(routine, body);
   return body;
 }

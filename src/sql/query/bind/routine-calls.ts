@@ -24,7 +24,7 @@ import type { Binding } from "./binding.ts";
 import { coerce, resolveUnknown, withoutTypmod } from "./coercion.ts";
 import { asParameters, resultCollation, withCollation } from "./collations.ts";
 import { callText, type ResolvedRoutine } from "./routine-resolution.ts";
-import { sqlVariables, statementsOf } from "./routine-variables.ts";
+import { hasLongBody, sqlVariables, statementsOf } from "./routine-variables.ts";
 import { NameScope } from "./scope.ts";
 
 function routinesOf({ routines }: Execution): RoutineCalls<Execution> {
@@ -156,6 +156,7 @@ function boundBody(
   routine: Routine,
   argument: (index: number) => Expression,
 ): Expression | undefined {
+  if (hasLongBody(routine)) return undefined;
   const [outer, inlining] = [binding.inlinedVariables, binding.inlining];
   try {
     const [statement, other] = statementsOf(routine);

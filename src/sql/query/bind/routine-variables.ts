@@ -5,7 +5,7 @@
 
 import { inputTypesOf, type Routine } from "../../catalog/routine.ts";
 import { hasState } from "../../sql-error.ts";
-import { type ParsedStatement, parseStatements } from "../../syntax/parse-statement.ts";
+import { LARGE_TEXT, type ParsedStatement, type ParseText, parseStatements } from "../../syntax/parse-statement.ts";
 import { checkBodyLength } from "../../syntax/plpgsql/parse-body.ts";
 import { collatedType } from "../../values/collation.ts";
 import type { CompositeField, CompositeType } from "../../values/record-type.ts";
@@ -91,6 +91,16 @@ export function currentType({ catalog }: Binding, type: SqlType): SqlType {
 }
 
 const bodies = new WeakMap<object, readonly ParsedStatement[]>();
+
+/** A quoted body that is too long for the main thread. It is not inlined, and needs `parseLongBody`. */
+export const hasLongBody = ({ source, standardBody }: Routine): boolean =>
+  standardBody === undefined && source.length >= LARGE_TEXT;
+
+/** Afterwards `statementsOf` has the statements. */
+export async function parseLongBody(routine: Routine, parse: ParseText): Promise<void> {
+  checkBodyLength(routine.source.length);
+  if (!bodies.has(routine)) bodies.set(routine, await parse(routine.source));
+}
 
 /** The statements of an SQL routine. */
 export function statementsOf(routine: Pick<Routine, "source" | "standardBody">): readonly ParsedStatement[] {

@@ -6,7 +6,7 @@
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { tooDeep } from "../parse-statement.ts";
 import { isSqlState, statesOfCondition } from "./conditions.ts";
-import { Reader } from "./reader.ts";
+import { type Parsing, Reader } from "./reader.ts";
 import { isName, isOneOf, type Token } from "./tokens.ts";
 import {
   type Block,
@@ -32,7 +32,7 @@ export interface BodyHeader {
   readonly returnsSet: boolean;
 }
 
-/** Parsing blocks the event loop for about 0.1 s per million characters. */
+/** One statement is scanned without a pause, at about 0.1 s per million characters. */
 const BODY_LENGTH_MAX = 2 * 1024 * 1024;
 /** Each level of nesting takes stack frames at run time, in each level of a recursion. */
 const DEPTH_MAX = 100;
@@ -45,11 +45,11 @@ const stackedItems = [
   ...["column_name", "constraint_name", "pg_datatype_name", "table_name", "schema_name", "pg_context"],
 ];
 
-export function parseBody(source: string, header: BodyHeader): Body {
+export function* parseBody(source: string, header: BodyHeader): Parsing<Body> {
   checkBodyLength(source.length);
   const parser = new Parser(source, header);
   try {
-    return parser.body();
+    return yield* parser.body();
   } catch (error) {
     if (!(error instanceof SqlError) || error.position !== undefined) throw error;
     throw error.with({ where: compilationContext(header.name, parser.last.line) });
@@ -79,26 +79,29 @@ class Parser extends Reader {
     this.#header = header;
   }
 
-  body(): Body {
-    const { name, parameters, result } = this.#header;
+  *body(): Parsing<Body> {
     const conflicts = this.#options();
-    const block = this.inScope(name, () => {
-      for (const [index, parameter] of parameters.entries()) {
-        const position = `$${index + 1}`;
-        const type = { type: "parameter", index } as const;
-        this.alias(position, this.declare({ name: parameter === "" ? position : parameter, type }));
-      }
-      this.declareBuiltin("found", "bool");
-      const resultType = { type: "parameter", index: -1 } as const;
-      for (const [variable, type] of result === "trigger" ? triggerVariables : [])
-        this.declare({ name: variable, type: type === undefined ? resultType : { type: "builtin", name: type } });
-      if (result === "value") this.declare({ name: "$0", type: resultType });
-      this.#labels.push({ label: name, isLoop: false });
-      return this.#block(this.#label());
-    });
+    const block = yield* this.inScope(this.#header.name, this.#outermost());
     this.skip(";");
     if (this.peek().type !== "end") throw this.unexpected();
     return { block, variables: this.variables, texts: this.texts, conflicts };
+  }
+
+  *#outermost(): Parsing<Block> {
+    const { name, parameters, result } = this.#header;
+    for (const [index, parameter] of parameters.entries()) {
+      const position = `$${index + 1}`;
+      const type = { type: "parameter", index } as const;
+      this.alias(position, this.declare({ name: parameter === "" ? position : parameter, type }));
+    }
+    this.declareBuiltin("found", "bool");
+    const resultType = { type: "parameter", index: -1 } as const;
+    for (const [variable, type] of result === "trigger" ? triggerVariables : [])
+      this.declare({ name: variable, type: type === undefined ? resultType : { type: "builtin", name: type } });
+    if (result === "value") this.declare({ name: "$0", type: resultType });
+    this.#labels.push({ label: name, isLoop: false });
+    const label = this.#label();
+    return yield* this.#labeled(label, false, this.#block(label));
   }
 
   #options(): Body["conflicts"] {
@@ -126,26 +129,24 @@ class Parser extends Reader {
     throw this.error("42601", `end label "${token.value}" ${problem}`, token);
   }
 
-  #labeled<T>(label: string | undefined, isLoop: boolean, parse: () => T): T {
+  *#labeled<T>(label: string | undefined, isLoop: boolean, parse: Parsing<T>): Parsing<T> {
     this.#labels.push({ label, isLoop });
-    const result = this.inScope(label, parse);
+    const result = yield* this.inScope(label, parse);
     this.#labels.pop();
     return result;
   }
 
-  #block(label: string | undefined): Block {
-    return this.#labeled(label, false, () => {
-      const variables = this.skip("declare") ? this.declarations() : [];
-      this.expect("begin");
-      const block = { type: "block", line: this.last.line, label, variables, body: this.#list() } as const;
-      const exceptions = this.skip("exception") ? { exceptions: this.#exceptions() } : {};
-      this.expect("end");
-      this.#endLabel(label);
-      return { ...block, ...exceptions };
-    });
+  *#block(label: string | undefined): Parsing<Block> {
+    const variables = this.skip("declare") ? yield* this.declarations() : [];
+    this.expect("begin");
+    const block = { type: "block", line: this.last.line, label, variables, body: yield* this.#list() } as const;
+    const exceptions = this.skip("exception") ? { exceptions: yield* this.#exceptions() } : {};
+    this.expect("end");
+    this.#endLabel(label);
+    return { ...block, ...exceptions };
   }
 
-  #exceptions(): NonNullable<Block["exceptions"]> {
+  *#exceptions(): Parsing<NonNullable<Block["exceptions"]>> {
     const [state, message] = [
       this.declareBuiltin("sqlstate", "text", true),
       this.declareBuiltin("sqlerrm", "text", true),
@@ -157,7 +158,7 @@ class Parser extends Reader {
       do conditions.push(...(this.skip("others") ? ["others"] : this.#condition().states));
       while (this.skip("or"));
       this.expect("then");
-      handlers.push({ conditions, body: this.#list() });
+      handlers.push({ conditions, body: yield* this.#list() });
     } while (this.is("when"));
     return { handlers, state, message };
   }
@@ -179,38 +180,40 @@ class Parser extends Reader {
     return isName(this.peek()) && isOneOf(this.peek(1), [":=", "=", "[", "."]);
   }
 
-  #list(): readonly Statement[] {
+  *#list(): Parsing<readonly Statement[]> {
     if (++this.#depth > DEPTH_MAX) throw tooDeep();
     const list: Statement[] = [];
+    if (this.endsPiece()) yield 0; // a branch may be empty
     while (!this.is("end", "else", "elsif", "elseif", "when", "exception") || this.#startsAssignment()) {
       if (this.skip("null")) this.expect(";");
-      else list.push(this.#statement());
+      else list.push(yield* this.#statement());
+      if (this.endsPiece()) yield 0;
     }
     this.#depth--;
     return list;
   }
 
-  #statement(): Statement {
+  *#statement(): Parsing<Statement> {
     const label = this.#label();
     const { line } = this.peek();
     const isAssignment = label === undefined && this.#startsAssignment();
     let parsed: Parsed;
     if (isAssignment) parsed = this.#assignment();
-    else if (this.is("declare", "begin")) parsed = this.#block(label);
-    else if (this.is("loop", "while", "for", "foreach")) parsed = this.#loop(label);
-    else if (label === undefined && isName(this.peek())) parsed = this.#command(this.next());
+    else if (this.is("declare", "begin")) parsed = yield* this.#labeled(label, false, this.#block(label));
+    else if (this.is("loop", "while", "for", "foreach")) parsed = yield* this.#labeled(label, true, this.#loop(label));
+    else if (label === undefined && isName(this.peek())) parsed = yield* this.#command(this.next());
     else throw this.unexpected();
     this.expect(";");
     return { line, ...parsed };
   }
 
-  #command(first: Token): Parsed {
+  *#command(first: Token): Parsing<Parsed> {
     const keyword = first.type === "word" ? first.value : "";
     switch (keyword) {
       case "if":
-        return this.#if();
+        return yield* this.#if();
       case "case":
-        return this.#case();
+        return yield* this.inScope(undefined, this.#case());
       case "exit":
       case "continue":
         return this.#exit(keyword, first);
@@ -294,52 +297,48 @@ class Parser extends Reader {
     }
   }
 
-  #branch(when: SqlText): Branch {
+  *#branch(when: SqlText): Parsing<Branch> {
     this.expect("then");
-    return { when, body: this.#list() };
+    return { when, body: yield* this.#list() };
   }
 
-  #if(): Parsed {
+  *#if(): Parsing<Parsed> {
     const branches: Branch[] = [];
-    do branches.push(this.#branch(this.expression("then")));
+    do branches.push(yield* this.#branch(this.expression("then")));
     while (this.skip("elsif", "elseif"));
-    const otherwise = this.skip("else") ? this.#list() : [];
+    const otherwise = this.skip("else") ? yield* this.#list() : [];
     this.expect("end");
     this.expect("if");
     return { type: "if", branches, otherwise };
   }
 
-  #case(): Parsed {
-    return this.inScope(undefined, () => {
-      const value = this.is("when") ? undefined : this.expression("when");
-      const subject = value && { value, variable: this.declareBuiltin("CASE", "record") };
-      const branches: Branch[] = [];
-      do {
-        this.expect("when");
-        const { text, offset } = this.span("expression", ["then"]);
-        const [before, after] = subject === undefined ? ["", ""] : ['"CASE".f1 IN (', ")"];
-        const when = { form: "expression", text: before + text + after, offset: offset - before.length } as const;
-        branches.push(this.#branch(this.register(when)));
-      } while (this.is("when"));
-      const otherwise = this.skip("else") ? this.#list() : undefined;
-      this.expect("end");
-      this.expect("case");
-      return { type: "case", subject, branches, otherwise };
-    });
+  *#case(): Parsing<Parsed> {
+    const value = this.is("when") ? undefined : this.expression("when");
+    const subject = value && { value, variable: this.declareBuiltin("CASE", "record") };
+    const branches: Branch[] = [];
+    do {
+      this.expect("when");
+      const { text, offset } = this.span("expression", ["then"]);
+      const [before, after] = subject === undefined ? ["", ""] : ['"CASE".f1 IN (', ")"];
+      const when = { form: "expression", text: before + text + after, offset: offset - before.length } as const;
+      branches.push(yield* this.#branch(this.register(when)));
+    } while (this.is("when"));
+    const otherwise = this.skip("else") ? yield* this.#list() : undefined;
+    this.expect("end");
+    this.expect("case");
+    return { type: "case", subject, branches, otherwise };
   }
 
   // Loops
 
-  #loop(label: string | undefined): Parsed {
-    return this.#labeled(label, true, () => {
-      const kind = this.#loopKind();
-      this.expect("loop");
-      const body = this.#list();
-      this.expect("end");
-      this.expect("loop");
-      this.#endLabel(label);
-      return { type: "loop", label, kind, body };
-    });
+  *#loop(label: string | undefined): Parsing<Parsed> {
+    const kind = this.#loopKind();
+    this.expect("loop");
+    const body = yield* this.#list();
+    this.expect("end");
+    this.expect("loop");
+    this.#endLabel(label);
+    return { type: "loop", label, kind, body };
   }
 
   #loopKind(): LoopKind {

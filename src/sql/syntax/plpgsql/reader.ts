@@ -14,20 +14,34 @@ import {
   type Visible,
 } from "./tree.ts";
 
+/** A part of the parser that may pause, as the `Steps` of `budget/steps.ts` do. */
+export type Parsing<T> = Generator<number, T, void>;
+
+/** A few milliseconds of parsing. */
+const PIECE_LENGTH = 4_096;
+
 export class Reader extends Tokens {
   readonly variables: Variable[] = [];
   readonly texts: SqlText[] = [];
   #scope: Scope = { label: undefined, names: new Map(), parent: undefined };
   #order = 0;
+  #pausedAt = 0;
+
+  /** Called between two statements or declarations. True once for each piece of the body. */
+  endsPiece(): boolean {
+    if (this.last.to - this.#pausedAt < PIECE_LENGTH) return false;
+    this.#pausedAt = this.last.to;
+    return true;
+  }
 
   get visible(): Visible {
     return { scope: this.#scope, order: this.#order };
   }
 
-  inScope<T>(label: string | undefined, parse: () => T): T {
+  *inScope<T>(label: string | undefined, parse: Parsing<T>): Parsing<T> {
     const parent = this.#scope;
     this.#scope = { label, names: new Map(), parent };
-    const result = parse();
+    const result = yield* parse;
     this.#scope = parent;
     return result;
   }
@@ -136,16 +150,17 @@ export class Reader extends Tokens {
 
   // Declarations
 
-  declarations(): readonly Variable[] {
+  *declarations(): Parsing<readonly Variable[]> {
     const declared: Variable[] = [];
     while (!this.is("begin")) {
+      if (this.endsPiece()) yield 0;
       if (this.skip("declare")) continue;
       if (this.is("<<")) throw this.error("42601", "block label must be placed before DECLARE, not after", this.peek());
       const first = this.peek();
       const name = this.name();
       if (this.#scope.names.has(name)) throw this.unexpected("duplicate declaration", first);
       if (this.skip("alias")) this.#aliasFor(name);
-      else declared.push(this.is("cursor", "scroll", "no") ? this.#cursor(first) : this.#variable(first));
+      else declared.push(this.is("cursor", "scroll", "no") ? yield* this.#cursor(first) : this.#variable(first));
       this.expect(";");
     }
     return declared;
@@ -189,19 +204,23 @@ export class Reader extends Tokens {
     return "no-scroll";
   }
 
-  #cursor({ value: name, line }: Token): Variable {
+  *#cursor({ value: name, line }: Token): Parsing<Variable> {
     const scroll = this.scroll();
     this.expect("cursor");
-    const cursor = this.inScope(name, () => {
-      const parameters: Variable[] = [];
-      if (this.skip("(")) {
-        do parameters.push(this.declare({ name: this.name(), type: this.#type(")", ",") }));
-        while (this.expect(",", ")") === ",");
-      }
-      this.expect("for", "is");
-      return { query: this.statement(";"), parameters, scroll };
-    });
+    const cursor = yield* this.inScope(name, this.#cursorQuery(scroll));
     return this.declare({ name, type: { type: "builtin", name: "refcursor" }, cursor }, line);
+  }
+
+  *#cursorQuery(scroll: Scroll): Parsing<NonNullable<Variable["cursor"]>> {
+    const parameters: Variable[] = [];
+    if (this.skip("(")) {
+      do {
+        if (this.endsPiece()) yield 0;
+        parameters.push(this.declare({ name: this.name(), type: this.#type(")", ",") }));
+      } while (this.expect(",", ")") === ",");
+    }
+    this.expect("for", "is");
+    return { query: this.statement(";"), parameters, scroll };
   }
 
   /** The arguments of a bound cursor, in the order of its parameters. */
@@ -212,10 +231,11 @@ export class Reader extends Tokens {
       throw fail(`cursor "${name}" has ${this.is("(") ? "no " : ""}arguments`);
     if (!this.skip("(")) return [];
     const args: SqlText[] = [];
+    const positions = new Map(parameters.map((parameter, i) => [parameter.name, i] as const).reverse());
     for (const i of parameters.keys()) {
       const first = this.peek();
       const isNamed = isName(first) && isOneOf(this.peek(1), [":=", "=>"]);
-      const at = isNamed ? parameters.findIndex((parameter) => parameter.name === first.value) : i;
+      const at = isNamed ? (positions.get(first.value) ?? -1) : i;
       if (at < 0) throw fail(`cursor "${name}" has no argument named "${first.value}"`);
       if (args[at] !== undefined)
         throw fail(`value for parameter "${parameters[at]?.name}" of cursor "${name}" specified more than once`);

@@ -2,18 +2,23 @@
 import type { Node, TypeName } from "@pgsql/types";
 import { SqlError } from "../../sql-error.ts";
 import { as, firstTarget } from "../node-tag.ts";
-import { type ParsedStatement, parseStatements } from "../parse-statement.ts";
+import { type ParsedStatement, type ParseText, parseStatements } from "../parse-statement.ts";
 import { positionAt } from "./tokens.ts";
 import type { SqlText } from "./tree.ts";
 
 const SELECT = "SELECT ";
 const parsed = new WeakMap<SqlText, ParsedStatement>();
 
+/** A type name or the target of an assignment is parsed on the main thread, in the middle of planning. */
+const NAME_LENGTH_MAX = 64 * 1024;
+
 /** An expression is parsed as a query, because it may have FROM and further clauses. */
-export function parseSql(sql: SqlText): ParsedStatement {
-  let statement = parsed.get(sql);
-  if (statement !== undefined) return statement;
-  [statement] = parseStatements(sql.form === "expression" ? SELECT + sql.text : sql.text);
+const textOf = ({ form, text }: SqlText): string => (form === "expression" ? SELECT + text : text);
+
+export const parseSql = (sql: SqlText): ParsedStatement =>
+  parsed.get(sql) ?? remember(sql, parseStatements(textOf(sql)));
+
+function remember(sql: SqlText, [statement]: readonly ParsedStatement[]): ParsedStatement {
   if (statement === undefined) throw new SqlError("42601", "missing SQL statement");
   parsed.set(sql, statement);
   return statement;
@@ -22,10 +27,10 @@ export function parseSql(sql: SqlText): ParsedStatement {
 /** What must be added to a position in the parsed text to get the one in `sql.text`. */
 export const shiftOf = ({ form }: SqlText): number => (form === "expression" ? -SELECT.length : 0);
 
-/** Fails with 42601 and a position in the body. */
-export function checkSql(source: string, sql: SqlText): void {
+/** Afterwards `parseSql` has the tree. Fails with 42601 and a position in the body. */
+export async function checkSql(source: string, sql: SqlText, parse: ParseText): Promise<void> {
   try {
-    parseSql(sql);
+    if (!parsed.has(sql)) remember(sql, await parse(textOf(sql)));
   } catch (error) {
     throw shifted(error, positionAt(source, sql.offset) - 1 + shiftOf(sql));
   }
@@ -51,10 +56,16 @@ export function inStatement(error: unknown, source: string, text: string): unkno
   return isUnique ? shifted(error, positionAt(text, offset) - 1) : inQuery(error, source);
 }
 
+function checkNameLength(what: string, text: string): void {
+  if (text.length > NAME_LENGTH_MAX)
+    throw new SqlError("54000", `${what} can have at most ${NAME_LENGTH_MAX} characters`);
+}
+
 export const TYPE_PREFIX = "SELECT NULL::";
 
 /** Locations in the result refer to `TYPE_PREFIX + text`. */
 export function parseTypeName(text: string): TypeName {
+  checkNameLength("a type name", text);
   const cast = as(firstTarget(parseStatements(TYPE_PREFIX + text)[0]?.node), "TypeCast");
   const select = cast && as(parseStatements(`${TYPE_PREFIX}${text} AS t`)[0]?.node, "SelectStmt");
   if (cast?.typeName === undefined || select === undefined || as(cast.arg, "A_Const") === undefined)
@@ -66,6 +77,7 @@ export const PATH_PREFIX = "UPDATE t SET t";
 
 /** The fields and subscripts of an assignment's target. Locations refer to `PATH_PREFIX + text`. */
 export function parsePath(text: string): readonly Node[] {
+  checkNameLength("the target of an assignment", text);
   const update = as(parseStatements(`${PATH_PREFIX}${text} = 0`)[0]?.node, "UpdateStmt");
   return as(update?.targetList?.[0], "ResTarget")?.indirection ?? [];
 }

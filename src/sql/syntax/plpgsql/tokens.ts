@@ -25,7 +25,9 @@ const symbol = /:=|::|\.\.|<<|>>|=>|[<>!]=|<>|[^]/y;
 
 export class Tokens {
   readonly source: string;
-  readonly #ahead: Token[] = [];
+  /** Tokens that were scanned ahead, from the index `#first` on. `shift` would copy a long list for each token. */
+  #ahead: Token[] = [];
+  #first = 0;
   #at = 0;
   #line = 1;
   /** The last token that was consumed. */
@@ -36,12 +38,14 @@ export class Tokens {
   }
 
   peek(distance = 0): Token {
-    while (this.#ahead.length <= distance) this.#ahead.push(this.#scan());
-    return this.#ahead[distance] as Token; // just scanned
+    while (this.#ahead.length <= this.#first + distance) this.#ahead.push(this.#scan());
+    return this.#ahead[this.#first + distance] as Token; // just scanned
   }
 
   next(): Token {
-    return (this.last = this.#ahead.shift() ?? this.#scan());
+    this.last = this.peek();
+    if (++this.#first === this.#ahead.length) [this.#ahead, this.#first] = [[], 0];
+    return this.last;
   }
 
   /** Whether the next token is one of these keywords or symbols. */
