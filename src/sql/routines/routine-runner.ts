@@ -31,9 +31,8 @@ import { restrictedKeys } from "../state/setting-definitions.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import { as, nameOf, namesOf, optionNamed } from "../syntax/node-tag.ts";
 import { checkDistinctOptions } from "../syntax/option-value.ts";
-import type { ParsedStatement } from "../syntax/parse-statement.ts";
-import { parseBody } from "../syntax/plpgsql/parse-body.ts";
-import { checkSql, inStatement } from "../syntax/plpgsql/sql-text.ts";
+import type { ParsedStatement, ParseText } from "../syntax/parse-statement.ts";
+import { inStatement } from "../syntax/plpgsql/sql-text.ts";
 import { findVariable, type SqlText, type Target } from "../syntax/plpgsql/tree.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
@@ -44,7 +43,7 @@ import { CallStack, Frame, type FrameOptions, type PlanScope, type Program, with
 import type { Step } from "./loops.ts";
 import { type Guard, inSource, type StatementSource } from "./nested-statements.ts";
 import { type BoundCall, bindProcedureCall } from "./procedure-calls.ts";
-import { INLINE_NAME, inlineProgram, programOf, rowTypeOfRelation, triggerProgramOf } from "./programs.ts";
+import { inlineBody, inlineProgram, programOf, rowTypeOfRelation, triggerProgramOf } from "./programs.ts";
 import type { TypedBody } from "./variables.ts";
 
 /** routines/bounded-depth. PostgreSQL reaches a similar depth with its default `max_stack_depth`. */
@@ -52,11 +51,9 @@ const DEPTH_MAX = 1_000;
 const LEVELS_PER_STACK = 24;
 /** routines/loops-yield */
 const CALL_WORK = 300;
-/** The parsing of one character of SQL. */
-const CHARACTER_WORK = 1_000;
 
 /** Returns the program, and may complete the frame. */
-type Prepare = (frame: Frame) => Program;
+type Prepare = (frame: Frame) => MaybePromise<Program>;
 
 export class RoutineRunner implements SessionRoutines {
   readonly #stack: CallStack;
@@ -64,6 +61,8 @@ export class RoutineRunner implements SessionRoutines {
   constructor(session: SessionContext) {
     this.#stack = new CallStack(session);
   }
+
+  readonly parse: ParseText = (text) => this.#stack.session.runner.parse(text);
 
   get isRunning(): boolean {
     return this.#stack.top !== undefined;
@@ -252,8 +251,8 @@ function runFrame(
   stack.enter(frame);
   let outcome: unknown;
   try {
-    frame.program = prepare(frame);
-    outcome = frame.program.run(frame);
+    const program = prepare(frame);
+    outcome = program instanceof Promise ? program.then((it) => start(frame, it)) : start(frame, program);
   } catch (error) {
     return failed(frame, error);
   }
@@ -262,6 +261,11 @@ function runFrame(
     () => stack.leave(frame),
     (error: unknown) => failed(frame, error),
   );
+}
+
+function start(frame: Frame, program: Program): unknown {
+  frame.program = program;
+  return program.run(frame);
 }
 
 function failed(frame: Frame, error: unknown): never {
@@ -304,11 +308,11 @@ function asRoutine(session: SessionContext, routine: Routine, run: () => MaybePr
       if (session.block === block) session.settings = now === during ? before : now.withLocalsOf(before, names);
     }
   }
-  const start = (): MaybePromise<Frame> => runCoroutine(withSettings());
+  const enter = (): MaybePromise<Frame> => runCoroutine(withSettings());
   // DDL binds defaults and index expressions without privileges, and then evaluates them.
   if (routine.isSecurityDefiner && routine.acl !== undefined && routine.resultType !== TRIGGER_TYPE)
     session.roles.authority.require(routine, "X", routine.routineKind);
-  return routine.isSecurityDefiner ? session.roles.runAs(routine, start) : start();
+  return routine.isSecurityDefiner ? session.roles.runAs(routine, enter) : enter();
 }
 
 // Triggers
@@ -360,25 +364,13 @@ async function runInline(
   const code = optionNamed(args, "as");
   if (code === undefined) throw new SqlError("42601", "no inline code specified");
   const source = nameOf(code.arg);
-  const located = <T>(work: () => T): T => {
-    try {
-      return work();
-    } catch (error) {
-      throw inStatement(error, source, text);
-    }
+  const located = (error: unknown): never => {
+    throw inStatement(error, source, text);
   };
-  const body = located(() =>
-    parseBody(source, { name: INLINE_NAME, parameters: [], result: "void", returnsSet: false }),
-  );
-  for (const sql of body.texts) {
-    located(() => checkSql(source, sql));
-    session.budget.spend(CHARACTER_WORK * (20 + sql.text.length));
-    if (session.budget.isDue) await session.budget.pause();
-    session.check();
-  }
+  const body = await inlineBody(session, source).catch(located);
   const options = { caller: undefined, isReadOnly: false, mayEndTransaction };
   await invoke(stack, undefined, options, NONE, (frame) => {
-    return located(() => inlineProgram(frame, source, body, compileCall));
+    return inlineProgram(frame, source, body, compileCall).catch(located);
   });
 }
 
