@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { simTimeZones } from "../sim/sim-time-zones.ts";
 import { nodeTimeZones } from "./node-time-zones.ts";
+import { zoneAliases } from "./zone-aliases.ts";
 
 const shown = (zone: string, at: number) => {
   const { eastSeconds, abbreviation } = nodeTimeZones.at(zone, at);
@@ -38,6 +39,13 @@ describe("nodeTimeZones", () => {
     ["Asia/Dubai", "+04"],
   ])("abbreviates %s in July as %s", (zone, abbreviation) => {
     expect(shown(zone, Date.UTC(2024, 6) / 1_000).abbreviation).toBe(abbreviation);
+  });
+
+  it("lists current names and aliases, each with rules and in its own spelling", () => {
+    const names = nodeTimeZones.names();
+    expect(names).toEqual(expect.arrayContaining(["Asia/Kolkata", "Asia/Calcutta", "Europe/Kyiv", "Etc/UTC", "UTC"]));
+    expect(names.filter((name) => nodeTimeZones.nameOf(name.toUpperCase()) !== name)).toEqual([]);
+    for (const name of zoneAliases) expect(() => nodeTimeZones.at(name, 0), name).not.toThrow();
   });
 
   it("knows older names in any case, and no offsets", () => {

@@ -1,5 +1,6 @@
 /** The TimeZones port with the time zone database that ships with Node.js. */
 import type { TimeZones, ZoneOffset } from "../ports/time-zones.ts";
+import { zoneAliases } from "./zone-aliases.ts";
 
 /** Each language knows the abbreviations of its own region only: `EST`, `CET`, `AEST`, `IST`. */
 const LOCALES = ["en-US", "en-GB", "en-AU", "en-IN"];
@@ -13,10 +14,8 @@ const abbreviations = new Set(
 );
 /** In 1970, plus some days, because a zone's offsets are cached for spans of days. */
 const ABBREVIATIONS_SINCE = Date.UTC(1970, 1);
-/** The three-letter names of the time zone database. The engine also accepts Java's, where BST means Bangladesh. */
-const shortNames = /^(CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|WET)$/i;
-/** Words in the names of zones that are written in capitals: US/Eastern, Etc/GMT+5, PST8PDT. */
-const upperCaseWords = /^(.[sd]t|.et|gmt|utc|uct|us|gb|nz|chat|su|in|act|lhi|nsw|prc|ro[ck])$/;
+/** Words in the names of zones that are written in capitals: US/Pacific-New, SystemV/PST8PDT. */
+const upperCaseWords = /^(.[sd]t|us)$/;
 /** Abbreviations that the engine has in none of the regions: zones, and the abbreviation by hours east of UTC. */
 const otherAbbreviations: readonly (readonly [RegExp, Readonly<Record<number, string>>])[] = [
   [/^Africa\/(Johannesburg|Maseru|Mbabane)/, { 2: "SAST" }],
@@ -44,23 +43,24 @@ const UTC: ZoneOffset = { eastSeconds: 0, abbreviation: "UTC" };
 /** Built when the first zone other than UTC is used, so that a node without them starts faster. */
 let allNames: Map<string, string> | undefined;
 
+const listedNames = (): readonly string[] => [...new Set([...Intl.supportedValuesOf("timeZone"), ...zoneAliases])];
+
 export const nodeTimeZones: TimeZones = {
-  names: () => [...new Set([...Intl.supportedValuesOf("timeZone"), "UTC"])],
+  names: listedNames,
   nameOf(text) {
     if (text.toUpperCase() === "UTC") return "UTC";
-    allNames ??= new Map(Intl.supportedValuesOf("timeZone").map((name) => [name.toLowerCase(), name]));
+    allNames ??= new Map(listedNames().map((name) => [name.toLowerCase(), name]));
     const names = allNames;
     const known = names.get(text.toLowerCase());
     if (known !== undefined) return known;
-    // Newer engines also accept offsets, which PostgreSQL interprets differently
-    if (!/^[a-z][a-z0-9_+/-]*$/i.test(text)) return undefined;
-    if (text.length === 3 && !shortNames.test(text)) return undefined;
+    // Engines also accept offsets, which PostgreSQL interprets differently, and Java's names, where BST is Bangladesh.
+    if (!/^[a-z]+\/[a-z0-9_+/-]+$/i.test(text)) return undefined;
     try {
       new Intl.DateTimeFormat("en", { timeZone: text });
     } catch {
       return undefined;
     }
-    // An older name, such as Asia/Calcutta, for which the engine would return the new one.
+    // An alias that is newer than our list, or that the database has removed.
     const name = text
       .toLowerCase()
       .replace(/[a-z]+/g, (word) =>

@@ -2,7 +2,7 @@
 export interface TimeZones {
   /** The zone's own spelling of a name, matched case-insensitively; undefined: there is no such zone. */
   nameOf(text: string): string | undefined;
-  /** The names that `nameOf` returns, without aliases. */
+  /** The names in the time zone database, including aliases. */
   names(): readonly string[];
   /** The offset of a zone at an instant. The zone is a result of `nameOf`. */
   at(zone: string, unixSeconds: number): ZoneOffset;
