@@ -42,7 +42,9 @@ export function coerce(binding: Binding, e: Expression, to: SqlType, options?: C
 /** domain/checked-on-entry */
 function convertChecked(binding: Binding, e: Expression, to: SqlType, options?: CoerceOptions): Expression | undefined {
   if (to.base !== undefined) {
-    const base = coerce(binding, e, to.base, { ...options, typmod: to.baseTypmod ?? -1 });
+    // The parameter is an input of the domain, which rejects a value that an explicit cast would truncate.
+    const context = e.type === "parameter" && isUnknown(e) ? "assignment" : (options?.context ?? "implicit");
+    const base = coerce(binding, e, to.base, { context, typmod: to.baseTypmod ?? -1 });
     return base && withDomainChecks(binding, base, to);
   }
   const converted = convert(binding, e, to, options);
