@@ -174,7 +174,7 @@ describe("copy-lines/same-rows", () => {
     Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) => bytes.subarray(i * size, (i + 1) * size));
   const lines: readonly (readonly [sql: string, data: string | Uint8Array])[] = [
     ...[
-      '1\té\\t\t1.005\t{"a": [1]}\tß\n 2 \t\\\\N\t\\N\t\\N\t\\N\r\n5000000000\ta\\\nb\t\\N\t\\N\t\\N\n3\t\t2\t2\t',
+      '1\té\\t\t1.005\t{"a": [1]}\tß\n 2 \t\\\\N\t\\N\t\\N\t\\N\n5000000000\ta\\\nb\t\\N\t\\N\t\\N\n3\t\t2\t2\t',
       "1\ta\t1\t1\t\n\\.\n2\ta\t2\t2\t\n",
       "1\ta\\.\t1\t1\t\n",
       "1\t\\N\t1\t1\t\n",
@@ -187,13 +187,14 @@ describe("copy-lines/same-rows", () => {
       "1\ta\t1\t1\t\t\n",
       "1\ta\0\t1\t1\t\n",
       "1\ta\rb\t1\t1\t\n",
+      "1\ta\t1\t1\t\r\n",
       "7\ta\t1\t1\t\n3\ta\t2\t1\t\n7\tb\t3\t1\t\n",
       "1\ta\t1\t1\ty\n2\ta\t1\t1\ty\n",
       "1\ta\t1\t1\t\n1\ta\t2\t1\t\n",
       "1\ta\t1\t1\t\n-1\ta\t2\t1\t\n",
     ].map((data) => [TEXT, data] as const),
     [TEXT, Uint8Array.of(0x31, 9, 0xc3, 9, 0x31, 9, 0x31, 9, 10)],
-    ...['"a,b",1,"1",1,""\n"a""",2,,,"\n"\r\na"b"c,3,,,\\\n"é",4,,,"x"y\n', '"a,1,1,1,\n', ",1,1,1,\n"].map(
+    ...['"a,b",1,"1",1,""\n"a""",2,,,"\n"\na"b"c,3,,,\\\n"é",4,,,"x"y\n', '"a,1,1,1,\n', ",1,1,1,\n"].map(
       (data) => [CSV, data] as const,
     ),
   ];

@@ -141,10 +141,16 @@ export class LineFields {
   }
 }
 
-function carriageReturn(isCsv: boolean): SqlError {
+export function carriageReturn(isCsv: boolean): SqlError {
   const hint = isCsv ? "Quote a value that has one." : 'Use "\\r" to represent a carriage return.';
   const message = `${isCsv ? "unquoted" : "literal"} carriage return found in data`;
-  return new SqlError("22P04", message, { hint: `${hint} End lines with LF or CRLF.` });
+  return new SqlError("22P04", message, { hint: `${hint} End all lines with LF, or all with CRLF.` });
+}
+
+export function lineFeed(isCsv: boolean): SqlError {
+  const hint = isCsv ? "Quote a value that has one." : 'Use "\\n" to represent a newline.';
+  const message = `${isCsv ? "unquoted" : "literal"} newline found in data`;
+  return new SqlError("22P04", message, { hint: `${hint} The first line ends with CRLF, so all lines have to.` });
 }
 
 /** A line break after a backslash belongs to the value. Two backslashes are one literal backslash. */

@@ -40,7 +40,7 @@ describe("pieces of any size give the same rows", () => {
       ["éA", "\\x41"],
       ["c", ""],
     ]);
-    expect(rowsOf(csv, 'a,"b\n""c"""\n,""\r\nx,y', size)).toEqual([
+    expect(rowsOf(csv, 'a,"b\n""c"""\r\n,""\r\nx,y', size)).toEqual([
       ["a", 'b\n"c"'],
       [null, ""],
       ["x", "y"],
@@ -72,6 +72,18 @@ test("an end marker inside a line is an error", () => {
   expect(rowsOf(text, "a\\\\.b\tc\n", 3)).toEqual([["a\\.b", "c"]]);
 });
 
+test.each([
+  [text, "a\tb\n\\.\r\nc\td\n", "marker does not match"],
+  [text, "a\tb\r\n\\.\nc\td\r\n", "marker does not match"],
+  [text, "a\tb\nc\td\r", "literal carriage return"],
+  [text, "a\tb\\\r\nc\td\r\n", "literal carriage return"],
+  [csv, "a,b\n\\.\r\nc,d\n", "marker does not match"],
+  [csv, "a,b\r\n\\.\nc,d\r\n", "unquoted newline"],
+  [{ ...csv, hasHeader: true }, "a,b\r\nc,d\n", "unquoted newline"],
+])("the first line fixes the line ending, case %#", (format, data, message) => {
+  for (const size of [1, 2, 3, 100]) expect(() => rowsOf(format, data, size)).toThrow(message);
+});
+
 test("an empty line is a row of a table without columns", () => {
   expect(new CopyParser(text, []).push("\n\n", true)).toEqual([[], []]);
 });
@@ -92,7 +104,11 @@ describe.each([1, 2, 3, 7, 50])("long-value/same-result: fields in pieces of %d"
       const line = formatLine(row, ["a", "b"], format);
       const pieces = row.map((value) => (value === null ? null : () => chunksOf(value, size)));
       expect([...linePieces(pieces, ["a", "b"], format)].join("")).toBe(line);
-      expect(rowsOf(format, `${line}${line.slice(0, -1)}\r\n${line.slice(0, -1)}`, size)).toEqual([row, row, row]);
+      const bare = line.slice(0, -1);
+      for (const ending of ["\n", "\r\n"])
+        expect(rowsOf(format, [bare, bare, bare].join(ending), size)).toEqual([row, row, row]);
+      expect(() => rowsOf(format, `${line}${bare}\r\n`, size)).toThrow("carriage return found in data");
+      expect(() => rowsOf(format, `${bare}\r\n${line}`, size)).toThrow("newline found in data");
     }
   });
 

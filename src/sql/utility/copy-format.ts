@@ -8,7 +8,15 @@ import { mapChunks, replaceEach } from "../budget/long-strings.ts";
 import { PIECE_LENGTH } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlType } from "../values/sql-type.ts";
-import { type CopyField, type CopyFormat, FIELDS_MAX, isEscaped, LineFields } from "./copy-fields.ts";
+import {
+  type CopyField,
+  type CopyFormat,
+  carriageReturn,
+  FIELDS_MAX,
+  isEscaped,
+  LineFields,
+  lineFeed,
+} from "./copy-fields.ts";
 
 /** In characters. Only the header has to be one string, so a longer one indicates an unclosed quote. */
 const HEADER_MAX = 8 * 1024 * 1024;
@@ -106,6 +114,8 @@ export class CopyParser {
   #isEnded = false;
   /** The number of complete lines. After an error, it includes the line that has failed. */
   line = 0;
+  /** Whether lines end with CRLF, as the first one decides. Undefined: it has not ended. */
+  isCrLf: boolean | undefined;
 
   /** A line is split into fields while it arrives, whenever `pieceLength` more characters are pending. */
   constructor(
@@ -153,15 +163,19 @@ export class CopyParser {
       at = stop + 1;
       const long = this.#long;
       this.#long = undefined;
+      const { isCsv, hasNoEndMarker = false } = this.#format;
+      const isMarker = long === undefined && line === "\\." && !hasNoEndMarker && (end >= 0 || !isCsv);
+      this.#checkEnding(rawLine, end >= 0, isMarker);
       if (long !== undefined) rows.push(long.finish(rawLine));
-      else if (line === "\\." && this.#format.hasNoEndMarker !== true) this.#end();
+      else if (isMarker) this.#end();
       else if (!this.#isHeaderRead) this.#readHeader(rawLine, line);
       else if (line === "" && this.#names.length === 0) rows.push([]);
       else rows.push(this.#fields(rawLine, line));
       if (end < 0) break;
     }
-    // Keep a trailing backslash, because it escapes the first character of the next chunk.
-    const cut = Math.max(at, this.#rest.length - Number(isEscaped(this.#rest, this.#rest.length)));
+    // Keep a trailing carriage return, which may begin a line ending, and a backslash that escapes the next character.
+    const last = this.#rest.length - Number(this.#rest.endsWith("\r"));
+    const cut = Math.max(at, last - Number(isEscaped(this.#rest, last)));
     this.#head += this.#rest.slice(at, cut);
     this.#rest = this.#rest.slice(cut);
     this.#scanned = Math.max(0, this.#scanned - cut);
@@ -175,6 +189,16 @@ export class CopyParser {
     }
     this.line--;
     return rows;
+  }
+
+  /** Another ending than that of the first line indicates a value with a line break that is not quoted or escaped. */
+  #checkEnding(rawLine: string, hasLineFeed: boolean, isMarker: boolean): void {
+    const { isCsv } = this.#format;
+    const isCrLf = rawLine.endsWith("\r") && (isCsv || !isEscaped(rawLine, rawLine.length - 1));
+    if ((!hasLineFeed && !isCrLf) || isCrLf === (this.isCrLf ??= isCrLf)) return;
+    if (isMarker && (isCrLf || !isCsv))
+      throw new SqlError("22P04", "end-of-copy marker does not match previous newline style");
+    throw isCrLf ? carriageReturn(isCsv) : lineFeed(isCsv);
   }
 
   /** The end marker is not counted, so that `line` is that of the last row. */

@@ -79,14 +79,14 @@ export class CopyLines {
 
   /**
    * Adds the rows of complete lines, from the start of a line at `from` until the budget is due or a line is declined.
-   * Returns the offset of the next line.
+   * Returns the offset of the next line. A line with another ending than `isCrLf` is declined.
    */
-  add(text: Uint8Array, from: number, to: number, environment: SqlEnvironment): number {
+  add(text: Uint8Array, from: number, to: number, isCrLf: boolean, environment: SqlEnvironment): number {
     const { budget } = environment;
     const { rowBytesMax } = this.#loader;
     let at = from;
     for (this.count = 0; at < to && (this.count === 0 || !budget.isDue); this.count++) {
-      const next = this.#split(text, at, to);
+      const next = this.#split(text, at, to, isCrLf);
       const length = next === DECLINED ? DECLINED : this.#encode(text, environment);
       if (length === DECLINED || length > rowBytesMax || !this.#loader.passesChecks(this.#row.bytes)) break;
       this.#loader.addStored(this.#row.bytes, length);
@@ -97,7 +97,7 @@ export class CopyLines {
   }
 
   /** Finds the fields of a line, and returns the offset after it. */
-  #split(text: Uint8Array, from: number, to: number): number {
+  #split(text: Uint8Array, from: number, to: number, isCrLf: boolean): number {
     const classes = this.#classes;
     const kinds = this.#kinds;
     const quote = this.#quote;
@@ -126,7 +126,7 @@ export class CopyLines {
       else this.#valueCount++;
       kinds[field] = kind;
       if (isQuoted) at++;
-      if (text[at] === RETURN && text[++at] !== NEWLINE) return DECLINED;
+      if (text[at] === RETURN ? !isCrLf || text[++at] !== NEWLINE : isCrLf && text[at] === NEWLINE) return DECLINED;
       if (at >= to || classes[text[at] as number] !== Byte.end) return DECLINED;
       if (text[at] === NEWLINE) return field === kinds.length - 1 ? at + 1 : DECLINED;
     }

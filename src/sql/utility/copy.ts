@@ -245,8 +245,9 @@ function textInput({ session, loader, format }: Load, label: string): CopyInput 
     for (let at = 0; at < bytes.length; ) {
       const from = at;
       const isLarge = lines !== undefined && loader.isLarge;
-      if (isLarge && parser.expectsRow && decoder.isEmpty) {
-        at = lines.add(bytes, from, Math.min(bytes.length, from + LINES_BYTES), session.environment);
+      const { isCrLf } = parser;
+      if (isLarge && isCrLf !== undefined && parser.expectsRow && decoder.isEmpty) {
+        at = lines.add(bytes, from, Math.min(bytes.length, from + LINES_BYTES), isCrLf, session.environment);
         parser.line += lines.count;
         await loader.pause();
       }
