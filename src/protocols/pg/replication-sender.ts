@@ -17,6 +17,7 @@ import { type ClientStream, Fatal } from "./client-stream.ts";
 import type { ReplicationCommand } from "./replication-commands.ts";
 
 const [XLOG_DATA, KEEPALIVE, STATUS_UPDATE, STANDBY_FEEDBACK] = [0x77, 0x6b, 0x72, 0x68];
+const [RELATION, TYPE] = [0x52, 0x59];
 const STATUS_UPDATE_BYTES = 34;
 const EPOCH_MS = Date.UTC(2000, 0, 1);
 
@@ -129,7 +130,9 @@ class SlotSender {
     }
   }
 
-  #data({ lsn, bytes }: ReplicationMessage): void {
+  /** As in PostgreSQL, a description has no position. It would make a subscriber skip the change that has the same. */
+  #data({ lsn: own, bytes }: ReplicationMessage): void {
+    const lsn = bytes[0] === RELATION || bytes[0] === TYPE ? 0n : own;
     this.#stream.writer.copyData(this.#out.clear().u8(XLOG_DATA).u64(lsn).u64(lsn).u64(now()).raw(bytes).finish());
   }
 

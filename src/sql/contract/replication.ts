@@ -20,7 +20,10 @@ export interface NewSlot {
 }
 
 export interface ReplicationMessage {
+  /** Relation and Type have that of the change which needs them. */
   readonly lsn: bigint;
+  /** The commit timestamp of its transaction. */
+  readonly at: number;
   readonly bytes: Uint8Array;
 }
 

@@ -32,7 +32,7 @@ export async function readFeedPage(
   const start = await parseStart(session, after);
   if (start.log !== undefined && start.log !== slot.log) throw replacedSlot(name); // feed/same-slot
   if (![...session.advisoryLocks.held].some(({ key }) => key === slotLock(slot).key)) await slots.acquire(slot);
-  const reader = new SlotReader(session, slot, publications, start.position, start.isOpen);
+  const reader = new SlotReader(session, slot, publications, { after: start.position, isOpen: start.isOpen });
   const items: (FeedChanges | FeedCommit)[] = [];
   const read = async (): Promise<void> => {
     for (const item of await reader.next()) {
@@ -47,7 +47,7 @@ export async function readFeedPage(
     session.check();
     await read();
   }
-  const { position = start.position, isOpen } = reader.end;
+  const { position, isOpen } = reader.end;
   const next = `${positionText(position.at)} ${slot.log} ${position.id} ${isOpen ? "open" : "closed"}`;
   return { items, next, completed: positionText(reader.completedAt) };
 }

@@ -487,7 +487,36 @@ describe("the change feed", () => {
 
   it("feed/confirmed-after-commit: the LSN after a message confirms no unfinished or later transaction", () => {
     const at = 1_800_000_000_000_000;
-    const lsns = [changeLsn(at) + 1n, commitLsn(at), endLsn(at), endLsn(at) + 1n];
+    const lsns = [changeLsn(at, 0) + 1n, commitLsn(at), endLsn(at), endLsn(at) + 1n];
     expect(lsns.map(committedBefore)).toEqual([at - 1, at - 1, at, at]);
+  });
+
+  it.each([1, 3, 1_000])("feed/own-lsn: changes count up to their commit, in pages of %i entries", async (rows) => {
+    const schema = `create table t (id int primary key); create table u (id int primary key);
+      create publication p for table t; create publication q for table t, u`;
+    const { ok, server } = await setUp(schema, { changePages: { rows, bytes: 100_000 } });
+    await ok(createSlot("s"));
+    const inserts = Array.from({ length: 12 }, (_, i) => `insert into t values (-${i}); insert into u values (${i})`);
+    const scripts = [
+      inserts.join("; "),
+      "insert into t select generate_series(1, 600)",
+      "truncate t, u; delete from t",
+    ];
+    for (const script of [...scripts, "insert into t values (1)"]) {
+      await server.cluster.pass(5);
+      await ok(script);
+    }
+    const messagesOf = async (publication: string): Promise<readonly string[]> => {
+      const text = await ok(`select chr(get_byte(data, 0)) || (lsn - '0/0') from pg_logical_slot_peek_binary_changes(
+        's', null, null, 'proto_version', '1', 'publication_names', '${publication}')`);
+      return text.split("\n").filter((line) => /^[ITC]/.test(line));
+    };
+    const [some, all] = [await messagesOf("p"), await messagesOf("q")];
+    const lsns = all.map((line) => BigInt(line.slice(1)));
+    expect([some.length, all.length]).toEqual([12 + 600 + 2 + 4, 24 + 600 + 2 + 4]);
+    expect(lsns.filter((lsn, i) => lsn <= (lsns[i - 1] ?? 0n))).toEqual([]);
+    // The last change is just below the commit, which is 4 below the end.
+    for (const [i, line] of all.entries()) if (line.startsWith("C")) expect(lsns[i]).toBe((lsns[i - 1] ?? 0n) + 5n);
+    expect(some.filter((line) => !all.includes(line) && !line.startsWith("T"))).toEqual([]);
   });
 });

@@ -1,7 +1,12 @@
 /**
  * Log sequence numbers of the change feed. An LSN is a commit timestamp followed by one hexadecimal digit:
  *
- *     …0   the messages of the transaction      …8   its commit      …C   its end, and of everything before
+ *     …8   the commit of the transaction      …C   its end, and of everything before
+ *
+ * feed/own-lsn. The changes of a transaction have the odd LSNs just below its commit, in order: …3, …5 and …7 if it has
+ *     three. They depend only on the slot's log, so a transaction that is sent again has the same ones. A microsecond
+ *     has eight, and a change takes longer than an eighth of it. So the changes of a large transaction lie above the
+ *     commits that preceded them in time. As in PostgreSQL, they may lie below the commit of a concurrent transaction.
  *
  * feed/confirmed-after-commit. A confirmed LSN acknowledges exactly the transactions whose commit is below it.
  *
@@ -15,9 +20,11 @@ import { lsnText } from "../values/lsn-type.ts";
 
 const COMMIT = 8n;
 
-export const changeLsn = (at: number): bigint => BigInt(at) << 4n;
-export const commitLsn = (at: number): bigint => changeLsn(at) + COMMIT;
-export const endLsn = (at: number): bigint => changeLsn(at) + 12n;
+export const commitLsn = (at: number): bigint => (BigInt(at) << 4n) + COMMIT;
+export const endLsn = (at: number): bigint => commitLsn(at) + 4n;
+/** feed/own-lsn. `following`: the number of later changes in the transaction. A simulated clock starts near 0. */
+export const changeLsn = (at: number, following: number): bigint =>
+  following > 8 * at ? 1n : commitLsn(at) - BigInt(2 * following + 1);
 
 /** feed/confirmed-after-commit: the highest timestamp whose commit is below the LSN. */
 export const committedBefore = (lsn: bigint): number => (lsn <= COMMIT ? 0 : Number((lsn - COMMIT - 1n) >> 4n));

@@ -57,8 +57,10 @@ export class PgOutput {
   readonly #relations = new Map<number, string>();
   /** The transaction whose Begin was sent. */
   #at: number | undefined;
+  /** The LSN of its current change. */
+  #lsn = 0n;
   /** Tables that refer to each other must be truncated by one message. */
-  #truncated: { readonly change: Truncate; readonly relations: Set<number> } | undefined;
+  #truncated: { readonly change: Truncate; readonly relations: Set<number>; lsn: bigint } | undefined;
 
   *encode(items: Iterable<FeedItem>): Generator<ReplicationMessage> {
     for (const item of items) {
@@ -71,19 +73,22 @@ export class PgOutput {
     return this.#out.clear().u8(type.charCodeAt(0));
   }
 
-  #message(lsn: bigint = changeLsn(this.#at ?? 0)): ReplicationMessage {
-    return { lsn, bytes: this.#out.finish().slice() };
+  #message(lsn: bigint = this.#lsn): ReplicationMessage {
+    return { lsn, at: this.#at ?? 0, bytes: this.#out.finish().slice() };
   }
 
   *#commit(at: number): Generator<ReplicationMessage> {
     yield* this.#truncate();
-    this.#at = undefined;
     this.#begin("C").u8(0).u64(commitLsn(at)).u64(endLsn(at)).u64(timeOf(at));
-    yield this.#message(endLsn(at));
+    const message = this.#message(endLsn(at));
+    this.#at = undefined;
+    yield message;
   }
 
   *#changes(item: PublishedChanges): Generator<ReplicationMessage> {
-    const { position, table, publishedAs, changes } = item;
+    const { position, table, publishedAs, changes, following } = item;
+    const lsnOf = (i: number): bigint => changeLsn(position.at, following?.[i] ?? 0);
+    this.#lsn = lsnOf(0);
     if (this.#at === undefined) {
       this.#at = position.at;
       this.#begin("B").u64(commitLsn(position.at)).u64(timeOf(position.at)).u32(xidOf(position.at));
@@ -96,9 +101,11 @@ export class PgOutput {
     yield* this.#describe(item, columns);
     const keys = new Set(columns.filter((at) => table.columns[at]?.isKey === true));
     const isFull = table.identity === "f";
-    for (const change of changes) {
+    for (const [i, change] of changes.entries()) {
+      this.#lsn = lsnOf(i);
       if (change.type === "truncate") {
-        (this.#truncated ??= { change, relations: new Set() }).relations.add(publishedAs.oid);
+        (this.#truncated ??= { change, relations: new Set(), lsn: 0n }).relations.add(publishedAs.oid);
+        this.#truncated.lsn = this.#lsn;
         continue;
       }
       this.#begin(change.type.charAt(0).toUpperCase()).u32(publishedAs.oid);
@@ -147,12 +154,12 @@ export class PgOutput {
 
   *#truncate(): Generator<ReplicationMessage> {
     if (this.#truncated === undefined) return;
-    const { change, relations } = this.#truncated;
+    const { change, relations, lsn } = this.#truncated;
     this.#truncated = undefined;
     const out = this.#begin("T").u32(relations.size);
     out.u8(Number(change.isCascade === true) + 2 * Number(change.restartsIdentity === true));
     for (const oid of relations) out.u32(oid);
-    yield this.#message();
+    yield this.#message(lsn);
   }
 }
 

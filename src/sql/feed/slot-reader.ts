@@ -22,6 +22,7 @@ import {
 import { findPublication } from "../ddl/publications.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { SqlError } from "../sql-error.ts";
+import { ChangeCounter } from "./change-counter.ts";
 import { missingSlot, slotsOfSession } from "./session-slots.ts";
 import { checkEntryPolicies, checkNoPolicies } from "./subscribers.ts";
 
@@ -33,6 +34,16 @@ export interface PublishedChanges {
   /** The positions of the published columns. */
   readonly columns: readonly number[];
   readonly changes: readonly RowChange[];
+  /** With `numbersChanges`: for each change, the number of later ones in its transaction, selected or not. */
+  readonly following: readonly number[] | undefined;
+}
+
+export interface SlotReaderOptions {
+  readonly after: LogPosition;
+  /** The caller has received changes of the transaction at `after`. */
+  readonly isOpen?: boolean;
+  /** feed/own-lsn. A transaction that spans pages is then read twice. */
+  readonly numbersChanges?: boolean;
 }
 
 export type FeedItem = PublishedChanges | { readonly type: "commit"; readonly at: number };
@@ -43,30 +54,27 @@ export class SlotReader {
   readonly #session: SessionContext;
   readonly #slot: Subscriber;
   readonly #names: readonly string[];
-  #after: LogPosition | undefined;
+  readonly #counter: ChangeCounter | undefined;
+  #after: LogPosition;
   /** The commit timestamp of the transaction whose changes were returned, but not yet its commit. */
   #open: number | undefined;
   #page: LogPage | undefined;
   /** All selected transactions up to this timestamp have been returned, or were acknowledged before. */
   completedAt = 0;
 
-  /** The caller holds the slot. `isOpen`: it has received changes of the transaction at `after`. */
-  constructor(
-    session: SessionContext,
-    slot: Subscriber,
-    names: readonly string[],
-    after?: LogPosition,
-    isOpen = false,
-  ) {
+  /** The caller holds the slot. */
+  constructor(session: SessionContext, slot: Subscriber, names: readonly string[], options: SlotReaderOptions) {
+    const { after, isOpen = false, numbersChanges = false } = options;
+    this.#counter = numbersChanges ? new ChangeCounter((from, entriesMax) => this.#read(from, entriesMax)) : undefined;
     this.#session = session;
     this.#slot = slot;
     this.#names = names;
     this.#after = after;
-    this.#open = isOpen ? after?.at : undefined;
+    this.#open = isOpen ? after.at : undefined;
   }
 
   /** The position after the last page, and whether a commit is outstanding there. */
-  get end(): { readonly position: LogPosition | undefined; readonly isOpen: boolean } {
+  get end(): { readonly position: LogPosition; readonly isOpen: boolean } {
     return { position: this.#after, isOpen: this.#open !== undefined };
   }
 
@@ -82,17 +90,26 @@ export class SlotReader {
   async next(): Promise<Iterable<FeedItem>> {
     const { services, database } = this.#session;
     slotsOfSession(this.#session).authorize(); // the role may have changed
-    const [page, catalog] = await Promise.all([
-      services.changeLogs.read(this.#slot.log, { after: this.#after }).catch((error: unknown) => {
-        if (hasCode(error, "QUOTA_EXCEEDED")) throw invalidSlot(this.#slot.name);
-        throw hasCode(error, "NOT_FOUND") ? missingSlot(this.#slot.name) : error;
-      }),
-      services.store.current(database.oid),
-    ]);
-    if (this.#open !== undefined && this.#after !== undefined && comparePositions(page.from, this.#after) > 0)
-      throw advancedSlot(this.#slot.name); // feed/whole-transactions
+    const [page, catalog] = await Promise.all([this.#read(this.#after), services.store.current(database.oid)]);
+    // feed/whole-transactions
+    if (this.#open !== undefined && comparePositions(page.from, this.#after) > 0) throw advancedSlot(this.#slot.name);
+    await this.#counter?.add(page);
     [this.#page, this.#after] = [{ ...page, entries: [] }, page.end];
     return this.#items(page, catalog, publicationOids(catalog, this.#names));
+  }
+
+  async #read(after: LogPosition, entriesMax?: number): Promise<LogPage> {
+    const { log, name } = this.#slot;
+    this.#session.check();
+    try {
+      return await this.#session.services.changeLogs.read(log, {
+        after,
+        ...(entriesMax !== undefined && { entriesMax }),
+      });
+    } catch (error) {
+      if (hasCode(error, "QUOTA_EXCEEDED")) throw invalidSlot(name);
+      throw hasCode(error, "NOT_FOUND") ? missingSlot(name) : error;
+    }
   }
 
   /** After a page without `hasMore`: resolves when there may be new changes, or after a few seconds. */
@@ -105,10 +122,12 @@ export class SlotReader {
     for (const { position, bytes } of entries) {
       yield* this.#completeUpTo(position.at - 1);
       const { table, changes: all } = decodeTableChanges(bytes);
+      const later = this.#counter?.following(position.at, all.length);
       // A publication may have been renamed, or dropped and created again.
       const renamed = oids.filter((_, i) => !table.publications.some((it) => it.publication === this.#names[i]));
       const via = table.publications.filter((it) => renamed.includes(it.oid) || this.#names.includes(it.publication));
-      const changes = all.filter((change) => via.some(({ actions }) => actions.includes(actionOf(change))));
+      const isSelected = (change: RowChange): boolean => via.some(({ actions }) => actions.includes(actionOf(change)));
+      const changes = all.filter(isSelected);
       if (changes.length === 0) continue;
       this.#checkPolicies(catalog, table);
       assert(position.at > this.completedAt, "feed/whole-transactions: no change follows its commit", { position });
@@ -118,7 +137,9 @@ export class SlotReader {
         table,
         via.filter((it) => it.root?.oid === root?.oid),
       );
-      yield { type: "changes", position, table, publishedAs: root ?? table, columns, changes };
+      const following =
+        later === undefined ? undefined : all.flatMap((it, i) => (isSelected(it) ? later + all.length - 1 - i : []));
+      yield { type: "changes", position, table, publishedAs: root ?? table, columns, changes, following };
     }
     yield* this.#completeUpTo(end.id === endOfCommit(end.at).id ? end.at : end.at - 1);
   }

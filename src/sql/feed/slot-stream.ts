@@ -47,7 +47,7 @@ export class SlotStream implements ReplicationStream {
     const status = await services.changeLogs.status(slot.log);
     if (status?.isInvalid !== false) throw status === undefined ? missingSlot(name) : invalidSlot(name);
     await slots.acquire(slot);
-    return new SlotStream(session, slot, new SlotReader(session, slot, publications, after));
+    return new SlotStream(session, slot, new SlotReader(session, slot, publications, { after, numbersChanges: true }));
   }
 
   get timeoutMs(): number {
@@ -68,7 +68,7 @@ export class SlotStream implements ReplicationStream {
 
   *#tracked(messages: Iterable<ReplicationMessage>): Generator<ReplicationMessage> {
     for (const message of messages) {
-      if (message.bytes[0] === COMMIT) this.#sentAt = committedBefore(message.lsn);
+      if (message.bytes[0] === COMMIT) this.#sentAt = message.at;
       yield message;
     }
   }

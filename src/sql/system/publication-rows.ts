@@ -89,7 +89,7 @@ async function binaryChanges(
   try {
     pages: do {
       for (const message of await stream.next()) {
-        const at = Number(message.lsn >> 4n);
+        const { at } = message;
         if (at > last) break pages;
         rows.push([message.lsn, xidOf(at), message.bytes]);
         owner.budget.checkCapacity((bytes += message.bytes.length + 100));
