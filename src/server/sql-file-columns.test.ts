@@ -140,6 +140,66 @@ test.each([
   expect(await columnsOf("read_csv('s3://lake/mixed/')")).toBe(`id bigint, v ${type}`);
 });
 
+/** More than the sample of a text file. */
+const manyLines = (line: (id: number, note: string) => string): string =>
+  Array.from({ length: 1_100 }, (_, id) => `${line(id, "x".repeat(1_000))}\n`).join("");
+
+test("a column gets its type from values that are far beyond the sample", async () => {
+  await put("late.csv", `id,note,score\n${manyLines((id, note) => `${id},${note},`)}1,a,9\n2,b,100\n`);
+  const nulls = manyLines((id, note) => JSON.stringify({ id, note, score: null }));
+  await put("late.jsonl", `${nulls}{"score":9}\n{"score":100}\n`);
+  for (let i = 10; i < 25; i++) await put(`late/${i}`, i < 24 ? "id,score\n1,\n" : "id,score\n1,9\n2,100\n");
+  for (const from of ["csv('s3://lake/late.csv')", "json('s3://lake/late.jsonl')", "csv('s3://lake/late/')"]) {
+    expect(await rowsOf(`select max(score) from read_${from}`)).toEqual(["(100)"]);
+    expect(await columnsOf(`read_${from}`)).toContain("score bigint");
+  }
+});
+
+test("bucket-sql/no-lost-column: whole rows fail at a member that the sample lacks", async () => {
+  await put("refund.jsonl", `${manyLines((id, note) => JSON.stringify({ id, note }))}{"id":1100,"refund":75}\n`);
+  const from = "read_json('s3://lake/refund.jsonl') o";
+  for (const text of ["create table lost as select * from", "select o.* from", "select max(o::text) from"])
+    expect(await failure(`${text} ${from}`)).toMatchObject({
+      code: "22P04",
+      where: expect.stringContaining("line 1101") as string,
+    });
+  expect(await rowsOf(`select count(*), max(id) from ${from}`)).toEqual(["(1101,1100)"]);
+  const lenient = "read_json('s3://lake/refund.jsonl', complete => false)";
+  expect(await rowsOf(`select * from ${lenient} where id = 1100`)).toEqual(["(1100,)"]);
+});
+
+test("read_parquet() unites the columns of its files", async () => {
+  const write = (name: string, list: string) => sql.query(`copy (select ${list}) to 's3://lake/union/${name}.parquet'`);
+  await write("1", "1 as id, 'þ' as old");
+  await write("2", "2 as id, 75 as refund");
+  const from = "read_parquet('s3://lake/union/')";
+  expect(await rowsOf(`select * from ${from}`)).toEqual(["(1,þ,)", "(2,,75)"]);
+  expect(await rowsOf(`select id from ${from} where refund > 5`)).toEqual(["(2)"]);
+  await sql.query(`create view united as select * from ${from}`);
+  await write("3", "3 as id, 1 as newest");
+  expect((await failure("table united")).message).toContain('"newest" is not among');
+  await write("4", "4 as id, 'none' as refund");
+  expect((await failure(`select refund from ${from}`)).message).toContain('"refund" is string');
+  expect(await rowsOf(`select sum(id) from ${from}`)).toEqual(["(10)"]);
+});
+
+test.each([
+  ["region,2024\nnorth,17\nsouth,25\n", "22023"],
+  [",name\n0,Ada\n1,Bob\n", "22023"],
+  ["0,1\n1,5\n2,9\n", "22023"],
+  ["007,Ada\n12,Bob\n15,Cy\n", "22023"],
+  ["1,N/A\n2,5\n3,7\n", "22023"],
+  ["region,2024,total\nnorth,17,3\nsouth,25,4\n", "(2)"],
+  ["name,city\nAda,Ulm\n", "(1)"],
+  ["1,Ada\n2,Bob\n3,Cy\n", "(3)"],
+  ["2026-01-31,17\n2026-02-01,25\n", "(2)"],
+  ["north,17\nsouth,25\nnorth,3\n", "(3)"],
+])("bucket-sql/certain-header: the count of %j is %s", async (text, outcome) => {
+  await put("first-row.csv", text);
+  const count = "select count(*) from read_csv('s3://lake/first-row.csv')";
+  expect(outcome === "22023" ? (await failure(count)).code : (await rowsOf(count))[0]).toBe(outcome);
+});
+
 test("columns that are given by position follow the header of each CSV file", async () => {
   await put("swapped/0.csv", "a,b\n1,2\n");
   await put("swapped/1.csv", "b,a\n4,3\n");
@@ -381,7 +441,7 @@ test.each(["csv", "json", "parquet"])("read_%s() truncates long names, and does 
   expect(await rowsOf(`select * from ${from("one/")} t(${NAME}上 int)`)).toEqual(["(1)"]);
 
   await put(`wide/${format}/one/1`, fileWith(format, ["id", `${NAME}下`]));
-  expect((await failure(`select * from ${from("one/")}`)).code).toBe(format === "json" ? "42702" : "22P04");
+  expect((await failure(`select * from ${from("one/")}`)).code).toBe(format === "csv" ? "22P04" : "42702");
 
   await put(`wide/${format}/two`, fileWith(format, ["id", `${NAME}上`, `${NAME}下`]));
   const ambiguous = { code: "42702", message: expect.stringContaining(`truncated to "${NAME}"`) as unknown };

@@ -5,6 +5,7 @@
  *     checks for cancellation. What the decoder retains is charged to the statement's memory budget.
  * bucket-sql/one-version. The scans of one execution of a statement read one version of a file, or the statement
  *     fails. To bound its memory, it remembers only as many files as one path may match.
+ * bucket-sql/no-lost-column. A statement that uses whole rows with inferred columns fails at a column that they lack.
  */
 import { partitionValues } from "../../formats/hive.ts";
 import { SqlError } from "../sql-error.ts";
@@ -41,6 +42,8 @@ export interface ReadOptions extends CsvOptions {
   /** False: the path names one file, and is no pattern. Default true. */
   readonly isGlob?: boolean | undefined;
   readonly isExact?: FileRead["isExact"];
+  readonly isComplete?: FileRead["isComplete"];
+  readonly isUnion?: FileRead["isUnion"];
   readonly comparisons?: FileRead["comparisons"];
   /** Set for COPY. A field that the file lacks gets `missing`. With `isStrict`, each of its columns needs a field. */
   readonly load?: FileRead["load"];
@@ -73,7 +76,7 @@ export async function* fileRows(
     for (const file of await filesAt(context, url, options.isGlob)) {
       checkVersion(context, file);
       const fixed = fixedValues(context, file, options, fields);
-      const { load, comparisons, isExact } = options;
+      const { load, comparisons, isExact, isComplete, isUnion } = options;
       const read = {
         file,
         fields,
@@ -81,6 +84,8 @@ export async function* fileRows(
         load,
         comparisons,
         isExact,
+        isComplete,
+        isUnion,
         isFixed: fixed.map((value) => value !== undefined),
       };
       const hasFixed = read.isFixed.includes(true);
@@ -129,11 +134,20 @@ function fixedValues(
 
 async function* jsonBatches(
   { buckets, environment }: FileContext,
-  { file, fields, load, isExact }: FileRead,
+  { file, fields, load, isExact, isComplete }: FileRead,
   longKeys: Map<number, string>,
 ): AsyncGenerator<FileBatch, void, undefined> {
   const { missing = null, isStrict = false } = load ?? {};
-  const lines = new JsonLines({ label: urlOf(file), fields, missing, isStrict, isExact, longKeys, environment });
+  const lines = new JsonLines({
+    label: urlOf(file),
+    fields,
+    missing,
+    isStrict,
+    isComplete,
+    isExact,
+    longKeys,
+    environment,
+  });
   try {
     for await (const chunk of buckets.contents(file)) for (const slice of slicesOf(chunk)) yield lines.push(slice);
     yield lines.push(undefined);

@@ -1,7 +1,7 @@
 /**
- * Infers the columns of files: from the schema of the first Parquet file, or from a sample of the first text file that
- * has rows. A column with only NULLs there gets its type from the next files. A later value that does not fit its
- * column is an error.
+ * Infers the columns of files: from the schemas of Parquet files, or from a sample of the first text file that has
+ * rows. A column with only NULLs there gets its type from later values, however far they are. A value that does not fit
+ * its column is an error.
  * Source  DuckDB's documentation, "CSV Auto Detection".
  *
  * Each value has a list of the types that accept it. A column gets the narrowest type that is in all its lists.
@@ -14,6 +14,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { COLUMNS_MAX, type CsvOptions, type CsvRow, csvPump, headerNames, isTsv } from "./csv-files.ts";
+import { HeaderEvidence } from "./csv-header.ts";
 import { isRounded } from "./exact-text.ts";
 import { FILENAME, pathValues, type ReadOptions } from "./file-rows.ts";
 import { linePump, withMembers } from "./json-lines.ts";
@@ -26,11 +27,21 @@ export interface InferredColumns extends CsvOptions {
   /** The type of each column, as in a column definition. */
   readonly columns: ReadonlyMap<string, string>;
   readonly isHeaderOnly?: boolean;
+  /** Some Parquet files lack columns that others have. */
+  readonly isUnion?: boolean;
   /** Of a text file. */
   readonly candidates?: ReadonlyMap<string, Candidates>;
 }
 
-type InferOptions = ReadOptions & { readonly isAllText?: boolean | undefined };
+interface InferOptions extends ReadOptions {
+  readonly isAllText?: boolean | undefined;
+  /** The statement uses no other columns. Default: it may use all. */
+  readonly usedNames?: ReadonlySet<string> | undefined;
+  /** The only columns whose types are inferred. Default: all. */
+  readonly examined?: ReadonlySet<string>;
+  /** The sample continues until each of these columns has a value. */
+  readonly sought?: ReadonlySet<string>;
+}
 
 /** The names of the types that accept all values so far, narrowest first. Undefined: there were only NULLs. */
 type Candidates = readonly string[] | undefined;
@@ -39,6 +50,8 @@ type Candidates = readonly string[] | undefined;
 const SAMPLE_BYTES = 1024 * 1024;
 /** The files after the first that are sampled for columns with only NULLs. */
 const LATER_FILES_MAX = 9;
+/** The Parquet files whose schemas are united. They include the first and the last. */
+const SCHEMAS_MAX = 100;
 const DELIMITERS = [",", "\t", ";", "|"];
 /** The rows that decide the delimiter. */
 const DIALECT_BYTES = 32 * 1024;
@@ -79,34 +92,63 @@ async function firstColumns(
   for (const [i, file] of files.entries()) {
     const found = await columnsOf(context, file, options);
     if (found.columns.size === 0) continue;
-    if (found.isHeaderOnly !== true) {
-      const later = options.isAllText === true ? [] : files.slice(i + 1, i + 1 + LATER_FILES_MAX);
-      return [file, await withLaterTypes(context, found, later, options)];
-    }
+    if (options.format === "parquet")
+      return [file, options.isUnion === true ? await withLaterColumns(context, found, files.slice(i + 1)) : found];
+    if (found.isHeaderOnly !== true)
+      return [file, options.isAllText === true ? found : await withLaterTypes(context, found, files.slice(i), options)];
     untyped ??= [file, found];
   }
   return untyped;
 }
 
-function columnsOf(context: FileContext, file: BucketFile, options: ReadOptions): Promise<InferredColumns> {
+function columnsOf(context: FileContext, file: BucketFile, options: InferOptions): Promise<InferredColumns> {
   return { csv: csvColumns, json: jsonColumns, parquet: parquetColumns }[options.format](context, file, options);
 }
 
-/** As `text`, the numbers of a sparse column would be compared as strings. */
+/** A malformed file is reported if the statement reads it. */
+function unlessMalformed(error: unknown): undefined {
+  const failure = fileError(error);
+  if (!(failure instanceof SqlError) || !/^(22|54)/.test(failure.sqlState)) throw error;
+}
+
+async function withLaterColumns(
+  context: FileContext,
+  first: InferredColumns,
+  files: readonly BucketFile[],
+): Promise<InferredColumns> {
+  const columns = new Map(first.columns);
+  const stride = Math.ceil(files.length / (SCHEMAS_MAX - 1));
+  let isUnion = false;
+  for (const file of files.filter((_, i) => (files.length - 1 - i) % stride === 0)) {
+    const later = await parquetColumns(context, file).catch(unlessMalformed);
+    const known = new Set([...columns.keys()].map((name) => name.toLowerCase()));
+    for (const [name, type] of later?.columns ?? []) {
+      isUnion ||= !columns.has(name);
+      if (!known.has(name.toLowerCase())) columns.set(name, type);
+    }
+    isUnion ||= later !== undefined && later.columns.size !== columns.size;
+    if (columns.size > COLUMNS_MAX) throw tooMany(file);
+    await context.pause();
+  }
+  return { columns, isUnion };
+}
+
+/** As `text`, the numbers of a sparse column would be compared as strings. `files` begin with that of `first`. */
 async function withLaterTypes(
   context: FileContext,
   first: InferredColumns,
   files: readonly BucketFile[],
-  options: ReadOptions,
+  options: InferOptions,
 ): Promise<InferredColumns> {
   const sparse = new Map([...(first.candidates ?? [])].filter(([, known]) => known === undefined));
   const { header, delimiter } = first;
-  for (const file of sparse.size === 0 ? [] : files) {
-    // A malformed file is reported if the statement reads it.
-    const later = await columnsOf(context, file, { ...options, header, delimiter }).catch((error: unknown) => {
-      const failure = fileError(error);
-      if (!(failure instanceof SqlError) || !/^(22|54)/.test(failure.sqlState)) throw error;
-    });
+  const isUsed = (name: string): boolean => options.usedNames?.has(nameOfText(name)) ?? true;
+  for (const [i, file] of sparse.size === 0 ? [] : files.entries()) {
+    const sought = new Set([...sparse].flatMap(([name, known]) => (known === undefined && isUsed(name) ? name : [])));
+    if (sought.size === 0 && i > LATER_FILES_MAX) break;
+    if (sought.size === 0 && i === 0) continue;
+    const examined = { ...options, header, delimiter, examined: new Set(sparse.keys()), sought };
+    const later = await columnsOf(context, file, examined).catch(unlessMalformed);
     for (const [name, known] of sparse) {
       const types = later?.candidates?.get(name);
       if (types !== undefined) sparse.set(name, common(known, types));
@@ -156,10 +198,17 @@ async function parquetColumns(context: FileContext, file: BucketFile): Promise<I
 const tooMany = (file: BucketFile): SqlError =>
   new SqlError("54011", `${urlOf(file)} has more than ${COLUMNS_MAX} columns`, { hint: LIST_HINT });
 
+interface SampleOptions<R> {
+  readonly pump: RecordPump<R>;
+  readonly bytesMax?: number;
+  /** The bytes count only once this is false. */
+  readonly isSeeking?: () => boolean;
+}
+
 async function sample<R>(
   { buckets, pause }: FileContext,
   file: BucketFile,
-  { pump, bytesMax = SAMPLE_BYTES }: { readonly pump: RecordPump<R>; readonly bytesMax?: number },
+  { pump, bytesMax = SAMPLE_BYTES, isSeeking }: SampleOptions<R>,
   visit: (record: R, number: number) => void,
 ): Promise<void> {
   let [bytes, number] = [0, 0];
@@ -167,7 +216,7 @@ async function sample<R>(
     for await (const chunk of buckets.contents(file)) {
       for (const slice of slicesOf(chunk)) {
         for (const record of pump.push(slice)) visit(record, ++number);
-        if ((bytes += slice.length) >= bytesMax && number >= 2) return;
+        if (isSeeking?.() !== true && (bytes += slice.length) >= bytesMax && number >= 2) return;
         await pause();
       }
     }
@@ -177,13 +226,16 @@ async function sample<R>(
   }
 }
 
-async function jsonColumns(context: FileContext, file: BucketFile): Promise<InferredColumns> {
+async function jsonColumns(context: FileContext, file: BucketFile, options: InferOptions): Promise<InferredColumns> {
+  const { examined, sought = [] } = options;
   const types = new Map<string, Candidates>();
-  await sample(context, file, { pump: linePump(urlOf(file), context.environment) }, (line, number) => {
+  const isSeeking = (): boolean => [...sought].some((name) => types.get(name) === undefined);
+  await sample(context, file, { pump: linePump(urlOf(file), context.environment), isSeeking }, (line, number) => {
     if (line.trim() === "") return;
     try {
       withMembers(line, context.environment, (members) => {
         for (const { key = "", text } of members) {
+          if (examined?.has(key) === false) continue;
           if (types.set(key, withJson(types.get(key), text, context.environment)).size > COLUMNS_MAX)
             throw tooMany(file);
         }
@@ -216,27 +268,34 @@ function withJson(known: Candidates, json: string, environment: SqlEnvironment):
   return common(known, [...types.filter(isTime), "text", "jsonb"]);
 }
 
-async function csvColumns(context: FileContext, file: BucketFile, options: CsvOptions): Promise<InferredColumns> {
-  const { delimiter = await delimiterOf(context, file) } = options;
+async function csvColumns(context: FileContext, file: BucketFile, options: InferOptions): Promise<InferredColumns> {
+  const { delimiter = await delimiterOf(context, file), examined, sought } = options;
   let first: CsvRow = [];
+  let evidence: HeaderEvidence | undefined;
+  /** Set if only some columns are examined. */
+  let ownNames: readonly string[] = [];
   let known: readonly Candidates[] = [];
   const withRow = (row: CsvRow): typeof known =>
     first.map((_, i) => {
-      const text = row[i] ?? null;
+      const text = examined?.has(ownNames[i] ?? "") === false ? null : (row[i] ?? null);
       return text === null || known[i]?.length === 0
         ? known[i]
         : common(known[i], typesOfText(text, context.environment));
     });
-  await sample(context, file, { pump: csvPump(context, file, delimiter) }, (row, number) => {
-    if (number > 1) known = withRow(row);
-    else if ((first = row).length > COLUMNS_MAX) throw tooMany(file);
+  const namesOf = (header: boolean): readonly string[] => headerNames(header ? first : first.map(() => null), file);
+  const isSeeking = (): boolean => ownNames.some((name, i) => known[i] === undefined && sought?.has(name) === true);
+  await sample(context, file, { pump: csvPump(context, file, delimiter), isSeeking }, (row, number) => {
+    if (number > 1) {
+      known = withRow(row);
+      return evidence?.add(row);
+    }
+    if ((first = row).length > COLUMNS_MAX) throw tooMany(file);
+    if (options.header === undefined) evidence = new HeaderEvidence(row);
+    else if (examined !== undefined) ownNames = namesOf(options.header);
   });
-  // The first row is data if it fits the other rows, and these have more than text.
-  const [types, all] = [known.map(narrowest), withRow(first).map(narrowest)];
-  const isData =
-    all.some((type) => type !== "text") && all.every((type, i) => type !== "text" || (types[i] ?? "text") === "text");
-  const { header = !isData } = options;
-  const names = headerNames(header ? first : first.map(() => null), file);
+  const types = known.map((candidates) => candidates && narrowest(candidates));
+  const { header = evidence?.hasHeader(types, withRow(first).map(narrowest), urlOf(file)) ?? true } = options;
+  const names = namesOf(header);
   const ofData = header ? known : withRow(first);
   const found = typedColumns(names.map((name, i) => [name, ofData[i]]));
   return { ...found, header, delimiter, isHeaderOnly: header && types.length === 0 };

@@ -12,7 +12,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { checkExactJson } from "./exact-text.ts";
 import { TRUNCATING } from "./nanoseconds.ts";
-import { type FileBatch, type FileField, located, malformed, RecordPump } from "./record-pump.ts";
+import { type FileBatch, type FileField, located, malformed, RecordPump, unlistedColumn } from "./record-pump.ts";
 
 /** The default of DuckDB's `maximum_object_size`. */
 const LINE_BYTES_MAX = 16 * 1024 * 1024;
@@ -25,6 +25,8 @@ export interface JsonLinesOptions {
   readonly missing: SqlValue;
   /** Whether a member without a field is an error. */
   readonly isStrict: boolean;
+  /** The same for `read_json`. */
+  readonly isComplete?: boolean | undefined;
   /** See `exact-text.ts`. */
   readonly isExact?: boolean | undefined;
   /** Whether times are truncated to microseconds instead of rounded. */
@@ -109,7 +111,8 @@ export class JsonLines {
   }
 
   #rowOf(members: Iterable<JsonSlice>, where: string): SqlRow {
-    const { fields, missing, isStrict, isExact, environment } = this.#options;
+    const { fields, missing, isStrict, isComplete, isExact, environment } = this.#options;
+    const extraError = isStrict ? extraColumn : isComplete === true ? unlistedColumn : undefined;
     const row = new Array<SqlValue>(fields.length).fill(missing);
     /** By the position of a field: the member that has filled it. */
     const keys: (string | undefined)[] = [];
@@ -117,11 +120,11 @@ export class JsonLines {
       const at = this.#positionOf(key) ?? this.#positionOfLong(key) ?? -1;
       const field = fields[at];
       if (field === undefined) {
-        if (isStrict) throw extraColumn(key);
+        if (extraError !== undefined) throw extraError(key);
         continue;
       }
       const earlier = keys[at] ?? key;
-      if (earlier !== key && isStrict) throw extraColumn(key === field.name ? earlier : key);
+      if (earlier !== key && extraError !== undefined) throw extraError(key === field.name ? earlier : key);
       if (earlier !== key && earlier === field.name) continue;
       keys[at] = key;
       try {

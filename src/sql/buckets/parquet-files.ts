@@ -4,7 +4,15 @@ import type { Condition, ParquetFile } from "../../formats/parquet/parquet.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { extraColumn } from "./json-lines.ts";
 import { exactConverter, parquetConditions, sqlConverter } from "./parquet-values.ts";
-import { checkUnambiguous, type FileBatch, type FileRead, located, missingColumn, positionsOf } from "./record-pump.ts";
+import {
+  checkUnambiguous,
+  type FileBatch,
+  type FileRead,
+  located,
+  missingColumn,
+  positionsOf,
+  unlistedColumn,
+} from "./record-pump.ts";
 import { type BucketFile, type FileContext, urlOf } from "./sql-buckets.ts";
 
 const BATCH_ROWS = 512;
@@ -46,6 +54,8 @@ export class ParquetMemory {
 export class ParquetFiles {
   readonly #context: FileContext;
   #first: FileColumns | undefined;
+  /** With `isUnion`, by the position of a field: its column in the first file that has it. */
+  readonly #firstOfField = new Map<number, FileColumns>();
 
   constructor(context: FileContext) {
     this.#context = context;
@@ -82,30 +92,42 @@ export class ParquetFiles {
   }
 
   #sourcesOf(
-    { file, fields, isNeeded, isFixed, isExact, load }: FileRead,
+    { file, fields, isNeeded, isFixed, isExact, isComplete, isUnion, load }: FileRead,
     { columns }: ParquetFile,
   ): readonly Source[] {
     const path = urlOf(file);
     const names = columns.map(({ name }) => name);
     const positions = positionsOf(fields, names);
     checkUnambiguous(names, positions, "parquet", path);
-    const found = positions.map((at) => columns[at]);
+    const fieldNames = new Set(isUnion === true ? fields.map(({ name }) => name) : []);
+    // A column whose exact name another field has does not also fill one that differs in case.
+    const found = positions.map((at, i) =>
+      names[at] !== fields[i]?.name && fieldNames.has(names[at] ?? "") ? undefined : columns[at],
+    );
     const used = { path, columns: columns.filter((column) => found.includes(column)) };
     const first = (this.#first ??= used);
     // COPY gives a missing column its default.
     if (load?.isStrict === true) checkSameColumns(sharedWith(first, used), sharedWith(used, first));
-    else checkSameColumns(first, used);
-    const extra = load?.isStrict === true ? columns.find((column) => !found.includes(column)) : undefined;
-    if (extra !== undefined) throw extraColumn(extra.name, path);
+    else if (isUnion !== true) checkSameColumns(first, used);
+    const extra =
+      (load?.isStrict ?? isComplete) === true ? columns.find((column) => !found.includes(column)) : undefined;
+    if (extra !== undefined) throw (load === undefined ? unlistedColumn : extraColumn)(extra.name, path);
     return fields.flatMap((field, position) => {
       const column = found[position];
       if (isFixed[position] === true && (load === undefined || column === undefined)) return [];
-      if (column === undefined && load?.isStrict === true) return [];
+      if (column === undefined && (load?.isStrict ?? isUnion) === true) return [];
       if (column === undefined) throw missingColumn(path, field.name, names);
       if (isNeeded[position] !== true) return [];
+      if (isUnion === true) this.#checkSameType(position, { path, columns: [{ ...column, name: field.name }] });
       const converter = isExact === true ? exactConverter : sqlConverter;
       return { ...column, position, convert: converter(column.type, field, this.#context.environment) };
     });
+  }
+
+  #checkSameType(position: number, own: FileColumns): void {
+    const first = this.#firstOfField.get(position);
+    if (first === undefined) this.#firstOfField.set(position, own);
+    else checkSameColumns(first, own);
   }
 
   #conditionsOf({ fields, comparisons = [] }: FileRead, sources: readonly Source[]): readonly Condition[] {

@@ -34,6 +34,10 @@ export interface FileRead {
   readonly isFixed: readonly boolean[];
   /** See `exact-text.ts`. */
   readonly isExact?: boolean | undefined;
+  /** A column of the file without a field is an error. */
+  readonly isComplete?: boolean | undefined;
+  /** Parquet: a field that the file lacks is NULL. */
+  readonly isUnion?: boolean | undefined;
   readonly comparisons?: readonly FieldComparison[] | undefined;
   readonly load?: { readonly missing: SqlValue; readonly isStrict: boolean } | undefined;
 }
@@ -112,6 +116,14 @@ export const malformed = (reason: string, where: string, hint = "Correct the fil
 export const missingColumn = (url: string, name: string, names: readonly string[]): SqlError =>
   new SqlError("42703", `${url} has no column "${name}"`, {
     hint: `Its columns are ${names.slice(0, 50).map(nameOfText).join(", ")}.`,
+  });
+
+/** bucket-sql/no-lost-column */
+export const unlistedColumn = (name: string, where?: string): SqlError =>
+  new SqlError("22P04", `the column "${name.slice(0, 100)}" is not among the inferred or given columns`, {
+    detail: "Columns are inferred from a sample of the files.",
+    hint: "List all columns after the call, as in AS t(id bigint, name text), or pass complete => false to omit it.",
+    where,
   });
 
 /** Adds the position to an error in the conversion of a value. Only a data exception gets the hint, and no timeout. */

@@ -7,7 +7,7 @@ import { inferColumns } from "../buckets/infer-columns.ts";
 import { fileContext, SCHEME } from "../buckets/sql-buckets.ts";
 import { type FileCall, fileCallOf, fileOptionsOf } from "../query/bind/file-scans.ts";
 import { SqlError } from "../sql-error.ts";
-import { as, firstTarget, namesOf, visit } from "../syntax/node-tag.ts";
+import { as, firstTarget, nameOf, namesOf, visit } from "../syntax/node-tag.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SessionContext } from "./session-context.ts";
 
@@ -50,16 +50,25 @@ export function withFileColumns(
   if (openCallsIn(session, statement.node).length === 0) return undefined;
   return (async () => {
     const node = JSON.parse(JSON.stringify(statement.node)) as Node; // a copy, because trees are shared
-    for (const open of openCallsIn(session, node)) await define(session, open);
+    for (const open of openCallsIn(session, node)) await define(session, open, node);
     return { ...statement, node };
   })();
 }
 
-async function define(session: SessionContext, { range, call, url }: OpenCall): Promise<void> {
+async function define(session: SessionContext, { range, call, url }: OpenCall, tree: Node): Promise<void> {
   const options = fileOptionsOf(call);
   const context = fileContext(session.buckets(), session.environment, () => session.check());
-  const { columns, header, delimiter } = await inferColumns(context, url, options);
   const { aliasname = call.name, colnames } = range.alias ?? {};
+  const usedNames = namesUsedIn(tree, aliasname);
+  // A node of an older release could not read a view that has the options.
+  const mayBeStored =
+    "ViewStmt" in tree || "CreateSchemaStmt" in tree || as(tree, "CreateTableAsStmt")?.objtype === "OBJECT_MATVIEW";
+  const hasOptions = !mayBeStored || session.services.features?.isActive("safe-defaults") !== false;
+  const { columns, header, delimiter, isUnion } = await inferColumns(context, url, {
+    ...options,
+    isUnion: options.isUnion ?? hasOptions,
+    usedNames,
+  });
   if (colnames !== undefined) {
     const hint = `Give their types too, or rename them in the select list.`;
     throw new SqlError("42601", `the columns of ${call.name} cannot be renamed to ${namesOf(colnames).join(", ")}`, {
@@ -77,6 +86,28 @@ async function define(session: SessionContext, { range, call, url }: OpenCall): 
   if (options.isByName === undefined && header === true) add("by_name", "true");
   if (options.delimiter === undefined && delimiter !== undefined) add("delim", delimiter);
   if (options.isExact === undefined) add("exact", "true");
+  if (options.isUnion === undefined && isUnion === true) add("union_by_name", "true");
+  // bucket-sql/no-lost-column. The files of one `read_csv` must have the same columns anyway.
+  if (options.isComplete === undefined && usedNames === undefined && call.format !== "csv" && hasOptions)
+    add("complete", "true");
+}
+
+/** All names in the statement, which include the columns that it uses. Undefined: it may use whole rows of `alias`. */
+function namesUsedIn(tree: Node, alias: string): ReadonlySet<string> | undefined {
+  const names = new Set<string>();
+  const wholeRows: Node[] = [];
+  visit(tree, (node) => {
+    if ("String" in node) names.add(nameOf(node));
+    const fields = as(node, "ColumnRef")?.fields ?? [];
+    const [last, qualifier] = [fields.at(-1), fields.at(-2)];
+    const isStar = last !== undefined && "A_Star" in last;
+    const isWhole = isStar
+      ? qualifier === undefined || nameOf(qualifier) === alias
+      : fields.length === 1 && nameOf(last) === alias;
+    const join = as(node, "JoinExpr");
+    if (isWhole || join?.isNatural === true || join?.alias !== undefined) wholeRows.push(node);
+  });
+  return wholeRows.length > 0 ? undefined : names;
 }
 
 const typeNameOf = (type: string) =>

@@ -37,14 +37,19 @@ export function fileCallOf(
   return lookup !== undefined && visibleRoutines(lookup, names).length > 0 ? undefined : { name, format, node };
 }
 
+const OWN_OPTIONS: Readonly<Record<FileFormat, readonly string[]>> = {
+  csv: ["header", "by_name", "delim", "all_varchar"],
+  json: ["complete"],
+  parquet: ["complete", "union_by_name"],
+};
+
 /** The arguments after the path: `header => true`, or `header = true` as in DuckDB. Fails with 22023. */
 export function fileOptionsOf({
   name,
   format,
   node,
 }: FileCall): ReadOptions & { readonly isAllText?: boolean | undefined } {
-  const own = format === "csv" ? ["header", "by_name", "delim", "all_varchar"] : [];
-  const known = ["filename", "glob", "exact", ...own];
+  const known = ["filename", "glob", "exact", ...OWN_OPTIONS[format]];
   const invalid = (problem: string): SqlError =>
     new SqlError("22023", `${name}: ${problem}`, {
       hint: `Its arguments are a path, and optionally ${known.join(", ")}.`,
@@ -77,6 +82,8 @@ export function fileOptionsOf({
     isByName,
     hasFilename: flag("filename"),
     isExact: flag("exact"),
+    isComplete: flag("complete"),
+    isUnion: flag("union_by_name"),
     isGlob: flag("glob"),
     isAllText: flag("all_varchar"),
   };
