@@ -46,6 +46,8 @@ export interface GroupSettings {
    * may have left.
    */
   readonly holders?: () => readonly NodeId[];
+  /** The data directory may be an old copy (abstention/until-caught-up). */
+  readonly isCopy?: boolean;
   /** space-guard/full-counts-as-down. Undefined: the others' space is unknown, so a full leader rejects new data. */
   readonly space?: () => MemberSpace | undefined;
   /** Called once, when the node cannot continue, for example after a disk failure. */

@@ -32,6 +32,7 @@ import type {
 import { Housekeeping } from "./housekeeping.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
 import { noteRepaired } from "./lost-entries.ts";
+import { Abstention } from "./members/abstention.ts";
 import { GroupAdmin } from "./members/group-admin.ts";
 import { MajorityCheck, noMajorityError } from "./members/majority.ts";
 import { checkMemberKind } from "./members/member-kind.ts";
@@ -68,6 +69,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   readonly #housekeeping: Housekeeping;
   readonly #watchdog: DiskWatchdog;
   readonly #space: SpaceGuard;
+  readonly #abstention: Abstention;
 
   private constructor(ports: Ports, settings: GroupSettings, recovered: RecoveredGroup<Result, Query, QueryResult>) {
     const { replica } = recovered;
@@ -128,10 +130,15 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     });
     this.#calls = new GroupCalls(
       this.#driver,
-      (request) => this.#quiescence.handleCall(request) ?? this.#admin.handle(request),
+      (request) =>
+        this.#quiescence.handleCall(request) ?? this.#abstention.handleCall(request) ?? this.#admin.handle(request),
     );
     this.#admin = new GroupAdmin(this.#driver, (to, request, options) => this.#calls.callNode(to, request, options));
     this.#quiescence = this.#createQuiescence();
+    this.#abstention = new Abstention(this.#driver, {
+      reads: this.#reads,
+      callNode: (to, request, options) => this.#calls.callNode(to, request, options),
+    });
     this.#watchdog = new DiskWatchdog(this.#driver);
     this.#space = new SpaceGuard(this.#driver, () => this.#pauseChanged());
     this.#housekeeping = new Housekeeping(this.#driver, {
@@ -146,6 +153,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       quiescence: this.#quiescence,
       watchdog: this.#watchdog,
       space: this.#space,
+      abstention: this.#abstention,
     });
     replica.listen({
       sessionOpened: (nonce, session) => this.#proposer.sessionOpened(nonce, session),
@@ -234,6 +242,11 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   /** True while acknowledged entries are missing here. `status().damaged` also counts other groups' records. */
   get hasLostEntries(): boolean {
     return this.#driver.core.status().damaged;
+  }
+
+  /** abstention/until-caught-up */
+  get abstains(): boolean {
+    return this.#abstention.isActive;
   }
 
   get isPaused(): boolean {
@@ -467,7 +480,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
 
   /** True if no local caller is waiting for the group, and the membership needs no change. */
   #isIdle(): boolean {
-    if (this.#housekeeping.hasWaitingCalls || this.#applier.isBehind || this.isPaused) return false;
+    if (this.#housekeeping.hasWaitingCalls || this.#applier.isBehind || this.isPaused || this.abstains) return false;
     if (!this.#entries.isEmpty || !this.#snapshots.isIdle) return false;
     return this.#removal.asOf === undefined && !this.#members.isUnbound && this.#members.isPublished;
   }

@@ -145,6 +145,8 @@ export interface GroupHandle<Result, Query, QueryResult> extends ReplicatedGroup
   hasSpaceWithout?(node: NodeId): boolean;
   /** space-guard/full-counts-as-down */
   readonly isPaused?: boolean;
+  /** abstention/until-caught-up */
+  readonly abstains?: boolean;
 }
 
 export interface GroupStatus extends CoreStatus {

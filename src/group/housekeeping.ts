@@ -10,6 +10,7 @@
 import type { Timer } from "../ports/clock.ts";
 import type { DiskWatchdog } from "./disk-watchdog.ts";
 import type { CoreDriver } from "./driver.ts";
+import type { Abstention } from "./members/abstention.ts";
 import type { MajorityCheck } from "./members/majority.ts";
 import type { MemberTracker } from "./members/member-tracker.ts";
 import type { Removal } from "./members/removal.ts";
@@ -40,6 +41,7 @@ export interface HousekeepingPort {
   readonly checkpoints: Checkpoints;
   readonly snapshots: Pick<Snapshots<unknown>, "discardAbandoned" | "isReceiving">;
   readonly space: SpaceGuard;
+  readonly abstention: Abstention;
   readonly quiescence: Quiescence;
   readonly watchdog: DiskWatchdog;
 }
@@ -98,6 +100,7 @@ export class Housekeeping {
     members.publish(nowMs);
     if (!quiescence.isQuiescent) removal.check(nowMs); // a quiescent replica expects no message
     majority.check(nowMs);
+    if (quiescence.isAwake) this.#port.abstention.check();
     checkpoints.checkSpace();
     checkpoints.writeIfDue(nowMs);
     snapshots.discardAbandoned();

@@ -158,6 +158,7 @@ function createCore(
     start,
     records: ownCopies(records, start.index),
     damagedUpTo,
+    abstains: options.isCopy === true,
     ...(lostVoteTerm === undefined ? {} : { lostVoteTerm }),
   };
   // group/loss-is-remembered

@@ -15,13 +15,13 @@
  * (`direct-writes.ts`).
  */
 import { close, constants, fdatasync, fstat, ftruncate, open, read, readSync, writev, writevSync } from "node:fs";
-import { copyFile, open as openHandle, readdir, rename, rmdir, statfs, unlink } from "node:fs/promises";
+import { copyFile, open as openHandle, readdir, rename, rmdir, stat, statfs, unlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { assert } from "../base/assert.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
-import type { Disk, DiskFile, DiskLock, WriteOptions } from "../ports/disk.ts";
+import type { DirectoryOrigin, Disk, DiskFile, DiskLock, WriteOptions } from "../ports/disk.ts";
 import { awaitDescriptor } from "./await-descriptor.ts";
 import { DirectWrites } from "./direct-writes.ts";
 import { diskError, errnoOf } from "./disk-error.ts";
@@ -141,6 +141,16 @@ export class NodeDisk implements Disk {
   async freeBytes(): Promise<number> {
     const stats = await attempt("measure the free space", statfs(this.directory));
     return stats.bavail * stats.bsize;
+  }
+
+  async origin(): Promise<DirectoryOrigin> {
+    const { ino, birthtimeNs, ctimeNs } = await attempt(
+      "identify the directory",
+      stat(this.directory, { bigint: true }),
+    );
+    // Without a birth time, Node.js reports 0 or the time of the last change.
+    const isKnown = birthtimeNs !== 0n && birthtimeNs !== ctimeNs;
+    return { inode: String(ino), birthTime: isKnown ? String(birthtimeNs) : undefined };
   }
 
   /** node-disk/no-path-escape. All paths come from our own code, so a bad one is a bug. */

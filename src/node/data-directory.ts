@@ -3,7 +3,7 @@
  * Layout  `lock`; `identity` (JSON, this file); `wal/`; `meta/` (the meta group's engine and snapshots); `groups` and
  *         `groups.d/` (groups that are created while the node runs: `group-registry.ts`, `group-host.ts`);
  *         `blobs/` and `disks` (`files/disks/disk-identity.ts`); `watermarks` and `outdated` (`watermarks.ts`);
- *         `retained/` (`retained-state.ts`).
+ *         `origin` (`directory-origin.ts`); `retained/` (`retained-state.ts`).
  *
  * data-directory/new-incarnation. If a data directory has lost its log, or an unknown part of it, it gets a new
  *     incarnation and is no longer an initial member of the cluster. With its old identity the node could vote a second

@@ -33,6 +33,7 @@ import { Wal } from "../storage/wal/wal.ts";
 import type { WalDamage, WalRecovery } from "../storage/wal/write-ahead-log.ts";
 import { bootstrapMember } from "./bootstrap.ts";
 import { type Identity, type Owner, openDataDirectory, renewIncarnation, StoredIdentity } from "./data-directory.ts";
+import { COPY_ADVICE, OriginRecord } from "./directory-origin.ts";
 import { GroupHost } from "./group-host.ts";
 import { FIRST_HOSTED_LOG, GroupRegistry } from "./group-registry.ts";
 import { currentPaths } from "./retained-state.ts";
@@ -47,7 +48,7 @@ const RETAINED =
   "the node rejoins, and retains its data until then; if most nodes report this, stop them and run `althing recover`";
 const cores: Readonly<Record<NodeConfig["consensus"], CoreFactory>> = { raft: recoverRaft, paxos: recoverPaxos };
 
-type OpenGroup = Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange" | "applied">;
+type OpenGroup = Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange" | "applied" | "abstains">;
 
 /** The use of a data directory. Neither use can read the data of the other. */
 export type DirectoryUse = "cluster-node" | "program-group";
@@ -89,6 +90,7 @@ export class NodeRuntime {
   /** False if the node has lost its log. Then another member must add it again (data-directory/new-incarnation). */
   readonly #hasIntactLog: boolean;
   readonly #identity: StoredIdentity;
+  readonly #origin: OriginRecord;
   readonly #lag: Lag;
   #marking: Promise<void> | undefined;
   #closing = false;
@@ -98,6 +100,7 @@ export class NodeRuntime {
     config: NodeConfig,
     parts: {
       identity: StoredIdentity;
+      origin: OriginRecord;
       floor: VersionFloor;
       peers: Peers;
       lag: Lag;
@@ -113,6 +116,7 @@ export class NodeRuntime {
     this.taskPorts = { ...ports, disk: stopOnFailedSync(ports.disk, (error) => this.fail(error)) };
     this.config = config;
     this.#identity = parts.identity;
+    this.#origin = parts.origin;
     this.#hasIntactLog = parts.hasIntactLog;
     this.peers = parts.peers;
     this.#lag = parts.lag;
@@ -179,6 +183,8 @@ export class NodeRuntime {
     const opened = await openDataDirectory(ports, owner, supported);
     scope.own(opened.lock);
     await requireNotOutdated(ports.disk);
+    const origin = await OriginRecord.open(ports.disk);
+    if (origin.isCopy) ports.observer.observe({ type: "directory-copied", level: "warn", why: COPY_ADVICE });
     let { identity } = opened;
     if (isReplacement(identity.incarnation)) await stores?.completeMove();
     let { wal, recovery } = await openWal(ports, config, identity);
@@ -238,10 +244,12 @@ export class NodeRuntime {
     });
     scope.own(peers);
     await peers.listen(config.peerListen);
-    const parts = { identity: stored, floor, peers, lag, wal, recovery, registry, hasIntactLog, groups };
+    const parts = { identity: stored, origin, floor, peers, lag, wal, recovery, registry, hasIntactLog, groups };
     const runtime = new NodeRuntime(ports, config, { ...parts, scope: scope.move() });
     for (const { failed } of [watermarks, stored]) void failed.then((error) => runtime.fail(error));
     watermarks.reportTo(peers);
+    const recording = origin.recordWhen(runtime.taskPorts, () => runtime.#hasOnlyCurrentReplicas());
+    if (recording !== undefined) runtime.#scope.own(recording);
     try {
       await runtime.host.removeLeftovers();
     } catch (error) {
@@ -330,6 +338,8 @@ export class NodeRuntime {
         clientUrls: config.clientUrls,
         ...(config.peerAddress === undefined ? {} : { peerAddress: config.peerAddress }),
       },
+      // An acceptor serves no reads, so it cannot tell when it has caught up.
+      isCopy: this.#origin.isCopy && config.acceptor !== true,
       priority: config.priority,
       limits: config.limits,
       timings: config.timings,
@@ -338,6 +348,14 @@ export class NodeRuntime {
       space: group === META_GROUP ? () => this.space.meta?.() : () => this.space.hosted,
       fatal: (error) => this.fail(error),
     };
+  }
+
+  /** origin/until-current */
+  #hasOnlyCurrentReplicas(): boolean {
+    const hosted = this.host.groups.map((group) => this.host.opened(group));
+    return (
+      this.#groups.length > 0 && [...this.#groups, ...hosted].every((one) => one !== undefined && one.abstains !== true)
+    );
   }
 
   #takeRecords(log: GroupId): readonly LogRecord[] {

@@ -31,6 +31,7 @@ import { TabletMap } from "../keyspace/tablet-map.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
+import { COPY_ADVICE } from "./directory-origin.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
 import { memberSpace } from "./member-space.ts";
@@ -339,6 +340,7 @@ export class AlthingNode {
     if (missing.length > 0) reasons.push(noMajorityText(missing));
     else if (this.group.leader === undefined) reasons.push("no leader is known");
     else if (isUnbound(configuration)) reasons.push("this node waits for its data, or a new cluster for its voters");
+    if (this.group.abstains === true) reasons.push(`the data directory is a copy: ${COPY_ADVICE}`);
     if (damaged) reasons.push("damaged log entries are being repaired");
     if (!isComplete) reasons.push("a snapshot is being installed");
     return reasons;

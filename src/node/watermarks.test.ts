@@ -19,11 +19,18 @@ function copyOf(disk: FakeDisk): FakeDisk {
   return copy;
 }
 
-async function threeNodes(consensus: ConsensusEngine) {
+let inodes = 0;
+/** A directory as on a real file system: a copy of its files has another inode. */
+function withOrigin(disk: FakeDisk): FakeDisk {
+  const inode = String(++inodes);
+  return Object.assign(disk, { origin: async () => ({ inode, birthTime: undefined }) });
+}
+
+async function threeNodes(consensus: ConsensusEngine, newDisk = () => new FakeDisk()) {
   const clock = new ManualClock();
   const network = new FakeNetwork();
   let starts = 0;
-  const start = async (id: number, disk = new FakeDisk()) => {
+  const start = async (id: number, disk = newDisk()) => {
     const machine = new AppendMachine();
     const ports = fakePorts({ clock, network, disk, random: fakeRandom(++starts) });
     const runtime = await NodeRuntime.open(ports, configOf(id, 3, { consensus }));
@@ -77,6 +84,50 @@ describe.each(consensusEngines)("on %s", (consensus) => {
     await clock.advance(10_000);
     for (const { machine, failure } of repaired) expect([machine.query(1), failure]).toEqual([[5, 6], undefined]);
     await Promise.all(repaired.map((node) => node.close()));
+  });
+
+  test("a copy that no running node can detect elects no leader (abstention/until-caught-up)", async () => {
+    const { clock, start, nodes } = await threeNodes(consensus, () => withOrigin(new FakeDisk()));
+    const [one, two, three] = nodes;
+    await one.append(5);
+    await three.close();
+    await clock.advance(2_000);
+    const copy = withOrigin(copyOf(two.disk));
+    await one.append(6);
+    await Promise.all([one.close(), two.close()]);
+    one.disk.files.delete("watermarks"); // as after a crash
+
+    const behind = await start(3, three.disk);
+    await (await start(2, copy)).close(); // origin/until-current
+    const reverted = await start(2, copy);
+    await clock.advance(10_000);
+    expect([reverted.group.leader, behind.group.leader]).toEqual([undefined, undefined]);
+
+    const returned = await start(1, one.disk);
+    await clock.advance(10_000);
+    await Promise.all([returned.close(), reverted.close()]);
+    const current = await start(2, copy);
+    await clock.advance(5_000);
+    await current.append(7);
+    expect([behind.machine.query(1), current.failure]).toEqual([[5, 6, 7], undefined]);
+    await Promise.all([current.close(), behind.close()]);
+  });
+
+  test.each([[[1, 2, 3]], [[2, 3]]])("nodes %j are moved, and all start (abstention/all-present)", async (moved) => {
+    const { clock, start, nodes } = await threeNodes(consensus, () => withOrigin(new FakeDisk()));
+    await nodes[0].append(5);
+    await Promise.all(nodes.map((node) => node.close()));
+    const [one, two, three] = nodes.map(({ disk }, i) => (moved.includes(i + 1) ? withOrigin(copyOf(disk)) : disk));
+
+    const started = [await start(1, one), await start(2, two)] as const;
+    await clock.advance(5_000);
+    expect(started.map(({ group }) => group.leader)).toEqual([undefined, undefined]);
+    const last = await start(3, three);
+    await clock.advance(5_000);
+    await last.append(6);
+    for (const { machine, group } of [...started, last])
+      expect([machine.query(1), group.abstains]).toEqual([[5, 6], false]);
+    await Promise.all([...started, last].map((node) => node.close()));
   });
 });
 

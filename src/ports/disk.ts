@@ -47,6 +47,15 @@ export interface Disk {
   /** Locks the directory for this process, until the lock is closed or the process exits. Fails with DATA_LOCKED. */
   lock(path: string): Promise<DiskLock>;
   freeBytes(): Promise<number>;
+  /** Identifies the data directory itself. Absent: copies cannot be detected. */
+  origin?(): Promise<DirectoryOrigin>;
+}
+
+/** What a rename of a directory keeps, and a copy does not. Neither field contains a space. */
+export interface DirectoryOrigin {
+  readonly inode: string;
+  /** Undefined if the file system does not record it. */
+  readonly birthTime: string | undefined;
 }
 
 /** See `DiskFile.write`. */

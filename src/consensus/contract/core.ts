@@ -58,6 +58,8 @@ export type Input =
   | { readonly type: "replaced" }
   /** A disk write has exceeded the host's limit. A leader resigns, and no campaign starts until `stalled: false`. */
   | { readonly type: "disk"; readonly stalled: boolean }
+  /** Ends `Recovered.abstains`. */
+  | { readonly type: "current" }
   /** The state up to `start.index` is in a durable checkpoint, so the core may drop the entries up to there. */
   | { readonly type: "trim"; readonly start: LogStart }
   /** A snapshot from a peer, which ends at `start`, has replaced the state machine. */
@@ -222,6 +224,8 @@ export interface Recovered {
    * foreign node, as after the loss of its disk. Absent: no vote was lost.
    */
   readonly lostVoteTerm?: Term | undefined;
+  /** These records may be an old copy. The node neither votes nor campaigns until the input `current`. */
+  readonly abstains?: boolean;
 }
 
 export interface CoreOptions {

@@ -124,10 +124,13 @@ export interface Eligibility {
   readonly isForeign: boolean;
   /** The oldest pending disk write has exceeded the host's limit. */
   readonly isStalled: boolean;
+  /** As in `Recovered`. */
+  readonly abstains?: boolean;
 }
 
 /** election/fit-to-campaign. */
 export function mayCampaign(node: Eligibility): boolean {
+  if (node.abstains === true) return false;
   return node.hasVote && !node.isDamaged && !node.isForeign && !node.isStalled;
 }
 

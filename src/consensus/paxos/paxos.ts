@@ -68,6 +68,7 @@ export class Paxos implements ConsensusCore {
   #state: RoleState;
   #nowMs: number;
   #isStalled = false;
+  #abstains: boolean;
   #attempts = 0;
   /** The highest ballot that this node has seen in an era that it had reached. Its next attempt uses a higher one. */
   #seen: Ballot = NO_BALLOT;
@@ -76,6 +77,7 @@ export class Paxos implements ConsensusCore {
     this.#options = options;
     this.#id = options.id;
     this.#nowMs = nowMs;
+    this.#abstains = recovered.abstains === true;
     this.#acceptorOnly = traits.acceptorOnly;
     this.#replica = new Replica(options, recovered, nowMs, traits);
     this.#catchUp = new CatchUp(this.#replica);
@@ -189,6 +191,9 @@ export class Paxos implements ConsensusCore {
         return this.#replaced();
       case "disk":
         return this.#disk(input.stalled);
+      case "current":
+        this.#abstains = false;
+        return;
       case "trim":
         return this.#replica.trim(input.start);
       case "installed":
@@ -241,7 +246,7 @@ export class Paxos implements ConsensusCore {
   }
 
   get #mayCampaign(): boolean {
-    if (this.#acceptorOnly) return false;
+    if (this.#acceptorOnly || this.#abstains) return false;
     const { isVoter, isDamaged, isForeign: isUnbound } = this.#replica;
     if (!isVoter || this.#replica.isAcceptor) return false; // an acceptor has no state to lead with
     return mayCampaign({ hasVote: true, isDamaged, isForeign: isUnbound, isStalled: this.#isStalled });
@@ -268,6 +273,8 @@ export class Paxos implements ConsensusCore {
     const { promised: own, out } = this.#replica;
     const message = readIncoming(frame, { from, own, emit: (event) => out.emit(event) });
     if (message === undefined) return;
+    if (this.#abstains && (message.type === "pre-vote" || message.type === "prepare"))
+      return this.#ignore(from, message.type, "this may be an old copy");
     const state = this.#state;
     switch (message.type) {
       case "pre-vote":

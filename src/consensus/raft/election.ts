@@ -92,6 +92,7 @@ export class Election {
   #mayVoteFor(request: VoteRequest): boolean {
     const replica = this.#replica;
     if (replica.isDamaged || replica.isForeign) return false; // raft/damaged-no-vote
+    if (replica.abstains) return false;
     // raft/blank-voter
     if (replica.isBlank && request.lastIndex > 0 && !this.#namesThisDirectory(request)) return false;
     const { lastTerm, lastIndex } = replica.log;

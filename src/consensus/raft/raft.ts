@@ -67,6 +67,7 @@ export class Raft implements ConsensusCore {
   constructor(options: CoreOptions, recovered: Recovered, nowMs: number) {
     assert(options.leaseMs < options.electionMs, "a lease must be shorter than an election timeout", options);
     const replica = new Replica(options, recoverState(options.id, recovered), nowMs);
+    replica.abstains = recovered.abstains === true;
     const replicator = new Replicator(replica);
     const transfer = new LeadershipTransfer(replica, replicator);
     this.#replica = replica;
@@ -196,6 +197,9 @@ export class Raft implements ConsensusCore {
         break;
       case "disk":
         this.#disk(input.stalled);
+        break;
+      case "current":
+        replica.abstains = false;
         break;
       case "trim":
         replica.log.trim(input.start);

@@ -44,6 +44,7 @@ export class Replica implements Eligibility {
   readonly leaderMonitor: LeaderMonitor;
   nowMs: number;
   isStalled = false;
+  abstains = false;
   /** A peer has a different data directory on record for this id (raft/damaged-no-vote). */
   isReplaced = false;
   #term: Term;

@@ -28,7 +28,10 @@ export interface ReplicationOptions {
   readonly runtime: NodeRuntime;
   readonly directory: Directory;
   readonly settings: ClusterSettings;
-  readonly meta: Pick<GroupHandle<unknown, never, unknown>, "members" | "isReadyLeader" | "status" | "onChange">;
+  readonly meta: Pick<
+    GroupHandle<unknown, never, unknown>,
+    "members" | "isReadyLeader" | "status" | "onChange" | "abstains"
+  >;
   readonly keyspace: Keyspace;
   readonly files: NodeFiles;
 }
@@ -167,7 +170,7 @@ export class Replication {
     // space-guard/full-counts-as-down
     if (!runtime.wal.hasSpace && [...keyspace.replicas].some(({ group }) => group.isPaused)) return "stalled";
     if (this.#isStopping) return "stopping";
-    return meta.status().damaged ? "no-vote" : "ok";
+    return meta.status().damaged || meta.abstains === true ? "no-vote" : "ok";
   }
 
   async #ownReport(): Promise<NodeReport> {

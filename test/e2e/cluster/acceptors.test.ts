@@ -95,7 +95,7 @@ describe("a cluster of two full members and one acceptor", () => {
       (await at(first, "kv", "put", "and", "again")).code === 0 ? true : undefined,
     );
     const names = readdirSync(join(third.plan.folder, "data")).filter((name) => !name.startsWith("watermarks"));
-    expect(names.sort()).toEqual(["admin.token", "identity", "lock", "lock.owner", "wal"]);
+    expect(names.sort()).toEqual(["admin.token", "identity", "lock", "lock.owner", "origin", "wal"]);
   });
 
   it("has a complete debug bundle, although users have no permissions on the acceptor", async () => {
