@@ -7,10 +7,11 @@ import type { AlthingNode } from "../node.ts";
 import { EventDispatcher, type EventDispatcherOptions } from "./event-dispatcher.ts";
 import { Subscriptions } from "./subscriptions.ts";
 import { tableLogs } from "./table-logs.ts";
+import { WebhookTokens } from "./webhook-tokens.ts";
 
 export interface NodeEventsOptions extends Pick<EventDispatcherOptions, "outbound" | "bodyOf" | "checkOwner"> {
   readonly node: AlthingNode;
-  readonly ports: Pick<Ports, "clock" | "random" | "observer">;
+  readonly ports: Pick<Ports, "clock" | "random" | "observer" | "kernels">;
   readonly sql: Pick<SqlServer, "open">;
 }
 
@@ -25,7 +26,11 @@ export function openEvents({ node, ports, sql, ...calls }: NodeEventsOptions): N
   assert(keyspace !== undefined && files !== undefined, "an acceptor has no events");
   const { database, service } = keyspace;
   const shared = { database, logs: new ChangeLogs(service, ports), directory: node.coordination.directory };
-  const subscriptions = new Subscriptions({ ...shared, tables: tableLogs(sql) });
+  const subscriptions = new Subscriptions({
+    ...shared,
+    tables: tableLogs(sql),
+    tokens: new WebhookTokens(ports, node),
+  });
   const { encryption } = files.objects;
   const dispatcher = new EventDispatcher({
     ...shared,

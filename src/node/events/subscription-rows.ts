@@ -62,6 +62,11 @@ export interface Webhook {
   readonly token?: string | undefined;
 }
 
+/** `token` is set only if it could not be encrypted (`webhook-tokens.ts`). */
+export interface StoredWebhook extends Webhook {
+  readonly sealedToken?: string | undefined;
+}
+
 const SPACE = "althing events";
 export const SUBSCRIPTIONS: Tuple = [SPACE, "subscription"];
 export const WEBHOOKS: Tuple = [SPACE, "webhook"];
@@ -86,7 +91,7 @@ export const subscriptionRows: ValueCodec<Subscription | undefined> = checked(
   ({ name, log, type, source, notification }) =>
     typeof name === "string" && typeof log === "string" && isObject(type === "saga" ? source : notification),
 );
-export const webhookRows: ValueCodec<Webhook | undefined> = checked(
+export const webhookRows: ValueCodec<StoredWebhook | undefined> = checked(
   ({ name, url }) => typeof name === "string" && typeof url === "string",
 );
 

@@ -23,6 +23,7 @@ import {
   type Notification,
   rowsBelow,
   type SagaSubscription,
+  type StoredWebhook,
   SUBSCRIPTIONS,
   type Subscription,
   subscriptionKey,
@@ -33,6 +34,7 @@ import {
   webhookKey,
   webhookRows,
 } from "./subscription-rows.ts";
+import type { WebhookTokens } from "./webhook-tokens.ts";
 
 /** Attaches logs to tables. Fails with AlthingError; `attach` with NOT_FOUND, ACCESS_DENIED or REQUEST_INVALID. */
 export interface TableLogs {
@@ -46,6 +48,8 @@ export interface SubscriptionsOptions {
   readonly directory: Pick<Directory, "update">;
   /** With all permissions. */
   readonly tables: TableLogs;
+  /** Absent: tokens are stored as they are. */
+  readonly tokens?: WebhookTokens;
   /** The size limit of a new subscription's backlog. Default: that of change logs. */
   readonly backlogBytesMax?: number | undefined;
 }
@@ -70,6 +74,7 @@ type Transaction = DatabaseTransaction<Subscription | undefined>;
 export class Subscriptions {
   readonly #options: SubscriptionsOptions;
   readonly #db: Database<Subscription | undefined>;
+  #hasSealed = false;
 
   constructor(options: SubscriptionsOptions) {
     this.#options = options;
@@ -237,12 +242,29 @@ export class Subscriptions {
     });
   }
 
-  webhooks(): Promise<readonly Webhook[]> {
+  webhooks(): Promise<readonly StoredWebhook[]> {
     return rowsBelow(this.#db.withValues(webhookRows), WEBHOOKS);
   }
 
-  webhook(name: string): Promise<Webhook | undefined> {
+  /** With its token. Fails as `WebhookTokens.open`. */
+  async webhook(name: string): Promise<Webhook | undefined> {
+    const stored = await this.#storedWebhook(name);
+    return stored && (this.#options.tokens?.open(stored) ?? stored);
+  }
+
+  #storedWebhook(name: string): Promise<StoredWebhook | undefined> {
     return this.#db.withValues(webhookRows).get(webhookKey(name));
+  }
+
+  /** Encrypts the tokens that were set before the cluster could do so. */
+  async sealTokens(): Promise<void> {
+    const { tokens } = this.#options;
+    if (this.#hasSealed || tokens?.canSeal !== true) return;
+    await this.#db.withValues(webhookRows).transaction(async (tx) => {
+      for (const webhook of await rowsBelow<StoredWebhook>(tx, WEBHOOKS))
+        if (webhook.token !== undefined) tx.put(webhookKey(webhook.name), tokens.seal(webhook));
+    });
+    this.#hasSealed = true;
   }
 
   /** Events that are waiting go to the new URL. */
@@ -251,14 +273,15 @@ export class Subscriptions {
       const tx = open.withValues(webhookRows);
       const others = (await rowsBelow<Webhook>(tx, WEBHOOKS)).filter(({ name }) => name !== webhook.name);
       if (others.length >= WEBHOOKS_MAX) throw tooMany(`add the webhook ${webhook.name}`, "the cluster", WEBHOOKS_MAX);
-      tx.put(webhookKey(webhook.name), webhook);
+      tx.put(webhookKey(webhook.name), this.#options.tokens?.seal(webhook) ?? webhook);
     });
   }
 
   /** Fails with NOT_FOUND, and with CONFLICT while a notification names it. */
   async removeWebhook(name: string): Promise<void> {
     const action = `Cannot remove the webhook ${name}`;
-    if ((await this.webhook(name)) === undefined) throw new AlthingError("NOT_FOUND", `${action}: it does not exist`);
+    if ((await this.#storedWebhook(name)) === undefined)
+      throw new AlthingError("NOT_FOUND", `${action}: it does not exist`);
     await this.#changeOnce(async (tx) => {
       const all = await rowsBelow<Subscription>(tx, SUBSCRIPTIONS);
       const user = all.find((row) => row.type === "webhook" && row.notification.webhook === name)?.name;

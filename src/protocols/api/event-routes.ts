@@ -79,7 +79,13 @@ export function eventRoutes(options: EventRoutesOptions): readonly ApiRoute[] {
       handle: async ({ input }) => {
         parseRequest(none, input, "list the webhooks");
         const all = await subscriptions.webhooks();
-        return { webhooks: all.map(({ name, url, token }) => ({ name, url, hasToken: token !== undefined })) };
+        return {
+          webhooks: all.map(({ name, url, token, sealedToken }) => ({
+            name,
+            url,
+            hasToken: (token ?? sealedToken) !== undefined,
+          })),
+        };
       },
     },
     post("set-webhook", ADMINISTER, async (call) => {
