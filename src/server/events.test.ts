@@ -296,9 +296,32 @@ describe("on", () => {
     const { subscribe, failure, runs } = await partitioned("rex");
     await client.sql.exec(`begin; revoke all on rex from rex; insert into rex values (1); drop table rex;
       create table rex (id int); grant all on rex to rex; commit`);
-    expect.soft(await subscribe()).toBe(403);
+    expect.soft(await subscribe()).toBe(200); // for the new table
     await vi.waitFor(async () => expect((await failure()) !== "" || (await runs()) > 0).toBe(true), WAIT);
-    expect([await failure(), await runs()]).toEqual([expect.stringContaining("dropped table"), 0]);
+    expect([await failure(), await runs()]).toEqual([expect.stringContaining("for table rex"), 0]);
+  });
+
+  test("feed/follows-name: a table that takes the name gets the subscription at once", async () => {
+    const { sql } = client;
+    const { runs } = await partitioned("flo");
+    const create = (name: string): string => `create table ${name} (id int); grant all on ${name} to flo`;
+    await sql.exec(`begin; insert into flo values (1); ${create("flo_new")}; insert into flo_new table flo;
+      drop table flo; alter table flo_new rename to flo; insert into flo values (2); commit`);
+    await sql.exec("alter table flo rename to flo_old; insert into flo_old values (3)");
+    await sql.exec(`${create("flo")}; insert into flo_old values (0); insert into flo values (4)`);
+    for (const step of ["drop table flo", create("flo"), "insert into flo values (5)"]) await sql.exec(step);
+    await vi.waitFor(async () => expect(await runs()).toBe(5), WAIT);
+    const ids = await sql`select input -> 'new' -> 'id' as id from althing.runs where namespace = 'flo' order by 1`;
+    expect(ids.map((row) => row["id"])).toEqual([1, 2, 3, 4, 5]);
+  });
+
+  test("event-dispatch/check-after-read: a change right after a revocation is not delivered", async () => {
+    const { failure, runs } = await partitioned("gus");
+    await client.sql.exec("insert into gus values (1)");
+    await vi.waitFor(async () => expect(await runs()).toBe(1), WAIT);
+    await client.sql.exec("revoke all on gus from gus; insert into gus values (1); drop table gus");
+    await vi.waitFor(async () => expect((await failure()) !== "" || (await runs()) > 1).toBe(true), WAIT);
+    expect(await runs()).toBe(1);
   });
 
   test("event-access/current-owner: an idle subscription fails too, and can move to a new table", async () => {
@@ -438,6 +461,7 @@ test("webhook/at-least-once, event-dispatch/isolated: notifications are retried,
     "arn:althing:sqs::silent:webhook\n",
   );
   await node.administer("events/set-webhook", { name: "good", url, token: "secret" });
+  expect(JSON.stringify(await node.server.events?.subscriptions.webhooks())).not.toContain("secret"); // webhook/sealed-token
   await configure(...queues);
   expect(await aws.send(new s3.GetBucketNotificationConfigurationCommand({ Bucket }))).toMatchObject({
     QueueConfigurations: queues,

@@ -4,6 +4,8 @@
  *
  * event-dispatch/isolated. Each subscription has its own log and its own task, so one that fails or hangs delays no
  *     other. Its backlog is bounded by the limit of its log.
+ * event-dispatch/check-after-read. The owner is checked after each page is read. So it gets no change that has committed
+ *     after a revocation.
  */
 import { AssertionError } from "../../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
@@ -41,12 +43,10 @@ interface Delivery {
   /** As in the subscription's row. */
   failure: string | undefined;
   isDrained: boolean;
-  /** The monotonic time from which the next delivery checks the owner's permissions. */
+  /** The monotonic time from which the owner's permissions are checked even if there are no events. */
   recheckMs: number;
-  /** The tables whose entries may be delivered until then. An entry of another one needs a check at once. */
-  checked: readonly WrittenTable[];
-  /** Like `recheckMs`, for a subscription without events. */
-  idleRecheckMs: number;
+  /** Whether the last check has succeeded. */
+  isAllowed: boolean;
   readonly task: BackgroundTask;
 }
 
@@ -54,7 +54,7 @@ interface Delivery {
 const SCAN_MS = 60_000;
 /** After a crash, at most this many events are sent to a webhook again. */
 const PAGE_ENTRIES = 200;
-/** A check may open a SQL session, so a busy subscription does not make one for each page. */
+/** How often the owner is checked while nothing is delivered. */
 const RECHECK_MS = 2_000;
 
 export class EventDispatcher {
@@ -117,6 +117,7 @@ export class EventDispatcher {
       delivery.subscription = subscription;
       delivery.task.wake(); // a webhook may have a new URL
     }
+    if (this.#isLeader && hasKeyspace()) await subscriptions.sealTokens();
     for (const subscription of all) {
       if (subscription.type !== "webhook" || !(await subscriptions.isOrphan(subscription))) continue;
       if (!(await subscriptions.hasBacklog(subscription))) await subscriptions.removeOrphan(subscription);
@@ -134,8 +135,7 @@ export class EventDispatcher {
       failure: subscription.failure,
       isDrained: false,
       recheckMs: 0,
-      checked: [],
-      idleRecheckMs: 0,
+      isAllowed: false,
       task,
     };
     this.#deliveries.set(subscription.log, delivery);
@@ -178,7 +178,7 @@ export class EventDispatcher {
     }
     const beganMs = clock.monotonicMs();
     const decoded = "table" in subscription.source ? page.entries.map(({ bytes }) => decodeTableChanges(bytes)) : [];
-    await this.#checkOwner(delivery, writtenTables(decoded));
+    await this.#checkOwner(delivery, writtenTables(decoded)); // event-dispatch/check-after-read
     const started = await this.#runs.start(subscription, page, decoded);
     this.counts.saga.delivered += started;
     const nextMs = beganMs + (1_000 * started) / subscription.source.maxRunsPerSecond;
@@ -190,19 +190,14 @@ export class EventDispatcher {
     if (earlyMs > 0) await sleep(clock, earlyMs, signal);
   }
 
-  /** Does nothing if a check of the last `RECHECK_MS` has covered `written`. */
   async #checkOwner(delivery: Delivery, written: readonly WrittenTable[]): Promise<void> {
-    const { subscription, checked } = delivery;
+    const { subscription } = delivery;
     const { ports, checkOwner } = this.#options;
+    if (subscription.type !== "saga") return;
     const beganMs = ports.clock.monotonicMs();
-    const isChecked = ({ oid, hasRowSecurity }: WrittenTable): boolean =>
-      checked.some((it) => it.oid === oid && it.hasRowSecurity === hasRowSecurity);
-    const isRecent = beganMs < delivery.recheckMs;
-    const unchecked = isRecent ? written.filter((it) => !isChecked(it)) : written;
-    if (subscription.type !== "saga" || (isRecent && unchecked.length === 0)) return;
-    await checkOwner(subscription, unchecked);
-    delivery.checked = isRecent ? [...checked, ...unchecked] : written;
-    if (!isRecent) delivery.recheckMs = beganMs + RECHECK_MS;
+    [delivery.isAllowed, delivery.recheckMs] = [false, 0];
+    await checkOwner(subscription, written);
+    [delivery.isAllowed, delivery.recheckMs] = [true, beganMs + RECHECK_MS];
   }
 
   /**
@@ -210,18 +205,14 @@ export class EventDispatcher {
    * if nothing new is known about the owner, and the state must not change.
    */
   async #checkIdle(delivery: Delivery): Promise<boolean> {
-    const { subscription, recheckMs, idleRecheckMs } = delivery;
-    const { ports, checkOwner } = this.#options;
-    const beganMs = ports.clock.monotonicMs();
-    if (subscription.type !== "saga" || beganMs < recheckMs) return true;
-    if (beganMs < idleRecheckMs) return false;
-    let isAllowed = true;
-    await checkOwner(subscription, []).catch((error: unknown) => {
+    const beganMs = this.#options.ports.clock.monotonicMs();
+    if (delivery.subscription.type !== "saga") return true;
+    if (beganMs < delivery.recheckMs) return delivery.isAllowed;
+    await this.#checkOwner(delivery, []).catch((error: unknown) => {
       if (hasCode(error, "ACCESS_DENIED") || error instanceof AssertionError) throw error;
-      isAllowed = false;
+      delivery.recheckMs = beganMs + RECHECK_MS;
     });
-    delivery.idleRecheckMs = beganMs + RECHECK_MS;
-    return isAllowed;
+    return delivery.isAllowed;
   }
 
   async #setFailure(delivery: Delivery, failure: string | undefined): Promise<void> {

@@ -1,4 +1,5 @@
 /** The descriptors of publications and subscribers. `publications.ts` interprets them. */
+import type { Acl } from "./acl.ts";
 
 interface Named {
   readonly oid: number;
@@ -37,6 +38,18 @@ export interface Subscriber extends Named {
   readonly log: string;
   /** Absent for a slot. The table may have been dropped. */
   readonly table?: number;
+  /** The name that `table` has lost, while no other table has it (feed/follows-name). */
+  readonly follows?: { readonly schema: string; readonly name: string };
+  /** feed/former-tables */
+  readonly former?: readonly FormerTable[];
   /** The slot ends with its session. */
   readonly isTemporarySlot?: boolean;
+}
+
+/** A table whose changes may still be in a subscriber's log. If it was dropped, it had these privileges then. */
+export interface FormerTable {
+  readonly oid: number;
+  readonly name: string;
+  readonly owner: string;
+  readonly acl?: Acl | undefined;
 }

@@ -23,12 +23,14 @@ import { booleanOption, checkDistinctOptions, optionText } from "../syntax/optio
 import type { DdlContext } from "./ddl-context.ts";
 import { type NamedKind, type ObjectKind, visibleName } from "./object-kind.ts";
 import { currentDatabase } from "./privileges/databases.ts";
+import { followNames } from "./subscribed-tables.ts";
 
 type Listed = Omit<PublicationMember, "oid" | "publication">;
 
 /** feed/no-missed-writer */
 export async function lockNewlyCaptured(change: CatalogChange, before: Catalog): Promise<void> {
   if (change.catalog === before) return;
+  followNames(change, before);
   for (const { rows } of newlyCaptured(before, change.catalog)) await change.blockWriters(rows);
 }
 

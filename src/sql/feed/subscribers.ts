@@ -27,6 +27,8 @@ import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { oidOfName } from "../values/name-types.ts";
 
 const ATTEMPTS_MAX = 10;
+/** SELECT and TRIGGER. */
+const PRIVILEGES = ["r", "t"] as const;
 
 /** feed/no-missed-writer. `work` is called again after a conflict. */
 export async function changeSubscribers<T>(
@@ -133,8 +135,9 @@ export async function subscribeTable(session: SessionContext, name: string, log:
   return await changeOwnSubscribers(session, (change) => {
     const found = tableNameOf(change.catalog, checked(change.catalog));
     if (isKnown(change.catalog)) return found;
-    detach(change, log); // from a table that had this name before
-    addSubscriber(change, { name: log, log, table: oid });
+    const { former } = subscribersOf(change.catalog).find((it) => it.log === log) ?? {}; // feed/former-tables
+    detach(change, log); // from a table that is later in the search path
+    addSubscriber(change, { name: log, log, table: oid, ...(former && { former }) });
     return found;
   });
 }
@@ -147,10 +150,21 @@ export async function authorizeSubscriber(
 ): Promise<boolean> {
   const catalog = await catalogForSubscriber(session);
   const { authority } = session.roles;
-  const table = catalog.tableOf(subscribersOf(catalog).find((it) => it.log === log)?.table ?? 0);
+  const { table: oid = 0, former = [] } = subscribersOf(catalog).find((it) => it.log === log) ?? {};
+  const table = catalog.tableOf(oid);
   if (table !== undefined) checkPrivileges(authority, catalog, table);
+  const isOfTable = (entry: WrittenTable): boolean => {
+    const found = catalog.tableOf(entry.oid);
+    return found !== undefined && [found, ...ancestorsOf(catalog, found)].some((it) => it.oid === oid);
+  };
+  // feed/former-tables. An entry of a dropped partition does not say which table it belonged to.
+  if (table !== undefined && !written.every(isOfTable)) {
+    for (const left of former)
+      for (const privilege of PRIVILEGES)
+        authority.require(catalog.tableOf(left.oid) ?? { ...left, kind: "table" }, privilege);
+  }
   // The permission `ddl` counts as the ownership of a dropped table too.
-  const checked = authority.ownsAll ? written.filter(({ oid }) => catalog.tableOf(oid) !== undefined) : written;
+  const checked = authority.ownsAll ? written.filter((it) => catalog.tableOf(it.oid) !== undefined) : written;
   for (const each of checked) checkEntryPolicies(authority, catalog, each);
   return table !== undefined;
 }
@@ -163,7 +177,7 @@ async function catalogForSubscriber({ roles, database, services }: SessionContex
 
 function checkPrivileges(authority: Authority, catalog: Catalog, table: Table): void {
   authority.requireUsage(catalog, tableNameOf(catalog, table).schema);
-  for (const privilege of ["r", "t"] as const) authority.require(table, privilege);
+  for (const privilege of PRIVILEGES) authority.require(table, privilege);
   for (const each of [table, ...descendantsOf(catalog, table)]) checkNoPolicies(authority, catalog, each);
 }
 
