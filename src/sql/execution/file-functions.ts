@@ -24,6 +24,7 @@ import { type Arguments, althingFunction } from "./althing-function.ts";
 import { sagaClientOf } from "./saga-writes.ts";
 import type { SessionContext } from "./session-context.ts";
 import { restricted } from "./session-roles.ts";
+import { checkSideEffects } from "./side-effects.ts";
 import { checkWritable } from "./statement-permissions.ts";
 
 /** The commit writes their rows in one step. */
@@ -68,6 +69,7 @@ const fileFunction = (signature: string, action: "write" | "delete", work: Work)
     const path = args["path"] as string; // by the signature
     checkWritable(owner, block, name);
     if (owner.roles.isRestricted) throw restricted(`call ${name}`);
+    checkSideEffects(owner, name);
     const service = await owner.services.files?.();
     if (service === undefined) throw notSupported(`${name} on a server without files`);
     const client = { ...sagaClientOf(owner), connection: owner.activity.client };

@@ -8,12 +8,14 @@ import { warn } from "./notices.ts";
 import { sagaCallOf, sagasOf, throwAsSqlError } from "./saga-writes.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { restricted } from "./session-roles.ts";
+import { checkSideEffects } from "./side-effects.ts";
 import { checkWritable } from "./statement-permissions.ts";
 import { wallMsOf } from "./wall-micros.ts";
 
 type Work = (sagas: SqlSagas, call: SagaCall, args: Arguments, execution: SessionExecution) => Promise<SqlValue>;
 
-const sagaFunction = (signature: string, work: Work): SessionFunction =>
+/** `isForEngine`: only an engine calls it, on a connection that its application has chosen. */
+const sagaFunction = (signature: string, work: Work, isForEngine = false): SessionFunction =>
   althingFunction(signature, async (execution, args) => {
     const { owner, block } = execution;
     const name = `althing.${signature.slice(0, signature.indexOf("("))}()`;
@@ -21,8 +23,11 @@ const sagaFunction = (signature: string, work: Work): SessionFunction =>
     // A schema change may evaluate an expression several times for one row.
     if (execution.sequences !== undefined) throw notSupported(`${name} in a schema change`);
     if (owner.roles.isRestricted) throw restricted(`call ${name}`);
+    if (!isForEngine) checkSideEffects(owner, name);
     return await work(await sagasOf(owner), sagaCallOf(execution), args, execution).catch(throwAsSqlError);
   });
+
+const engineFunction = (signature: string, work: Work): SessionFunction => sagaFunction(signature, work, true);
 
 const textOf = (value: SqlValue | undefined): string | undefined => (typeof value === "string" ? value : undefined);
 const numberOf = (value: SqlValue | undefined): number | undefined => (typeof value === "number" ? value : undefined);
@@ -85,14 +90,17 @@ export const sagaFunctions: readonly SessionFunction[] = [
   sagaFunction("signal(run text, name text, data? jsonb, id? text, namespace? text) bool", sender("signal")),
   sagaFunction("cancel(run text, reason? text, namespace? text) bool", sender("cancel")),
   // For `engine.start(…, { tx })`.
-  sagaFunction(`start_encoded(saga text, input? text, ${START_OPTIONS}) text`, async (sagas, call, args, { block }) => {
-    if (block.isExplicit) return await sagas.start(call, startRequestOf(args, true));
-    throw new SqlError("25P01", "the connection that was passed as tx is not in a transaction; nothing was started", {
-      hint: "Pass the transaction, not its pool or database.",
-    });
-  }),
+  engineFunction(
+    `start_encoded(saga text, input? text, ${START_OPTIONS}) text`,
+    async (sagas, call, args, { block }) => {
+      if (block.isExplicit) return await sagas.start(call, startRequestOf(args, true));
+      throw new SqlError("25P01", "the connection that was passed as tx is not in a transaction; nothing was started", {
+        hint: "Pass the transaction, not its pool or database.",
+      });
+    },
+  ),
   // For `ctx.sql`.
-  sagaFunction(`begin_step(${STEP}, timeout_ms int4, origin? text) text`, async (sagas, call, args, { block }) => {
+  engineFunction(`begin_step(${STEP}, timeout_ms int4, origin? text) text`, async (sagas, call, args, { block }) => {
     // A worker that is suspended must not keep its locks from the next owner of the run.
     block.idleLimitMs = Math.max(1, numberOf(args["timeout_ms"]) ?? 0);
     const record = await sagas.beginStep(call, stepOf(args));
@@ -100,7 +108,7 @@ export const sagaFunctions: readonly SessionFunction[] = [
     block.origin = (textOf(args["origin"]) ?? stepOf(args).run).slice(0, ORIGIN_CHARS_MAX);
     return record ?? null;
   }),
-  sagaFunction(`end_step(${STEP}, record text) void`, async (sagas, call, args) => {
+  engineFunction(`end_step(${STEP}, record text) void`, async (sagas, call, args) => {
     sagas.endStep(call, stepOf(args), textOf(args["record"]) ?? "");
     return "";
   }),

@@ -83,6 +83,12 @@ export const settingDefinitions: readonly Definition[] = [
     "auto",
     "Whether scans, joins and aggregates run as generated code. auto: for large tables.",
   ),
+  define(
+    "althing.side_effects",
+    boolean,
+    "on",
+    "Whether SQL functions may change files and sagas. It is off in a copy of a database.",
+  ),
   define("application_name", text, "", "The application name that the client reports.", reported),
   // Job queues read these three to schedule their maintenance.
   define("autovacuum_naptime", integer(1, INT_MAX, "ms"), "60000", undefined, fixed),
