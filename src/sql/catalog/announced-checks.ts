@@ -18,6 +18,7 @@ import type { TransactionService } from "../../txn/transaction-service.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
+import type { CatalogIndex } from "./catalog.ts";
 import { CatalogChange } from "./catalog-change.ts";
 import { type CatalogStore } from "./catalog-store.ts";
 import type { CatalogVersion } from "./catalog-version.ts";
@@ -32,8 +33,13 @@ const ROUNDS_PER_REFRESH = 4;
 /** The longest pause, in rounds, between attempts to discard the storage of logs that no longer grow. */
 const OLD_LOG_ROUNDS_MAX = 60;
 
+const byAnnouncement: CatalogIndex = (object) => {
+  const { announced, changeLog, oldLogs }: Partial<Table> = object.kind === "table" ? object : {};
+  return [...(announced === undefined ? [] : ["checks"]), ...((changeLog ?? oldLogs) === undefined ? [] : ["log"])];
+};
+
 export const announcedTables = (catalog: CatalogVersion): readonly Table[] =>
-  catalog.tables().filter((it) => it.announced !== undefined);
+  catalog.find(byAnnouncement, "checks").filter((it) => it.kind === "table");
 
 /** Withdraws all announcements except the one with the id `own`. */
 export function withdrawChecks(change: CatalogChange, own?: number): void {
@@ -44,7 +50,7 @@ export function withdrawChecks(change: CatalogChange, own?: number): void {
 }
 
 const loggedTables = (catalog: CatalogVersion): readonly Table[] =>
-  catalog.tables().filter((it) => (it.changeLog ?? it.oldLogs) !== undefined);
+  catalog.find(byAnnouncement, "log").filter((it) => it.kind === "table");
 
 /** online-ddl/log-withdrawn: discards the table's change logs. The statement must lock the table before it commits. */
 export function withoutLog(change: CatalogChange, { changeLog, oldLogs = [], ...table }: Table): Table {
@@ -121,7 +127,8 @@ export function withdrawAbandoned(
   let rounds = 0;
   // Each attempt ends the database's catalog leases, and a prepared transaction can make attempts fail for days.
   const isDue = (catalog: CatalogVersion): boolean => {
-    if (catalog.tables().some((it) => (it.announced ?? it.changeLog) !== undefined)) return true;
+    if (announcedTables(catalog).length > 0 || loggedTables(catalog).some((it) => it.changeLog !== undefined))
+      return true;
     const wait = oldLogs.get(catalog) ?? { since: rounds, next: rounds };
     oldLogs.set(catalog, wait);
     if (rounds < wait.next) return false;

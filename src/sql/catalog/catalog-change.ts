@@ -306,9 +306,7 @@ export class CatalogChange {
   #change(changes: readonly Change[]): void {
     if (changes.length === 0) return;
     this.#requireLock();
-    // A negative version is private: only this transaction uses it and its plans.
-    const version = Math.min(this.#catalog.version, 0) - 1;
-    this.#catalog = this.#catalog.with(version, changes);
+    this.#catalog = this.#catalog.withUncommitted(changes);
     this.#isChanged = true;
   }
 

@@ -9,10 +9,13 @@
  *     60 00000000 · fffffff2 · …             restores from backups (`restore/staged-rows.ts`)
  *     60 00000000 · fffffff3 · gid           only locked: a prepared transaction (`storage/prepared-names.ts`)
  *     60 00000000 · fffffff4 · OID           only locked: a role (`role-locks.ts`)
+ *     60 00000000 · fffffff5 · …             the OIDs that recent versions have changed (`version-log.ts`)
  *     60 00000000 · ffffffff · storage id    a dropped or temporary storage (`dropped-storages.ts`)
  *
  * catalog/own-snapshot. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the
  *     version there is the one it was planned with. A lease that covers the snapshot replaces that read.
+ * catalog/loaded-once. A node loads a version once for all its sessions, and decodes only the objects that differ from
+ *     an earlier version that it has.
  * catalog/ids-not-reused. Storage ids and database OIDs are never reused, so they are allocated in separate
  *     transactions, which no rollback undoes.
  * catalog/known-formats. An object that uses a gated feature is stored with the cluster version of that feature. A
@@ -25,7 +28,7 @@
 import { DATABASE_OWNER } from "../../access/role-oids.ts";
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { featureVersions, supportedVersions } from "../../config/cluster-version.ts";
+import { type FeatureGates, featureVersions, supportedVersions } from "../../config/cluster-version.ts";
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 import type { Row, TransactionService } from "../../txn/transaction-service.ts";
 import { hasState, SqlError } from "../sql-error.ts";
@@ -35,8 +38,11 @@ import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
 import { markCommitted } from "../values/enum-type.ts";
 import { type Acl, type DefaultAcl, PUBLIC } from "./acl.ts";
-import { CatalogVersion } from "./catalog-version.ts";
+import { changedSince } from "./catalog-indexes.ts";
+import { type CatalogChange, CatalogVersion } from "./catalog-version.ts";
+import { FIRST_OID, PUBLIC_SCHEMA } from "./descriptor-parts.ts";
 import type { CatalogObject, Oid, Schema } from "./relation.ts";
+import { changedOids } from "./version-log.ts";
 
 export interface CatalogHeader {
   readonly version: number;
@@ -54,10 +60,7 @@ export interface SqlDatabase {
   readonly comment?: string;
 }
 
-/** As in PostgreSQL: lower OIDs belong to built-in objects. */
-export const FIRST_OID = 16_384;
-/** PostgreSQL's OID for `public`. */
-const PUBLIC_SCHEMA = 2_200;
+export { FIRST_OID };
 export const HEADER = 0;
 export const FIRST_HEADER: CatalogHeader = { version: 1, nextOid: FIRST_OID };
 /** Databases are listed as the objects of database 0. */
@@ -65,12 +68,17 @@ export const CLUSTER = 0;
 export const STORAGE_COUNTER = 1;
 /** Where the statistics of tables are stored, by database. */
 export const statisticsDatabase = 0xffff_fff1;
+/** Where the OIDs that recent catalog versions have changed are stored, by database. */
+export const versionLogDatabase = 0xffff_fff5;
 /** Where the queues of notifications are stored, by database. */
 export const queuesDatabase = 0xffff_fffe;
 /** Where dropped storages are listed. */
 export const garbageDatabase = 0xffff_ffff;
 /** How many storage ids a process reserves per batch. */
 const STORAGE_BATCH = 32;
+const OBJECTS_PER_READ = 256;
+/** How many earlier versions of a database a node keeps, for statements with an older snapshot. */
+const EARLIER_VERSIONS_MAX = 8;
 
 export function objectKey(database: Oid, object: Oid): Uint8Array {
   const prefix = storagePrefix(CATALOG_STORAGE);
@@ -158,14 +166,25 @@ const readOnly: LeaseRevoker = {
 /** The list of databases, and a cache of the newest catalog of each database in use. */
 export class CatalogStore {
   readonly leases: LeaseRevoker;
+  readonly #features: FeatureGates | undefined;
   readonly #service: TransactionService;
   readonly #newest = new Map<Oid, CatalogVersion>();
+  /** The newest first. */
+  readonly #earlier = new Map<Oid, readonly CatalogVersion[]>();
+  /** By database and version. They resolve when the load has ended, also if it has failed. */
+  readonly #loading = new Map<string, Promise<CatalogVersion | undefined>>();
   #storageIds: number[] = [];
   #reserving: Promise<void> | undefined;
 
-  constructor(service: TransactionService, leases: LeaseRevoker = readOnly) {
+  constructor(service: TransactionService, leases: LeaseRevoker = readOnly, features?: FeatureGates) {
+    this.#features = features;
     this.leases = leases;
     this.#service = service;
+  }
+
+  /** False while the cluster may have a node that knows only the lock of the whole catalog, and no version log. */
+  get isUpgraded(): boolean {
+    return this.#features?.isActive("safe-defaults") !== false;
   }
 
   /** Returns the last loaded version. It may be stale, which `load` detects. */
@@ -185,6 +204,7 @@ export class CatalogStore {
   /** Called when the database has been dropped. */
   forget(database: Oid): void {
     this.#newest.delete(database);
+    this.#earlier.delete(database);
   }
 
   /** catalog/own-snapshot. The catalog at the snapshot of a statement. */
@@ -192,9 +212,48 @@ export class CatalogStore {
     const [bytes] = await reads.get([headerKey(database)]);
     if (bytes === undefined) throw databaseDropped(); // by another node
     const { version } = decodeHeader(bytes);
-    const cached = this.#newest.get(database);
-    if (cached?.version === version) return cached;
-    const loaded = new CatalogVersion(version, await objectsIn(reads.scan(databaseRange(database))));
+    const id = `${database}/${version}`;
+    // catalog/loaded-once. A load ends with the statement that runs it, so another one may have to take over.
+    for (;;) {
+      const known = this.#versionsOf(database).find((it) => it.version <= version);
+      if (known?.version === version) return known;
+      const running = this.#loading.get(id);
+      if (running === undefined) {
+        const loading = this.#read(database, version, known, reads).finally(() => this.#loading.delete(id));
+        this.#loading.set(
+          id,
+          loading.catch(() => undefined),
+        );
+        return await loading;
+      }
+      const loaded = await running;
+      if (loaded !== undefined) return loaded;
+    }
+  }
+
+  /** The newest first. */
+  #versionsOf(database: Oid): readonly CatalogVersion[] {
+    const newest = this.#newest.get(database);
+    return newest === undefined ? [] : [newest, ...(this.#earlier.get(database) ?? [])];
+  }
+
+  /** `earlier`: the newest cached version before this one. */
+  async #read(
+    database: Oid,
+    version: number,
+    earlier: CatalogVersion | undefined,
+    reads: StatementReads,
+  ): Promise<CatalogVersion> {
+    const oids =
+      earlier && (await changedOids(reads, objectKey(versionLogDatabase, database), earlier.version, version));
+    let loaded: CatalogVersion;
+    if (earlier !== undefined && oids !== undefined)
+      loaded = earlier.with(version, await objectsAt(reads, database, oids));
+    else {
+      const objects = await objectsIn(reads.scan(databaseRange(database)));
+      const similar = earlier ?? this.#newest.get(database);
+      loaded = similar?.with(version, changesTo(similar, objects)) ?? new CatalogVersion(version, objects);
+    }
     this.cacheVersion(database, loaded);
     return loaded;
   }
@@ -206,9 +265,15 @@ export class CatalogStore {
 
   /** Caches a version. Called after a DDL commit, so that this process need not load its own change. */
   cacheVersion(database: Oid, catalog: CatalogVersion): void {
-    for (const object of catalog.objects()) if (object.kind === "enum") markCommitted(object.labels ?? []);
     const cached = this.#newest.get(database);
-    if (cached === undefined || cached.version < catalog.version) this.#newest.set(database, catalog);
+    for (const object of cached === undefined ? catalog.objects() : changedSince(cached, catalog))
+      if (object.kind === "enum") markCommitted(object.labels ?? []);
+    if (cached !== undefined && cached.version >= catalog.version) return;
+    this.#newest.set(database, catalog);
+    if (cached === undefined) return;
+    // The copy does not keep what other modules have cached for that version.
+    const earlier = [cached.with(cached.version, []), ...(this.#earlier.get(database) ?? [])];
+    this.#earlier.set(database, earlier.slice(0, EARLIER_VERSIONS_MAX));
   }
 
   /** Creates the databases of a new cluster, in one transaction. Does nothing later, so a dropped one stays dropped. */
@@ -273,7 +338,7 @@ export class CatalogStore {
             statement.update(garbageKey(storage), encodeCatalogValue({}));
         }
       }
-      for (const reserved of [statisticsDatabase, queuesDatabase]) {
+      for (const reserved of [statisticsDatabase, queuesDatabase, versionLogDatabase]) {
         for await (const page of transaction.statement().scan(prefixRange(objectKey(reserved, oid))))
           for (const [key] of page) statement.remove(key);
       }
@@ -342,6 +407,30 @@ export async function objectsIn(pages: Pages): Promise<ReadonlyMap<Oid, CatalogO
   }
   return objects;
 }
+
+async function objectsAt(
+  reads: StatementReads,
+  database: Oid,
+  oids: readonly Oid[],
+): Promise<readonly CatalogChange[]> {
+  const changes: CatalogChange[] = [];
+  for (let at = 0; at < oids.length; at += OBJECTS_PER_READ) {
+    const batch = oids.slice(at, at + OBJECTS_PER_READ);
+    const values = await reads.get(batch.map((oid) => objectKey(database, oid)));
+    for (const [i, oid] of batch.entries())
+      changes.push(values[i] ? decodeObject(values[i]) : { kind: "dropped", oid });
+  }
+  return changes;
+}
+
+/** Whether two descriptors are equal, although they may have been decoded separately. */
+export const isSameObject = (a: CatalogObject | undefined, b: CatalogObject | undefined): boolean =>
+  a === b || JSON.stringify(a) === JSON.stringify(b);
+
+const changesTo = (catalog: CatalogVersion, objects: ReadonlyMap<Oid, CatalogObject>): readonly CatalogChange[] => [
+  ...[...catalog.objects()].flatMap(({ oid }) => (objects.has(oid) ? [] : { kind: "dropped" as const, oid })),
+  ...[...objects.values()].filter((object) => !isSameObject(object, catalog.objectOf(object.oid))),
+];
 
 const listDatabases = (transaction: SqlTransaction): Promise<readonly SqlDatabase[]> =>
   databasesIn(transaction.statement().scan(databaseRange(CLUSTER)));

@@ -1,121 +1,160 @@
 /**
- * The in-memory catalog: objects by OID and by name.
+ * The in-memory catalog: objects by OID, and indexes that find them by name and by other terms.
  *
  * catalog/shared-namespace. The tables, views, sequences and indexes of a schema share one namespace, and so do types
  *     and the row types of tables.
+ * catalog/incremental. A version shares its unchanged objects and index entries with the version that it was made from.
+ *     An index is updated when it is used, from the objects that have changed since its last use.
  */
 
 import { assert } from "../../base/assert.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
 import { TypeRegistry } from "../values/type-registry.ts";
-import type { Catalog, TableIndex } from "./catalog.ts";
+import type { Catalog, CatalogIndex, ObjectChange, TableIndex } from "./catalog.ts";
+import { objectsOfKind } from "./catalog-indexes.ts";
 import { installedExtensions } from "./extensions.ts";
+import { IntegerMap, StringMap } from "./persistent-map.ts";
 import type { CatalogObject, Oid, Schema, Sequence, Table, UserType, View } from "./relation.ts";
 import type { Routine } from "./routine.ts";
-import { addUserTypes } from "./user-types.ts";
+import { isUserType, userTypesOf } from "./user-types.ts";
 
 /** A new or changed object, or a marker for a dropped one. */
 export type CatalogChange = CatalogObject | { readonly kind: "dropped"; readonly oid: Oid };
 
 interface VersionOptions {
+  readonly baseVersion?: number;
   readonly overlay?: number;
+  readonly privilegesVersion?: number;
   readonly shared?: CatalogVersion;
-  /** Has this version's names. Those of relations are a copy, which the caller updates. */
-  readonly namesOf?: CatalogVersion;
 }
+
+/** An index for the objects of one version. */
+interface IndexEntries {
+  readonly objects: IntegerMap<CatalogObject>;
+  readonly oids: StringMap<IntegerMap<Oid>>;
+}
+
+const NO_OIDS = new IntegerMap<Oid>();
+const NO_ENTRIES: IndexEntries = { objects: new IntegerMap(), oids: new StringMap() };
 
 const isRelation = (object: CatalogObject | undefined): object is Table | View | Sequence =>
   object?.kind === "table" || object?.kind === "view" || object?.kind === "sequence";
 
+const byName: CatalogIndex = (object) => {
+  if (object.kind === "schema") return [`schema ${object.name}`];
+  if (object.kind === "routine") return [`routine ${object.name}`];
+  if (isUserType(object)) return [`type ${object.schema} ${object.name}`];
+  const named = object.kind === "table" ? [object, ...object.indexes] : isRelation(object) ? [object] : [];
+  return named.map(({ name }) => `relation ${object.schema} ${name}`);
+};
+
 export class CatalogVersion implements Catalog {
   readonly version: number;
+  /** The committed version that it is made from, or its own. */
+  readonly baseVersion: number;
   readonly overlay: number;
+  readonly privilegesVersion: number;
   /** This version without the session's temporary objects. */
   readonly shared: CatalogVersion;
-  readonly #objects: ReadonlyMap<Oid, CatalogObject>;
-  readonly #schemas: Map<string, Schema>;
-  /** Keyed by schema and name. */
-  readonly #relations: Map<string, Table | View | Sequence | TableIndex>;
-  readonly #userTypes: Map<string, UserType>;
-  readonly #routines: Map<string, Routine[]>;
+  readonly #objects: IntegerMap<CatalogObject>;
+  /** Entries may be those of an earlier version (catalog/incremental). */
+  #indexes = new Map<CatalogIndex, IndexEntries>();
+  /** Builds the indexes that this version lacks, so that they outlive a transaction or a session. */
+  #origin: CatalogVersion | undefined;
   #types: SqlTypes | undefined;
 
-  constructor(version: number, objects: ReadonlyMap<Oid, CatalogObject>, options: VersionOptions = {}) {
-    const { overlay = 0, shared, namesOf } = options;
+  constructor(
+    version: number,
+    objects: ReadonlyMap<Oid, CatalogObject> | IntegerMap<CatalogObject>,
+    { baseVersion = version, overlay = 0, privilegesVersion = 0, shared }: VersionOptions = {},
+  ) {
     this.version = version;
+    this.baseVersion = baseVersion;
     this.overlay = overlay;
+    this.privilegesVersion = privilegesVersion;
     this.shared = shared ?? this;
-    this.#objects = objects;
-    this.#schemas = namesOf === undefined ? new Map<string, Schema>() : namesOf.#schemas;
-    this.#relations = new Map(namesOf === undefined ? [] : namesOf.#relations);
-    this.#userTypes = namesOf === undefined ? new Map<string, UserType>() : namesOf.#userTypes;
-    this.#routines = namesOf === undefined ? new Map<string, Routine[]>() : namesOf.#routines;
-    if (namesOf !== undefined) return;
-    for (const object of objects.values()) if (object.kind === "schema") this.#schemas.set(object.name, object);
-    for (const object of objects.values()) this.#addNames(object);
+    this.#objects = objects instanceof IntegerMap ? objects : applied(new IntegerMap(), objects.values());
   }
 
-  /** Returns a new version with the changes applied. */
+  /** Returns a committed version with the changes applied. */
   with(version: number, changes: readonly CatalogChange[]): CatalogVersion {
-    const objects = new Map(this.#objects);
-    for (const change of changes) {
-      if (change.kind === "dropped") objects.delete(change.oid);
-      else objects.set(change.oid, change);
-    }
-    const oids = [...new Set(changes.map(({ oid }) => oid))];
-    const before = oids.flatMap((oid) => this.#objects.get(oid) ?? []);
-    const after = oids.flatMap((oid) => objects.get(oid) ?? []);
-    if (!before.every(isRelation) || !after.every(isRelation)) return new CatalogVersion(version, objects);
-    // Most DDL changes one table. Copying the names of the others is much cheaper than computing them.
-    const next = new CatalogVersion(version, objects, { namesOf: this });
-    for (const relation of before) {
-      const schema = this.schemaOf(relation.schema)?.name ?? "";
-      for (const { name } of [relation, ...(relation.kind === "table" ? relation.indexes : [])])
-        next.#relations.delete(nameIn(schema, name));
-    }
-    for (const relation of after) next.#addNames(relation);
-    if (oids.every((oid) => hasSameRowType(this.relationOf(oid), next.relationOf(oid)))) next.#types = this.#types;
+    const next = this.#derive(version, changes, {});
+    next.#indexes = new Map([...(this.#origin === undefined ? [] : this.#origin.#indexes), ...this.#indexes]);
+    return next;
+  }
+
+  /** Returns a negative version, which is private: only one transaction uses it and its plans. */
+  withUncommitted(changes: readonly CatalogChange[], baseVersion: number = this.baseVersion): CatalogVersion {
+    const next = this.#derive(Math.min(this.version, 0) - 1, changes, { baseVersion });
+    next.#origin = this.#origin ?? this;
+    next.#indexes = new Map(this.#origin === undefined ? [] : this.#indexes);
+    next.#checkNames(changes);
     return next;
   }
 
   /** Adds the temporary objects of a session (`temporary-objects.ts`). */
   withOverlay(overlay: number, objects: ReadonlyMap<Oid, CatalogObject>): CatalogVersion {
-    return new CatalogVersion(this.version, new Map([...this.#objects, ...objects]), { overlay, shared: this });
+    const { version, baseVersion, privilegesVersion } = this;
+    const changes = [...objects.values()];
+    const next = this.#derive(version, changes, { baseVersion, overlay, privilegesVersion, shared: this });
+    next.#origin = this;
+    next.#checkNames(changes);
+    return next;
   }
 
-  #addNames(object: CatalogObject): void {
-    switch (object.kind) {
-      case "schema":
-      case "extension":
-      case "search-configuration":
-      case "search-dictionary":
-      case "collation":
-      case "publication":
-      case "subscriber":
-        return;
-      case "routine":
-        return void this.#routines.set(object.name, [...this.routines(object.name), object]);
-      case "enum":
-      case "composite":
-      case "domain":
-      case "range":
-      case "multirange":
-        return this.#add(this.#userTypes, object, object.name, object);
-      case "table":
-        for (const index of object.indexes) this.#add(this.#relations, object, index.name, { table: object, index });
-        return this.#add(this.#relations, object, object.name, object);
-      case "view":
-      case "sequence":
-        return this.#add(this.#relations, object, object.name, object);
+  /** Replaces objects with copies that have the privileges of a later version (`newest-privileges.ts`). */
+  withPrivileges(privilegesVersion: number, objects: readonly CatalogObject[]): CatalogVersion {
+    const next = this.#derive(this.version, objects, { baseVersion: this.baseVersion, privilegesVersion });
+    next.#origin = this;
+    return next;
+  }
+
+  #derive(version: number, changes: readonly CatalogChange[], options: VersionOptions): CatalogVersion {
+    const next = new CatalogVersion(version, applied(this.#objects, changes), options);
+    if (changes.every(({ oid }) => definesSameTypes(this.objectOf(oid), next.objectOf(oid)))) next.#types = this.#types;
+    return next;
+  }
+
+  #checkNames(changes: readonly CatalogChange[]): void {
+    for (const { oid } of changes) {
+      const object = this.objectOf(oid);
+      if (!isRelation(object) && !isUserType(object)) continue;
+      const { schema, name } = object;
+      assert(this.schemaOf(schema) !== undefined, "catalog/shared-namespace: an object is in a schema", { name });
+      const terms = byName(object);
+      const isUnique = new Set(terms).size === terms.length && terms.every((it) => this.find(byName, it).length === 1);
+      assert(isUnique, "catalog/shared-namespace: a name identifies one object", { name });
     }
   }
 
-  #add<T>(names: Map<string, T>, { schema }: { readonly schema: Oid }, name: string, object: T): void {
-    const inSchema = this.#objects.get(schema);
-    assert(inSchema?.kind === "schema", "catalog/shared-namespace: an object is in a schema", { schema, name });
-    const full = nameIn(inSchema.name, name);
-    assert(!names.has(full), "catalog/shared-namespace: a name identifies one object", { full });
-    names.set(full, object);
+  find(index: CatalogIndex, term: string): CatalogObject[] {
+    const oids = this.#entriesOf(index).oids.get(term);
+    return oids === undefined ? [] : oids.values().map((oid) => this.objectOf(oid) as CatalogObject); // it is indexed
+  }
+
+  /** catalog/incremental */
+  #entriesOf(index: CatalogIndex): IndexEntries {
+    const origin = this.#origin;
+    const known = this.#indexes.get(index) ?? (origin === undefined ? NO_ENTRIES : origin.#entriesOf(index));
+    if (known.objects === this.#objects) return known;
+    const batch = {};
+    let { oids } = known;
+    const put = (term: string, oid: Oid, isAdded: boolean): void => {
+      const list = (oids.get(term) ?? NO_OIDS).with(oid, isAdded ? oid : undefined, batch);
+      oids = oids.with(term, list.isEmpty ? undefined : list, batch);
+    };
+    for (const [before, after] of this.#objects.differencesFrom(known.objects)) {
+      if (before !== undefined) for (const term of index(before)) put(term, before.oid, false);
+      if (after !== undefined) for (const term of index(after)) put(term, after.oid, true);
+    }
+    const entries = { objects: this.#objects, oids };
+    this.#indexes.set(index, entries);
+    return entries;
+  }
+
+  changesSince(before: Catalog): readonly ObjectChange[] {
+    assert(before instanceof CatalogVersion, "only versions of a stored catalog are compared");
+    return this.#objects.differencesFrom(before.#objects);
   }
 
   get types(): SqlTypes {
@@ -127,12 +166,12 @@ export class CatalogVersion implements Catalog {
     const types = new TypeRegistry(TypeRegistry.builtin);
     for (const { contents, schemaName } of installedExtensions(this))
       for (const type of contents.typesIn(schemaName)) types.addBaseType(type);
-    addUserTypes(types, this.#objects);
+    types.defer(userTypesOf(this, types));
     return types;
   }
 
   schema(name: string): Schema | undefined {
-    return this.#schemas.get(name);
+    return this.find(byName, `schema ${name}`).find((it) => it.kind === "schema");
   }
 
   schemaOf(oid: Oid): Schema | undefined {
@@ -140,9 +179,18 @@ export class CatalogVersion implements Catalog {
     return object?.kind === "schema" ? object : undefined;
   }
 
+  /** For the name of an index, returns its table. */
+  #named(namespace: "relation" | "type", name: string, path: readonly string[]): CatalogObject | undefined {
+    for (const schema of path) {
+      const [found] = this.find(byName, `${namespace} ${this.schema(schema)?.oid} ${name}`);
+      if (found !== undefined) return found;
+    }
+    return undefined;
+  }
+
   relation(name: string, path: readonly string[]): Table | View | Sequence | undefined {
-    const found = find(this.#relations, name, path);
-    return found === undefined || "index" in found ? undefined : found;
+    const found = this.#named("relation", name, path);
+    return isRelation(found) && found.name === name ? found : undefined;
   }
 
   relationOf(oid: Oid): Table | View | Sequence | undefined {
@@ -156,20 +204,23 @@ export class CatalogVersion implements Catalog {
   }
 
   tables(): readonly Table[] {
-    return [...this.#objects.values()].filter((object) => object.kind === "table");
+    return objectsOfKind(this, "table");
   }
 
   index(name: string, path: readonly string[]): TableIndex | undefined {
-    const found = find(this.#relations, name, path);
-    return found !== undefined && "index" in found ? found : undefined;
+    const table = this.#named("relation", name, path);
+    if (table?.kind !== "table") return undefined;
+    const index = table.indexes.find((it) => it.name === name);
+    return index && { table, index };
   }
 
   userType(name: string, path: readonly string[]): UserType | undefined {
-    return find(this.#userTypes, name, path);
+    const found = this.#named("type", name, path);
+    return isUserType(found) ? found : undefined;
   }
 
   routines(name: string): readonly Routine[] {
-    return this.#routines.get(name) ?? [];
+    return this.find(byName, `routine ${name}`).filter((it) => it.kind === "routine");
   }
 
   objectOf(oid: Oid): CatalogObject | undefined {
@@ -181,19 +232,20 @@ export class CatalogVersion implements Catalog {
   }
 }
 
+function applied(objects: IntegerMap<CatalogObject>, changes: Iterable<CatalogChange>): IntegerMap<CatalogObject> {
+  const batch = {};
+  let result = objects;
+  for (const change of changes) result = result.with(change.oid, change.kind === "dropped" ? undefined : change, batch);
+  return result;
+}
+
 /** True after a change of indexes, constraints or privileges, for example. A sequence has no row type. */
-function hasSameRowType(...versions: readonly (Table | View | Sequence | undefined)[]): boolean {
-  const [a, b] = versions.map((relation) => (relation?.kind === "sequence" ? undefined : relation));
+function definesSameTypes(...versions: readonly (CatalogObject | undefined)[]): boolean {
+  if (versions.some((it) => it !== undefined && !isRelation(it))) return false;
+  const [a, b] = versions.map((it) => (it?.kind === "table" || it?.kind === "view" ? it : undefined));
   return a?.columns === b?.columns && a?.name === b?.name && a?.schema === b?.schema && a?.rowType === b?.rowType;
 }
 
-/** No name contains NUL. */
-const nameIn = (schema: string, name: string): string => `${schema}\0${name}`;
-
-function find<T>(names: ReadonlyMap<string, T>, name: string, path: readonly string[]): T | undefined {
-  for (const schema of path) {
-    const found = names.get(nameIn(schema, name));
-    if (found !== undefined) return found;
-  }
-  return undefined;
-}
+/** The changes that turn the earlier objects into the later ones. */
+export const replaying = (changes: readonly ObjectChange[]): readonly CatalogChange[] =>
+  changes.map(([before, after]) => after ?? { kind: "dropped", oid: before?.oid ?? 0 });

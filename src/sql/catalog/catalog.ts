@@ -11,6 +11,8 @@ export interface Catalog {
   readonly version: number;
   /** Identifies the temporary objects that it includes, among all sessions of the node. 0: there are none. */
   readonly overlay?: number;
+  /** The later version whose privileges and policies it has. 0: it has its own. */
+  readonly privilegesVersion?: number;
   /** Built-in types, and the enums, composite types and row types of this database. */
   readonly types: SqlTypes;
   schema(name: string): Schema | undefined;
@@ -25,8 +27,19 @@ export interface Catalog {
   /** The functions, procedures and aggregates with this name, in all schemas. */
   routines(name: string): readonly Routine[];
   objectOf(oid: Oid): CatalogObject | undefined;
+  /** In the order of their OIDs, like all lists. A statement about a few objects uses `find` or `changesSince`. */
   objects(): Iterable<CatalogObject>;
+  /** The objects for which `index` returns this term (catalog/incremental). */
+  find(index: CatalogIndex, term: string): readonly CatalogObject[];
+  /** Takes time for the changed objects only, if one version was made from the other or both from a third. */
+  changesSince(before: Catalog): readonly ObjectChange[];
 }
+
+/** Returns the terms by which an object is found. It must be a constant, and depend only on the object. */
+export type CatalogIndex = (object: CatalogObject) => readonly string[];
+
+/** An object that was created, changed or dropped. */
+export type ObjectChange = readonly [before: CatalogObject | undefined, after: CatalogObject | undefined];
 
 export interface TableIndex {
   readonly table: Table;

@@ -5,6 +5,7 @@
 import { collatedType, icuCollation, isCollatable } from "../values/collation.ts";
 import type { Collation, SqlType } from "../values/sql-type.ts";
 import type { Catalog } from "./catalog.ts";
+import { objectsOfKind } from "./catalog-indexes.ts";
 import type { CatalogObject, CollationId, Oid, UserCollation } from "./relation.ts";
 
 /** Each language, followed by its scripts and regions. The position of a locale determines its OID, so only append. */
@@ -62,8 +63,7 @@ export function oidOfCollation(id: CollationId): Oid {
   return (Object.hasOwn(BYTEWISE, id) ? BYTEWISE[id] : icuCollations().get(id)) ?? 0;
 }
 
-export const userCollations = (catalog: Catalog): readonly UserCollation[] =>
-  [...catalog.objects()].filter((object) => object.kind === "collation");
+export const userCollations = (catalog: Catalog): readonly UserCollation[] => objectsOfKind(catalog, "collation");
 
 export function findCollation(
   catalog: Catalog,

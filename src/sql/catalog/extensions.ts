@@ -5,6 +5,7 @@ import { type LoadedExtension, loadExtension } from "../extensions/loaded-extens
 import type { FunctionDefinition } from "../functions/define-function.ts";
 import { type Builtin, builtins } from "./builtin-names.ts";
 import type { Catalog } from "./catalog.ts";
+import { objectsOfKind } from "./catalog-indexes.ts";
 import type { Extension, Oid } from "./relation.ts";
 import type { SystemRelation } from "./system-relations.ts";
 
@@ -36,8 +37,7 @@ export function installedExtensions(catalog: Catalog): readonly InstalledExtensi
   const cached = cache.get(catalog);
   if (cached !== undefined) return cached;
   const found: InstalledExtension[] = [];
-  for (const object of catalog.objects()) {
-    if (object.kind !== "extension") continue;
+  for (const object of objectsOfKind(catalog, "extension")) {
     const available = availableExtension(object.name);
     const schemaName = catalog.schemaOf(object.schema)?.name ?? "pg_catalog";
     if (available !== undefined) found.push({ object, schemaName, available, contents: loadExtension(available) });

@@ -2,6 +2,7 @@
 import { newSnapshot, rowsAt } from "../../database/held-snapshot.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { Acl } from "./acl.ts";
+import type { Catalog } from "./catalog.ts";
 import { CLUSTER, databaseRange, databasesIn, objectsIn, type SqlDatabase } from "./catalog-store.ts";
 import type { CatalogObject } from "./relation.ts";
 
@@ -19,6 +20,9 @@ export function rolesNamedBy(holder: CatalogObject | SqlDatabase): readonly stri
     ...defaults.flatMap(({ role, acl }) => [role, ...namesIn(acl)]),
   ];
 }
+
+export const objectsNaming = (catalog: Catalog, role: string): readonly CatalogObject[] =>
+  catalog.find(rolesNamedBy, role);
 
 /** `Users.sqlNames`. It needs no SQL server. */
 export async function namedRoles(service: TransactionService): Promise<ReadonlyMap<string, string>> {

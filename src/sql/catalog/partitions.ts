@@ -12,12 +12,12 @@ import { decodeConstant } from "../values/row-codec.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { PartitionMember, ValueEnvironment } from "../values/value-environment.ts";
-import type { Catalog } from "./catalog.ts";
+import type { Catalog, CatalogIndex } from "./catalog.ts";
+import { tableOfIndex, tableOfStorage } from "./catalog-indexes.ts";
 import type { Oid, PartitionBound, Partitioning, RangeDatum, Table } from "./relation.ts";
 
 interface CatalogPartitions {
-  readonly children: ReadonlyMap<Oid, readonly Table[]>;
-  readonly byStorage: ReadonlyMap<number, Table>;
+  readonly children: Map<Oid, readonly Table[]>;
   readonly maps: Map<Oid, PartitionMap>;
 }
 
@@ -25,17 +25,19 @@ const cache = new WeakMap<Catalog, CatalogPartitions>();
 
 function partitionsIn(catalog: Catalog): CatalogPartitions {
   let known = cache.get(catalog);
-  if (known === undefined) {
-    const all = catalog.tables().filter(({ partitionOf }) => partitionOf !== undefined);
-    const children = Map.groupBy(all, ({ partitionOf }) => partitionOf?.parent ?? 0);
-    known = { children, byStorage: new Map(all.map((it) => [it.rows.storage, it])), maps: new Map() };
-    cache.set(catalog, known);
-  }
+  if (known === undefined) cache.set(catalog, (known = { children: new Map(), maps: new Map() }));
   return known;
 }
 
-export const partitionsOf = (catalog: Catalog, { oid, partitioning }: Table): readonly Table[] =>
-  partitioning === undefined ? [] : (partitionsIn(catalog).children.get(oid) ?? []);
+const byParent: CatalogIndex = (it) => (it.kind === "table" && it.partitionOf ? [`${it.partitionOf.parent}`] : []);
+
+export function partitionsOf(catalog: Catalog, { oid, partitioning }: Table): readonly Table[] {
+  if (partitioning === undefined) return [];
+  const { children } = partitionsIn(catalog);
+  const found = children.get(oid) ?? catalog.find(byParent, `${oid}`).filter((it) => it.kind === "table");
+  children.set(oid, found);
+  return found;
+}
 
 /** Each partition precedes its own partitions. */
 export const descendantsOf = (catalog: Catalog, table: Table): readonly Table[] =>
@@ -57,7 +59,7 @@ export function ancestorsOf(catalog: Catalog, table: Table): readonly Table[] {
 /** The whole tree of a table or index, level by level. Empty if it is neither partitioned nor a partition. */
 export function partitionTreeOf(catalog: Catalog, oid: Oid): readonly PartitionMember[] {
   const own = catalog.tableOf(oid);
-  const table = own ?? catalog.tables().find(({ indexes }) => indexes.some((index) => index.oid === oid));
+  const table = own ?? tableOfIndex(catalog, oid);
   if (table === undefined || (table.partitioning ?? table.partitionOf) === undefined) return [];
   const tables = [ancestorsOf(catalog, table).at(-1) ?? table];
   for (const parent of tables) tables.push(...partitionsOf(catalog, parent)); // the loop visits them too
@@ -68,8 +70,10 @@ export function partitionTreeOf(catalog: Catalog, oid: Oid): readonly PartitionM
   });
 }
 
-export const partitionOfStorage = (catalog: Catalog, storage: number): Table | undefined =>
-  partitionsIn(catalog).byStorage.get(storage);
+export function partitionOfStorage(catalog: Catalog, storage: number): Table | undefined {
+  const table = tableOfStorage(catalog, storage);
+  return table?.partitionOf === undefined ? undefined : table;
+}
 
 /** The numbers that columns of `from` have in `to`, a table of the same partition tree. */
 export const mapColumns = (from: Table, to: Table, numbers: readonly number[]): readonly number[] =>

@@ -6,7 +6,8 @@
  */
 
 import type { Catalog } from "./catalog.ts";
-import { ancestorsOf, mapColumns } from "./partitions.ts";
+import { changedSince, inOidOrder, objectsOfKind } from "./catalog-indexes.ts";
+import { ancestorsOf, descendantsOf, mapColumns } from "./partitions.ts";
 import type { Publication, PublicationAction, PublicationMember, Subscriber } from "./publication.ts";
 import { type CatalogObject, isTemporary, type Oid, type Table } from "./relation.ts";
 
@@ -42,9 +43,8 @@ const cache = new WeakMap<Catalog, Feeds>();
 function feedsOf(catalog: Catalog): Feeds {
   let feeds = cache.get(catalog);
   if (feeds !== undefined) return feeds;
-  const objects = [...catalog.objects()];
-  const publications = objects.filter((it) => it.kind === "publication");
-  feeds = { publications, subscribers: objects.filter((it) => it.kind === "subscriber"), captures: new Map() };
+  const [publications, subscribers] = [objectsOfKind(catalog, "publication"), objectsOfKind(catalog, "subscriber")];
+  feeds = { publications, subscribers, captures: new Map() };
   cache.set(catalog, feeds);
   return feeds;
 }
@@ -114,6 +114,10 @@ function newCapture(catalog: Catalog, table: Table): TableCapture | undefined {
   return { table, memberships, slotLogs, tableLogs, identity, unidentified };
 }
 
+/** A publication or a slot can apply to tables that it does not name. */
+export const coversManyTables = (object: CatalogObject): boolean =>
+  object.kind === "publication" || (object.kind === "subscriber" && object.table === undefined);
+
 /** The tables whose writers have to record something in `after` that they did not record in `before`. */
 export function newlyCaptured(before: Catalog, after: Catalog): readonly Table[] {
   if (subscribersOf(after).length === 0) return [];
@@ -124,7 +128,14 @@ export function newlyCaptured(before: Catalog, after: Catalog): readonly Table[]
     );
     return [...tableLogs, ...slotLogs, ...(slotLogs.length > 0 ? published : [])];
   };
-  return after.tables().filter((table) => {
+  const changed = changedSince(before, after);
+  const candidates = changed.some(coversManyTables)
+    ? after.tables()
+    : changed.flatMap((it) => {
+        const table = after.tableOf(it.kind === "subscriber" ? (it.table ?? 0) : it.oid);
+        return table === undefined ? [] : [table, ...descendantsOf(after, table)];
+      });
+  return inOidOrder(candidates).filter((table) => {
     const old = before.tableOf(table.oid);
     if (old === undefined || table.partitioning !== undefined) return false;
     const known = recorded(captureOf(before, old));

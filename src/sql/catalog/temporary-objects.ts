@@ -11,16 +11,13 @@ import { partTypesOf } from "../values/domain-type.ts";
 import type { CompositeType } from "../values/record-type.ts";
 import { baseTypeOf } from "../values/sql-type.ts";
 import type { Catalog } from "./catalog.ts";
-import { FIRST_OID } from "./catalog-store.ts";
+import { referrersOf } from "./catalog-indexes.ts";
 import type { CatalogChange, CatalogVersion } from "./catalog-version.ts";
+import { FIRST_OID, ownOids, partsOf } from "./descriptor-parts.ts";
 import { type CatalogObject, isTemporary, type Oid, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "./relation.ts";
 
 /** Temporary OIDs stay below this, and then start again. */
 const OID_END = 0x4000_0000;
-/** Fields whose numbers may be as large as OIDs. */
-const otherNumbers = /^(storage|typmod|modulus|remainder|cost|rows|ownerSerial)$/;
-/** The OIDs that an object defines. */
-const ownOids = /^(oid|rowType|rowArrayType|arrayOid)$/;
 
 type StoredTypes = ReadonlyMap<Oid, readonly CompositeType[]>;
 
@@ -134,6 +131,12 @@ export interface StorageOwner {
   readonly session: string;
 }
 
+/** With their schema. */
+export function temporaryObjectsOf(catalog: Catalog): readonly CatalogObject[] {
+  const schema = catalog.schemaOf(TEMPORARY_SCHEMA_OID);
+  return schema === undefined ? [] : [schema, ...referrersOf(catalog, schema.oid).filter(isTemporary)];
+}
+
 const exists = (catalog: Catalog, oid: Oid): boolean =>
   (catalog.objectOf(oid) ?? catalog.types.byOid(oid)) !== undefined;
 
@@ -154,11 +157,9 @@ function keepsLayout(old: CompositeType, { types }: Catalog): boolean {
 }
 
 /** The OIDs of user-defined objects anywhere in a descriptor. */
-function oidsIn(value: unknown, found: Oid[] = []): Oid[] {
-  if (typeof value === "number" && value >= FIRST_OID) found.push(value);
-  if (typeof value !== "object" || value === null) return found;
-  for (const [field, inner] of Object.entries(value)) if (!otherNumbers.test(field)) oidsIn(inner, found);
-  return found;
+function oidsIn(descriptor: object): readonly Oid[] {
+  const { defined, referenced } = partsOf(descriptor);
+  return [...defined, ...referenced].filter((oid) => oid >= FIRST_OID);
 }
 
 const isTemporaryOid = (oid: Oid): boolean => oid >= TEMPORARY_SCHEMA_OID && oid < OID_END;

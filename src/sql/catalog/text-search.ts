@@ -7,6 +7,7 @@ import {
   builtinDictionary,
 } from "../values/text-search/search-objects.ts";
 import type { Catalog } from "./catalog.ts";
+import { inOidOrder, objectsOfKind } from "./catalog-indexes.ts";
 import { findExtension, SYSTEM_SCHEMA } from "./extensions.ts";
 import type { Oid, SearchDictionary, SearchObject } from "./relation.ts";
 
@@ -67,11 +68,13 @@ const cache = new WeakMap<Catalog, readonly SearchObject[]>();
 /** Those that are not built in. */
 export function ownSearchObjects(catalog: Catalog): readonly SearchObject[] {
   let found = cache.get(catalog);
-  if (found === undefined)
+  if (found === undefined) {
+    const stored = [...objectsOfKind(catalog, "search-configuration"), ...objectsOfKind(catalog, "search-dictionary")];
     cache.set(
       catalog,
-      (found = [unaccentDictionary(catalog), ...catalog.objects()].filter((it) => isSearchObject(it))),
+      (found = [unaccentDictionary(catalog), ...inOidOrder(stored)].filter((it) => isSearchObject(it))),
     );
+  }
   return found;
 }
 

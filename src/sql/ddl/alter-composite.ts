@@ -1,6 +1,7 @@
 /** ALTER TYPE … ADD, DROP and ALTER ATTRIBUTE. */
 
 import type { AlterTableCmd, AlterTableStmt, RangeVar } from "@pgsql/types";
+import { possibleUsers } from "../catalog/name-mentions.ts";
 import type { UserType } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nodesOf } from "../syntax/node-tag.ts";
@@ -72,7 +73,7 @@ export function renameAttribute(ddl: DdlContext, range: RangeVar | undefined, fr
 /** Stored SQL names attributes in its text, and lists their values in ROW(…). It is not adapted to the change. */
 function putChecked(ddl: DdlContext, type: UserType): void {
   const { plan } = ddl;
-  for (const holder of plan.catalog.objects()) {
+  for (const holder of possibleUsers(plan.catalog, [type])) {
     if (!["view", "table", "domain", "routine"].includes(holder.kind)) continue;
     for (const { kind, object, dependencies } of objectsWithin(holder, plan)) {
       const usesAttribute = dependencies.some(

@@ -6,7 +6,9 @@
 
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
 import { announcedTables } from "../catalog/announced-checks.ts";
+import { inOidOrder, referencingTables } from "../catalog/catalog-indexes.ts";
 import { defaultOf, domainChain } from "../catalog/domains.ts";
+import { possibleUsers } from "../catalog/name-mentions.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { definitionOf } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
@@ -354,7 +356,7 @@ async function changeType(
   if (table.columns.some(({ generated }) => generated !== undefined && usesIt(generated))) {
     throw ddl.error("0A000", "cannot alter type of a column used by a generated column");
   }
-  for (const view of Array.from(ddl.change.catalog.objects(), definitionOf)) {
+  for (const view of possibleUsers(ddl.change.catalog, [table]).map(definitionOf)) {
     if (view !== undefined && needsColumn(ddl, view, table, column.number)) {
       throw ddl.error("0A000", "cannot alter type of a column used by a view or rule");
     }
@@ -450,7 +452,7 @@ function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
 function checkReferencesOf(ddl: DdlContext, table: Table, number: number, isSameValue: boolean, work: TableWork): void {
   const { catalog } = ddl.change;
   const tableOf = (oid: number): Table | undefined => (oid === table.oid ? table : catalog.tableOf(oid));
-  for (const { oid } of catalog.objects()) {
+  for (const { oid } of inOidOrder([catalog.tableOf(table.oid) ?? table, ...referencingTables(catalog, [table.oid])])) {
     const child = tableOf(oid);
     for (const constraint of child?.constraints ?? []) {
       if (child === undefined || constraint.type !== "foreign-key") continue;

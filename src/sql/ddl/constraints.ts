@@ -5,6 +5,7 @@
  */
 
 import type { Constraint as ConstraintNode } from "@pgsql/types";
+import { referencingTables } from "../catalog/catalog-indexes.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import {
   type Column,
@@ -200,7 +201,7 @@ async function adoptIndex(
 }
 
 const isReferenced = (ddl: DdlContext, table: Table, { oid }: Index): boolean =>
-  [table, ...ddl.change.catalog.tables()].some((child) =>
+  [table, ...referencingTables(ddl.change.catalog, [table.oid])].some((child) =>
     referencesOf(child).some(({ parentIndex }) => parentIndex === oid),
   );
 

@@ -4,6 +4,7 @@ import type { Node, RangeVar, RoleSpec, TypeName } from "@pgsql/types";
 import type { Authority } from "../catalog/authority.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
+import { ownsObjects } from "../catalog/catalog-indexes.ts";
 import type {
   CatalogObject,
   Constraint,
@@ -17,7 +18,7 @@ import type {
   View,
 } from "../catalog/relation.ts";
 import { isTemporary, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
-import { explicitPath, searchPathIn } from "../catalog/temporary-objects.ts";
+import { explicitPath, searchPathIn, temporaryObjectsOf } from "../catalog/temporary-objects.ts";
 import { ALTHING_SCHEMA } from "../query/bind/althing-calls.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
@@ -142,8 +143,8 @@ export class DdlContext {
   /** Resolves the role of OWNER TO or AUTHORIZATION. Fails with 42704 unless it is in `pg_roles`. */
   owner(role: RoleSpec | undefined): string {
     const name = role?.roletype === "ROLESPEC_PUBLIC" ? "public" : this.roles.nameOf(role);
-    const owners = Array.from(this.change.catalog.objects(), ({ owner }) => owner);
-    checkRole(name, [this.user, ...owners], this.authority);
+    const isKnown = name === this.user || this.authority.scope.roles.role(name) !== undefined;
+    if (!isKnown && !ownsObjects(this.change.catalog, name)) checkRole(name, [], this.authority);
     return name;
   }
 
@@ -197,7 +198,7 @@ export class DdlContext {
       object.kind !== "schema" && isTemporary(object) && folded.includes(asciiLower(object.name).replaceAll('"', '""'));
     return this.path.filter((name) => {
       if (catalog.schema(name) === undefined) return name !== TEMPORARY_SCHEMA && isSystemSchema(name);
-      return name !== TEMPORARY_SCHEMA || [...catalog.objects()].some(isNamed);
+      return name !== TEMPORARY_SCHEMA || temporaryObjectsOf(catalog).some(isNamed);
     });
   }
 

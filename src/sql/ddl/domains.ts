@@ -7,6 +7,7 @@
  */
 import type { AlterDomainStmt, Constraint, CreateDomainStmt, Node } from "@pgsql/types";
 import { type Domain, domainChain, isDomain, valueTable } from "../catalog/domains.ts";
+import { containersOf } from "../catalog/name-mentions.ts";
 import type { Column, DomainCheck, StoredExpression, Table } from "../catalog/relation.ts";
 import { planTableExpression } from "../query/table-expressions.ts";
 import { hasState, SqlError } from "../sql-error.ts";
@@ -105,7 +106,8 @@ function columnsOf(ddl: DdlContext, domain: Domain, isValidated: boolean): reado
   const { catalog } = ddl.change;
   const isBased = ({ oid }: SqlType): boolean => domainChain(catalog, oid).some((it) => it.oid === domain.oid);
   const isInside = (type: SqlType): boolean => partTypesOf(type).some((part) => hasPart(part, isBased));
-  return catalog.tables().flatMap((table) =>
+  const tables = containersOf(catalog, [domain]).filter((it) => it.kind === "table");
+  return tables.flatMap((table) =>
     table.columns.flatMap((column) => {
       const type = requireType(catalog.types, column.type);
       if (!isInside(type)) return isBased(type) ? [[table, column] as const] : [];

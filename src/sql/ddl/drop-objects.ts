@@ -5,6 +5,9 @@
  *
  * drop/no-dangling. No object remains that depends on a dropped one: it is dropped too, or the statement fails.
  */
+import { holderOf } from "../catalog/catalog-indexes.ts";
+import { extensionOfMember } from "../catalog/extensions.ts";
+import { possibleUsers } from "../catalog/name-mentions.ts";
 import type { CatalogObject, Oid, Table } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -52,14 +55,8 @@ async function findDropped(
   options: DropOptions,
   altered: Table | undefined,
 ): Promise<readonly GraphObject[]> {
-  const { plan, execution } = ddl;
-  const { budget } = execution.environment;
-  const graph = new DependencyGraph();
-  for (const holder of plan.catalog.objects()) {
-    graph.add(objectsWithin(holder.oid === altered?.oid ? altered : holder, plan));
-    budget.spend(OBJECT_WORK);
-    if (budget.isDue) await execution.pause?.();
-  }
+  const { plan } = ddl;
+  const graph = await graphAround(ddl, addresses, altered);
   const named = addresses.flatMap((address) => graph.find(address) ?? []);
   const describe = ({ kind, object }: GraphObject): string => kind.describe(object, plan);
   const { order, causes } = collect(graph, named, describe);
@@ -74,6 +71,48 @@ async function findDropped(
   });
   report(ddl, named.length === 1 ? named.map(describe)[0] : undefined, dependents, options);
   return dropped;
+}
+
+/** The part of the dependency graph that a search from `addresses` can reach. */
+async function graphAround(
+  { plan, execution }: DdlContext,
+  addresses: readonly ObjectAddress[],
+  altered: Table | undefined,
+): Promise<DependencyGraph> {
+  const { catalog } = plan;
+  const { budget } = execution.environment;
+  const graph = new DependencyGraph();
+  const [added, searched] = [new Set<Oid>(), new Set<Oid>()];
+  const add = async (holder: CatalogObject | undefined): Promise<void> => {
+    if (holder === undefined || added.has(holder.oid)) return;
+    added.add(holder.oid);
+    graph.add(objectsWithin(holder.oid === altered?.oid ? altered : holder, plan));
+    budget.spend(OBJECT_WORK);
+    if (budget.isDue) await execution.pause?.();
+  };
+  const reached = new Set<GraphObject>();
+  const reach = async (address: ObjectAddress): Promise<GraphObject | undefined> => {
+    await add(holderOf(catalog, address.oid) ?? extensionOfMember(catalog, address.oid)?.object);
+    return graph.find(address);
+  };
+  await add(altered);
+  for (const address of addresses) {
+    const found = await reach(address);
+    if (found !== undefined) reached.add(found);
+  }
+  // The loop also visits the objects that it adds.
+  for (const object of reached) {
+    const { holder, dependencies } = object;
+    if (!searched.has(holder.oid)) for (const user of possibleUsers(catalog, [holder])) await add(user);
+    searched.add(holder.oid);
+    for (const { dependent } of graph.dependentsOf(object)) reached.add(dependent);
+    for (const dependency of dependencies) {
+      const { type = "normal" } = dependency;
+      const owner = type === "normal" || type === "auto" ? undefined : await reach(dependency);
+      if (owner !== undefined && type !== "partition") reached.add(owner);
+    }
+  }
+  return graph;
 }
 
 interface Collected {

@@ -1,12 +1,13 @@
 /** DROP: finds the named objects. `drop-objects.ts` drops them with their dependents. */
 import type { DropStmt, Node, ObjectType, RangeVar } from "@pgsql/types";
+import { holderOf } from "../catalog/catalog-indexes.ts";
+import { extensionOfMember } from "../catalog/extensions.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import { findType } from "../query/bind/type-names.ts";
 import { SqlError } from "../sql-error.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
 import { absentObject } from "./absent-kinds.ts";
 import { type DdlContext, isSystemSchema, nameOfRange } from "./ddl-context.ts";
-import { objectsWithin } from "./dependency-graph.ts";
 import { dropObjects } from "./drop-objects.ts";
 import { findNamed } from "./named-objects.ts";
 import { keywordsOf, type ObjectAddress } from "./object-kind.ts";
@@ -91,9 +92,7 @@ function findDroppedType(ddl: DdlContext, name: Node): ObjectAddress | SqlError 
   const base = findType(ddl.binding(), range.schemaname, range.relname ?? "");
   if (base === undefined) return missing(ddl, range, "42704", `type "${nameOfRange(range)}"`);
   const oid = as(name, "TypeName")?.arrayBounds === undefined ? base.oid : base.arrayOid;
-  const { plan } = ddl;
-  for (const holder of plan.catalog.objects()) {
-    if (objectsWithin(holder, plan).some(({ object }) => object.oid === oid)) return { oid };
-  }
+  const { catalog } = ddl.change;
+  if ((holderOf(catalog, oid) ?? extensionOfMember(catalog, oid)) !== undefined) return { oid };
   throw new SqlError("2BP01", `cannot drop type ${base.sqlName} because it is required by the database system`);
 }

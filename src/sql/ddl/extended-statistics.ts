@@ -4,6 +4,7 @@
  */
 import type { AlterStatsStmt, CreateStatsStmt, Node } from "@pgsql/types";
 import { Authority } from "../catalog/authority.ts";
+import { mentionedBy, mentionOf } from "../catalog/name-mentions.ts";
 import { type ExtendedStatistics, namesOfColumns, type Oid, type Table } from "../catalog/relation.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
@@ -16,9 +17,8 @@ const COLUMNS_MAX = 8;
 const TARGET_MAX = 10_000;
 
 const named = (ddl: DdlContext, schema: Oid | undefined, name: string): ExtendedStatistics | undefined =>
-  ddl.change.catalog
-    .tables()
-    .flatMap(({ extendedStatistics = [] }) => extendedStatistics)
+  mentionedBy(ddl.change.catalog, mentionOf(ddl.schemaName(schema ?? 0), name))
+    .flatMap((it) => (it.kind === "table" ? (it.extendedStatistics ?? []) : []))
     .find((it) => it.schema === schema && it.name === name);
 
 export function createStatistics(ddl: DdlContext, statement: CreateStatsStmt): string {

@@ -6,6 +6,7 @@
  */
 
 import type { AlterObjectSchemaStmt, AlterOwnerStmt, CommentStmt, Node, RenameStmt } from "@pgsql/types";
+import { ownedSequences, referrersOf } from "../catalog/catalog-indexes.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import type { Constraint, Schema, StoredExpression, Table, UserType, View } from "../catalog/relation.ts";
 import { isTemporary } from "../catalog/relation.ts";
@@ -108,7 +109,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       if (change.catalog.schema(name) !== undefined) throw ddl.error("42P06", `schema "${name}" already exists`);
       checkSchemaName(ddl, name);
       // After a swap of two schemas, a writer with the old catalog would write to the wrong table.
-      for (const each of before.objects())
+      for (const each of referrersOf(before, schema.oid))
         if ("schema" in each && each.schema === schema.oid) await blockWritersOf(ddl, each);
       change.put({ ...schema, name });
       propagateRenames(ddl, before);
@@ -223,9 +224,7 @@ export async function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStm
   if (isTemporary(found) || isTemporary(schema))
     throw ddl.error("0A000", "cannot move objects into or out of temporary schemas");
   if (found.schema === schema.oid) return alterTag(objectType);
-  const owned = [...ddl.change.catalog.objects()].filter(
-    (it) => it.kind === "sequence" && it.ownedBy?.table === found.oid,
-  );
+  const owned = ownedSequences(ddl.change.catalog, found.oid);
   for (const { name } of [found, ...(found.kind === "table" ? found.indexes : []), ...owned])
     if (ddl.isTaken(schema, name))
       throw ddl.error("42P07", `relation "${name}" already exists in schema "${schema.name}"`);

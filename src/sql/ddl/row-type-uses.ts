@@ -1,4 +1,5 @@
 /** Stored values of composite types and row types, which limit how those types can change. */
+import { containersOf } from "../catalog/name-mentions.ts";
 import type { CatalogObject, Column, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { hasState, type SqlError } from "../sql-error.ts";
@@ -38,13 +39,8 @@ export function checkRowTypeUnused(
   holder: CatalogObject,
   { isNullAdded = false, ignored }: { readonly isNullAdded?: boolean; readonly ignored?: ReadonlySet<Oid> } = {},
 ): void {
-  // This runs for each partition of a table, so it must be cheap for the thousands of others.
-  const known = new Map<Oid, boolean>();
-  const contains = (type: Oid): boolean => {
-    if (!known.has(type)) known.set(type, containsRow(ddl, type, holder));
-    return known.get(type) === true;
-  };
-  for (const other of ddl.change.catalog.tables()) {
+  const contains = (type: Oid): boolean => containsRow(ddl, type, holder);
+  for (const other of containersOf(ddl.change.catalog, [holder]).filter((it) => it.kind === "table")) {
     if (ignored?.has(other.oid) === true || !storedTypesOf(other).some(contains)) continue;
     const keys = [other.rows, ...other.indexes].flatMap(({ key }) => key);
     const holders = other.columns.filter(({ type }) => contains(type));

@@ -8,6 +8,7 @@
  */
 
 import type { AlterTableCmd, Node } from "@pgsql/types";
+import { inOidOrder, ownedSequences, referencingTables } from "../catalog/catalog-indexes.ts";
 import type { OperatorClass } from "../catalog/operator-classes.ts";
 import { publicationsOf } from "../catalog/publications.ts";
 import type { AccessMethod, CollationId, Column, StorageParameters, Table } from "../catalog/relation.ts";
@@ -238,14 +239,15 @@ function withLogging(ddl: DdlContext, table: Table, isUnlogged: boolean): Table 
     });
   }
   const refers = (child: Table, parent: Table): boolean => referencesOf(child).some((it) => it.parent === parent.oid);
-  for (const other of ddl.change.catalog.tables()) {
+  const { catalog } = ddl.change;
+  const parents = referencesOf(table).flatMap(({ parent }) => catalog.tableOf(parent) ?? []);
+  for (const other of inOidOrder([...parents, ...referencingTables(catalog, [table.oid])])) {
     if (other.oid === table.oid || (other.isUnlogged === true) === isUnlogged) continue;
     if (!(isUnlogged ? refers(other, table) : refers(table, other))) continue;
     const [own, its] = isUnlogged ? ["unlogged", "logged"] : ["logged", "unlogged"];
     const message = `could not change table "${table.name}" to ${own} because it references ${its} table "${other.name}"`;
     throw new SqlError("42P16", message);
   }
-  for (const owned of [...ddl.change.catalog.objects()])
-    if (owned.kind === "sequence" && owned.ownedBy?.table === table.oid) ddl.change.put({ ...owned, isUnlogged });
+  for (const owned of ownedSequences(catalog, table.oid)) ddl.change.put({ ...owned, isUnlogged });
   return { ...table, isUnlogged };
 }

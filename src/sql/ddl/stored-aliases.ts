@@ -4,6 +4,7 @@
  */
 import type { Node, SelectStmt } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
+import { changedSince } from "../catalog/catalog-indexes.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, visit } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
@@ -20,9 +21,8 @@ function tableNamesIn(item: Node | undefined): readonly string[] {
 /** Fails with 0A000 if SQL that was stored or rewritten since `before` has such a FROM clause and is invalid. */
 export function checkTableNames(ddl: RewriteContext, before: Catalog): void {
   const { plan } = ddl;
-  for (const object of plan.catalog.objects()) {
+  for (const object of changedSince(before, plan.catalog)) {
     const old = before.objectOf(object.oid);
-    if (old === object) continue;
     const known = new Set(old && storedSqlOf(old).map(([{ sql }]) => sql));
     for (const [stored, owner] of storedSqlOf(object)) {
       if (known.has(stored.sql) || !/from/i.test(stored.sql)) continue;

@@ -9,6 +9,8 @@
  * and return the values of another column after `ADD a`.
  */
 import type { Catalog } from "../catalog/catalog.ts";
+import { changedSince } from "../catalog/catalog-indexes.ts";
+import { possibleUsers } from "../catalog/name-mentions.ts";
 import type { CatalogObject, Column, Oid, StoredExpression } from "../catalog/relation.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported } from "../sql-error.ts";
@@ -37,16 +39,16 @@ function typesOf(object: CatalogObject): readonly Oid[] {
 /** stored-sql/same-fields. Fails with 0A000. */
 export function checkFieldsKept(ddl: DdlContext, before: Catalog): void {
   const after = ddl.change.catalog;
-  const objects = [...after.objects()];
-  const changed = objects.filter((object) => {
+  const changed = changedSince(before, after).filter((object) => {
     const old = before.objectOf(object.oid);
-    return old !== undefined && old !== object && shapeOf(old) !== shapeOf(object);
+    return old !== undefined && shapeOf(old) !== shapeOf(object);
   });
   const [first] = changed;
   if (first === undefined) return;
   for (const object of changed) checkRowNamesKept(before.objectOf(object.oid) ?? object, object);
   const oids = new Set(changed.map(({ oid }) => oid));
   const rowTypes = new Set(changed.map(rowTypeOf));
+  const objects = possibleUsers(after, changed);
   // SQL gets such a row only from an object that it names or belongs to.
   const sources = new Set(
     objects.filter((it) => typesOf(it).some((type) => containsAny(after.types.byOid(type), rowTypes))),

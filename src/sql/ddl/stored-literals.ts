@@ -5,6 +5,8 @@
  * would disagree on which rows a partial index contains.
  */
 import type { Catalog } from "../catalog/catalog.ts";
+import { changedSince } from "../catalog/catalog-indexes.ts";
+import { affectedSince } from "../catalog/name-mentions.ts";
 import type { CatalogObject, Oid, StoredExpression } from "../catalog/relation.ts";
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
@@ -88,9 +90,8 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
     const hasSign = text.includes("-") && hasPart(type, ({ category }) => category === "T");
     return hasSign || hasPart(type, dependsOnSettings) ? parsableText({ type, value }, iso) : undefined;
   };
-  for (const object of [...context.catalog.objects()]) {
+  for (const object of changedSince(before, context.catalog)) {
     const old = before.objectOf(object.oid);
-    if (old === object) continue;
     const kept = old === undefined || hasRetypedColumn(old, object) ? [] : storedSqlOf(old);
     const known = new Set(kept.map(([stored]) => stored));
     const freeze = (stored: StoredExpression, owner: SqlOwner): StoredExpression =>
@@ -125,5 +126,9 @@ export function propagateLabelRename(
     return type.textOf(value, environment).replace(items, rename);
   };
   const old: PlanContext = { ...ddl.plan, catalog: before };
-  putChanged(ddl, (stored, owner) => withLiterals(old, stored, owner, replace));
+  putChanged(
+    ddl,
+    (stored, owner) => withLiterals(old, stored, owner, replace),
+    affectedSince(before, ddl.change.catalog),
+  );
 }

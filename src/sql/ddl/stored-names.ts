@@ -2,8 +2,10 @@
 
 import type { CollateClause, ColumnRef, FuncCall, Node, RangeVar, ResTarget } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
+import { changedSince } from "../catalog/catalog-indexes.ts";
 import { findCollation } from "../catalog/collations.ts";
 import { installedExtensions } from "../catalog/extensions.ts";
+import { affectedSince, mentionedBy, mentionOf } from "../catalog/name-mentions.ts";
 import type { CatalogObject, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { systemRelation, systemRelations, withSystemSchema } from "../catalog/system-relations.ts";
 import { functionsNamed } from "../functions/function-catalog.ts";
@@ -226,7 +228,8 @@ export function propagateRenames(
   isAffected?: (stored: StoredExpression) => boolean,
 ): void {
   const follow = followingRenames(ddl, before);
-  putChanged(ddl, (stored, owner) => (isAffected?.(stored) === false ? stored : follow(stored, owner)));
+  const objects = affectedSince(before, ddl.change.catalog);
+  putChanged(ddl, (stored, owner) => (isAffected?.(stored) === false ? stored : follow(stored, owner)), objects);
 }
 
 /** `followColumn` replaces the treatment of column references. */
@@ -464,9 +467,9 @@ function isRelationAt(
 /** A new relation, index or type, also of an extension, may shadow one later in a path. Qualifies the old one. */
 export function qualifyShadowed(ddl: RewriteContext, before: Catalog): void {
   const after = ddl.change.catalog;
-  const added = [...after.objects()].flatMap((object) => {
+  const added = changedSince(before, after).flatMap((object) => {
     const old = before.objectOf(object.oid);
-    if (old === object || object.kind === "schema") return [];
+    if (object.kind === "schema") return [];
     const known = new Set(old && namedParts(before, old).map(({ oid }) => oid));
     return namedParts(after, object).flatMap(({ oid, name }) =>
       known.has(oid) ? [] : { name, schema: object.schema },
@@ -475,32 +478,23 @@ export function qualifyShadowed(ddl: RewriteContext, before: Catalog): void {
   if (added.length === 0) return;
   const names = new Set(added.map(({ name }) => elementName(name)));
   const isRival = ({ name }: { readonly name: string }): boolean => names.has(elementName(name));
-  const rivals = [...before.objects()].flatMap((it) =>
-    it.kind !== "schema" && namedParts(before, it).some(isRival) ? it : [],
-  );
   const isSystemName = [...systemRelations()].some(isRival);
-  if (rivals.length === 0 && !isSystemName) return;
-  const searches = (objects: readonly { readonly schema: Oid }[]): ((path: readonly string[]) => boolean) => {
-    const schemas = new Set(objects.map(({ schema }) => after.schemaOf(schema)?.name));
-    // Every path searches pg_catalog, which has no object.
-    return (path) => schemas.has(undefined) || path.some((name) => schemas.has(name));
-  };
-  // With one schema per tenant, names repeat constantly. Parse only SQL with both schemas in its search path.
-  const [findsNew, findsOld] = [searches(added), searches(rivals)];
+  const extensions = installedExtensions(before).filter(({ contents }) => contents.types.some(isRival));
+  const hasRival = (schema: string): boolean =>
+    extensions.some(({ schemaName }) => schemaName === schema) ||
+    [...names]
+      .flatMap((name) => mentionedBy(before, mentionOf(schema, name)))
+      .some((it) => namedParts(before, it).some(isRival));
+  const schemas = new Set(added.map(({ schema }) => after.schemaOf(schema)?.name));
+  // Every path searches pg_catalog, which has no object.
+  const findsNew = (path: readonly string[]): boolean => schemas.has(undefined) || path.some((it) => schemas.has(it));
+  const findsOld = (path: readonly string[]): boolean => ["pg_catalog", ...path].some(hasRival);
   // The table `_mood` also takes the qualified name of the array type of `mood` in its own schema.
   const arrays = added.flatMap(({ name }) => (name.startsWith("_") ? name.replaceAll('"', '""') : []));
   const isAffected = ({ sql, searchPath }: StoredExpression): boolean =>
     (findsNew(searchPath) && (isSystemName || findsOld(searchPath))) || arrays.some((name) => sql.includes(name));
-  if ([...after.objects()].some((it) => textsOf(it).some(isAffected))) propagateRenames(ddl, before, isAffected);
-}
-
-/** Objects are immutable, and most are shared between the versions of a catalog. */
-const texts = new WeakMap<CatalogObject, readonly StoredExpression[]>();
-
-function textsOf(object: CatalogObject): readonly StoredExpression[] {
-  const found = texts.get(object) ?? storedSqlOf(object).map(([stored]) => stored);
-  texts.set(object, found);
-  return found;
+  const isNeeded = affectedSince(before, after).some((it) => storedSqlOf(it).some(([stored]) => isAffected(stored)));
+  if (isNeeded) propagateRenames(ddl, before, isAffected);
 }
 
 /** The objects with a name in a schema: a table and its indexes, or the types of an extension. */

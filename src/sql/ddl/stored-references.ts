@@ -6,6 +6,7 @@
  */
 import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
+import { changedSince } from "../catalog/catalog-indexes.ts";
 import type { Oid, StoredExpression } from "../catalog/relation.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -35,9 +36,8 @@ const folded = (text: string): string => text.replaceAll(/["\\]/g, "").toLowerCa
 
 /** The old and new names of the objects that were created, renamed or moved. */
 function changedNames(before: Catalog, after: Catalog): readonly string[] {
-  return [...after.objects()].flatMap((object) => {
+  return changedSince(before, after).flatMap((object) => {
     const old = before.objectOf(object.oid);
-    if (old === object) return [];
     const [was = [], is = []] = [old, object].map((it) => {
       const schema = it !== undefined && "schema" in it ? it.schema : 0;
       const named = it?.kind === "table" ? [it, ...it.indexes] : it === undefined ? [] : [it];

@@ -1,6 +1,7 @@
 /** Updates a table's rows for a changed descriptor. Used by ALTER TABLE, REINDEX and DROP … CASCADE. */
 
 import { withoutLog } from "../catalog/announced-checks.ts";
+import { referencingTables } from "../catalog/catalog-indexes.ts";
 import { ancestorsOf } from "../catalog/partitions.ts";
 import type { Constraint, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
@@ -132,9 +133,7 @@ function callsMutable(ddl: DdlContext, before: Table, after: Table, work: TableW
  */
 function childrenOf({ change: { catalog } }: DdlContext, table: Table): readonly Table[] {
   const oids = [table, ...ancestorsOf(catalog, table)].map(({ oid }) => oid);
-  return catalog
-    .tables()
-    .filter((it) => it.oid !== table.oid && referencesOf(it).some(({ parent }) => oids.includes(parent)));
+  return referencingTables(catalog, oids).filter((it) => it.oid !== table.oid);
 }
 
 async function checkReferences(ddl: DdlContext, table: Table, work: TableWork): Promise<void> {

@@ -1,5 +1,6 @@
 /** Triggers as a kind of object (`object-kind.ts`), and ALTER TABLE … ENABLE and DISABLE TRIGGER. */
 import type { AlterTableCmd } from "@pgsql/types";
+import { referencingTables } from "../catalog/catalog-indexes.ts";
 import { ancestorsOf } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { Trigger } from "../catalog/trigger.ts";
@@ -55,7 +56,7 @@ export function enableTriggers(
   const result = table.triggers === undefined ? table : { ...table, triggers: changed };
   if (!subtype.endsWith("All")) return result;
   const referenced = [table, ...ancestorsOf(ddl.change.catalog, table)].map(({ oid }) => oid);
-  const hasReferences = [table, ...ddl.change.catalog.tables()].some(({ oid, constraints }) =>
+  const hasReferences = [table, ...referencingTables(ddl.change.catalog, referenced)].some(({ oid, constraints }) =>
     constraints.some((it) => it.type === "foreign-key" && (oid === table.oid || referenced.includes(it.parent))),
   );
   if (hasReferences) ddl.authority.requireAdministrator("permission denied: a foreign key is a system trigger");

@@ -4,6 +4,7 @@
  */
 
 import type { TruncateStmt } from "@pgsql/types";
+import { ownedSequences, referencingTables } from "../catalog/catalog-indexes.ts";
 import { ancestorsOf, descendantsOf } from "../catalog/partitions.ts";
 import { captureOf } from "../catalog/publications.ts";
 import type { Table } from "../catalog/relation.ts";
@@ -30,9 +31,8 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
   const isCascade = statement.behavior === "DROP_CASCADE";
   for (const table of tables.values()) {
     const referenced = [table, ...ancestorsOf(ddl.change.catalog, table)].map(({ oid }) => oid);
-    for (const child of ddl.change.catalog.tables()) {
+    for (const child of referencingTables(ddl.change.catalog, referenced)) {
       if (tables.has(child.oid)) continue;
-      if (!child.constraints.some((it) => it.type === "foreign-key" && referenced.includes(it.parent))) continue;
       if (!isCascade) {
         throw new SqlError("0A000", "cannot truncate a table referenced in a foreign key constraint", {
           detail: `Table "${child.name}" references "${table.name}".`,
@@ -56,8 +56,7 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
     ddl.change.discardStorage(...new Set([table.rows.storage, ...table.indexes.map(({ storage }) => storage)]));
     ddl.change.put(await withNewStorage(ddl, table));
     if (!restartsIdentity) continue;
-    for (const sequence of ddl.change.catalog.objects()) {
-      if (sequence.kind !== "sequence" || sequence.ownedBy?.table !== table.oid) continue;
+    for (const sequence of ownedSequences(ddl.change.catalog, table.oid)) {
       ddl.authority.requireOwner(sequence);
       await discardSequenceStorage(ddl, sequence);
       const { restartAt: _, ...plain } = sequence;

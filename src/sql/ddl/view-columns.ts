@@ -8,6 +8,7 @@
 
 import type { Node, RangeVar } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
+import { referrersOf } from "../catalog/catalog-indexes.ts";
 import { type Column, definitionOf, type Table, type View, withQuery } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
@@ -41,7 +42,7 @@ export function putWithViews(ddl: DdlContext, relation: Table | View): void {
   if (shapeOf(old.columns) === shapeOf(relation.columns)) return;
   adaptRoutines(ddl, catalog, old, relation);
   const readers: Pick<View, "name" | "query">[] = [];
-  for (const object of catalog.objects()) {
+  for (const object of referrersOf(catalog, relation.oid)) {
     const view = definitionOf(object);
     if (view === undefined || !view.reads.includes(relation.oid)) continue;
     const text = readView({ ...ddl.plan, catalog }, view.query);
@@ -65,7 +66,7 @@ export function putWithViews(ddl: DdlContext, relation: Table | View): void {
 function adaptRoutines(ddl: DdlContext, before: Catalog, old: Table | View, relation: Table | View): void {
   const meaningOf = (texts: readonly BodyText[]): string =>
     JSON.stringify(texts.map(({ isValid, dependencies }) => isValid && dependencies));
-  for (const routine of possibleReaders(ddl, old.name)) {
+  for (const routine of possibleReaders(ddl, old)) {
     const [texts, body] = [readBody({ ...ddl.plan, catalog: before }, routine), routine.standardBody];
     if (body === undefined || texts.some(({ isValid }) => !isValid)) continue;
     const statements = texts.map(({ node, ranges }) => {

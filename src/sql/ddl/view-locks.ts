@@ -14,29 +14,32 @@ import { viewLockId } from "../storage/row-keys.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
-/** Omits the views that ALTER TABLE adapts. It has locked their table, and writers lock a view before its table. */
-function candidates(node: Node, catalog: Catalog, path: readonly string[]): readonly CatalogObject[] {
-  if ("DropStmt" in node || "DropOwnedStmt" in node) return [...catalog.objects()]; // with CASCADE, or a trigger
+/** With CASCADE, or by dropping a trigger, these can change any view. */
+function dropsObjects(node: Node): boolean {
   const isCascade = (command: Node): boolean => as(command, "AlterTableCmd")?.behavior === "DROP_CASCADE";
-  if (as(node, "AlterTableStmt")?.cmds?.some(isCascade) === true) return [...catalog.objects()];
+  return "DropStmt" in node || "DropOwnedStmt" in node || as(node, "AlterTableStmt")?.cmds?.some(isCascade) === true;
+}
+
+/** Omits the views that ALTER TABLE adapts. It has locked their table, and writers lock a view before its table. */
+function namedRelation(node: Node, catalog: Catalog, path: readonly string[]): CatalogObject | undefined {
   const statement =
     as(node, "RenameStmt") ??
     as(node, "AlterObjectSchemaStmt") ??
     as(node, "AlterTableStmt") ??
     as(node, "CreateTrigStmt");
   const { schemaname, relname } = as(node, "ViewStmt")?.view ?? statement?.relation ?? {};
-  const named =
-    relname === undefined ? undefined : catalog.relation(relname, schemaname === undefined ? path : [schemaname]);
-  return named === undefined ? [] : [named];
+  return relname === undefined ? undefined : catalog.relation(relname, schemaname === undefined ? path : [schemaname]);
 }
 
 /** Runs the statement first, so that one that fails, for example for lack of privileges, blocks no writer. */
 export async function withViewLocks<T>(ddl: DdlContext, node: Node, work: () => Promise<T>): Promise<T> {
   const { change } = ddl;
-  const before = candidates(node, change.catalog, ddl.path);
+  const before = change.catalog;
+  const named = namedRelation(node, before, ddl.path);
   const result = await work();
-  for (const object of before)
-    if (object.kind !== "table" && change.catalog.objectOf(object.oid) !== object) await blockWritersOf(ddl, object);
+  for (const [old] of change.catalog.changesSince(before))
+    if (old !== undefined && old.kind !== "table" && (old === named || dropsObjects(node)))
+      await blockWritersOf(ddl, old);
   return result;
 }
 

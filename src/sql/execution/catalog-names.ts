@@ -6,10 +6,11 @@
 import { oidOfRole } from "../../access/role-oids.ts";
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { tableOfIndex } from "../catalog/catalog-indexes.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
 import { partitionTreeOf } from "../catalog/partitions.ts";
-import type { CatalogObject, SearchObject, Table } from "../catalog/relation.ts";
+import type { CatalogObject, SearchObject } from "../catalog/relation.ts";
 import { inputTypesOf } from "../catalog/routine.ts";
 import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
 import { findSearchObject, ownSearchObjects, searchObjectOf } from "../catalog/text-search.ts";
@@ -261,7 +262,8 @@ export class SessionNames implements CatalogNames {
     const system = oid < FIRST_OID ? systemRelationOf(oid) : undefined;
     if (system !== undefined)
       return this.#relationOid(system.name, undefined) === oid ? system.name : `${system.schema}.${system.name}`;
-    const index = catalog && indexNames(catalog).get(oid);
+    const table = catalog && tableOfIndex(catalog, oid);
+    const index = table && { ...table, name: table.indexes.find((it) => it.oid === oid)?.name ?? "" };
     return index && this.#withSchema(index, this.#relationOid(index.name, undefined) === oid);
   }
 
@@ -269,18 +271,6 @@ export class SessionNames implements CatalogNames {
     const names = isVisible ? [name] : [this.#catalog?.objectOf(schema)?.name ?? "", name];
     return names.map(quoteIdentifier).join(".");
   }
-}
-
-const indexes = new WeakMap<Catalog, ReadonlyMap<number, Table>>();
-
-/** By the OID of an index: its table, under the index's name. */
-function indexNames(catalog: Catalog): ReadonlyMap<number, Table> {
-  let names = indexes.get(catalog);
-  names ??= new Map(
-    catalog.tables().flatMap((table) => table.indexes.map(({ oid, name }) => [oid, { ...table, name }])),
-  );
-  indexes.set(catalog, names);
-  return names;
 }
 
 const quotedIfAny = (name: string | undefined): string | undefined =>

@@ -1,6 +1,7 @@
 /** Finds the foreign keys that reference a table. */
 
 import type { Catalog } from "../catalog/catalog.ts";
+import { referencingTables } from "../catalog/catalog-indexes.ts";
 import { ancestorsOf, inheritedIndex, mapColumns } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
@@ -23,12 +24,14 @@ export function referencesTo(catalog: Catalog, table: Table): readonly ChildRefe
 }
 
 function findReferencesTo(catalog: Catalog, table: Table): readonly ChildReference[] {
-  const references = catalog
-    .tables()
-    .flatMap((child) => referencesOf(child).map((reference) => ({ child, reference })));
+  const parents = [table, ...ancestorsOf(catalog, table)];
+  const references = referencingTables(
+    catalog,
+    parents.map(({ oid }) => oid),
+  ).flatMap((child) => referencesOf(child).map((reference) => ({ child, reference })));
   // The action of a partitioned child covers its partitions.
   const own = references.filter(({ reference }) => reference.inheritedFrom === undefined);
-  return [table, ...ancestorsOf(catalog, table)].flatMap((parent) =>
+  return parents.flatMap((parent) =>
     own
       .filter(({ reference }) => reference.parent === parent.oid)
       .map((found) =>

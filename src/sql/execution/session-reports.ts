@@ -2,6 +2,7 @@
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { LockStatus } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { tableOfStorage } from "../catalog/catalog-indexes.ts";
 import type { KeyName, LockReport, SessionCounts, SessionReport } from "../contract/activity.ts";
 import type { AdvisoryLock } from "../services/advisory-locks.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
@@ -39,7 +40,7 @@ const advisoryLock = ({ key, isShared }: AdvisoryLock, isGranted: boolean): Lock
 
 /** The table with this storage, the sequence (sequence/current-storage), or the view (catalog/view-lock). */
 const tableOf = (database: number, catalog: Catalog | undefined, storage: number): number | undefined =>
-  catalog?.tables().find(({ rows }) => rows.storage === storage)?.oid ??
+  (catalog && tableOfStorage(catalog, storage))?.oid ??
   [...(catalog?.objects() ?? [])].find(
     (it) =>
       (it.kind === "sequence" && it.storage === storage) ||

@@ -2,7 +2,8 @@
 
 import type { Catalog } from "../catalog/catalog.ts";
 import { ancestorsOf } from "../catalog/partitions.ts";
-import { isTemporary, type Table } from "../catalog/relation.ts";
+import type { Table } from "../catalog/relation.ts";
+import { temporaryObjectsOf } from "../catalog/temporary-objects.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import { runDdl } from "../ddl/run-ddl.ts";
 import { withNewStorage } from "../ddl/table-changes.ts";
@@ -25,8 +26,9 @@ export function runCommitActions(runner: DdlRunner, block: TransactionBlock): Pr
   block.state = { ...block.state, deferredChecks: [] };
   const { session, setup, constraints } = runner;
   return changeTemporary({ session, setup, constraints }, block, async (ddl) => {
-    const tables = ddl.change.catalog.tables().filter(needsAction);
-    for (const child of ddl.change.catalog.tables()) checkParentsKept(ddl.change.catalog, child, tables);
+    const all = temporaryObjectsOf(ddl.change.catalog).filter((it) => it.kind === "table");
+    const tables = all.filter(needsAction);
+    for (const child of all) checkParentsKept(ddl.change.catalog, child, tables);
     for (const table of tables) if (table.onCommit === "delete-rows") ddl.change.put(await withNewStorage(ddl, table));
     const objects = tables
       .filter(({ onCommit }) => onCommit === "drop")
@@ -52,7 +54,7 @@ export async function discardTemporary(runner: DdlRunner): Promise<void> {
   const { session, setup } = runner;
   if ((session.block?.state.temporary ?? setup.temporary.committed).isEmpty) return;
   await changeTemporary(runner, session.begin(), ({ change }) => {
-    change.drop(...[...change.catalog.objects()].filter(isTemporary).map(({ oid }) => oid));
+    change.drop(...temporaryObjectsOf(change.catalog).map(({ oid }) => oid));
     return Promise.resolve();
   });
 }

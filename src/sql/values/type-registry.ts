@@ -118,14 +118,11 @@ for (const [alias, name] of Object.entries(aliases)) {
   aliasesByName.set(name, [...(aliasesByName.get(name) ?? []), alias]);
 }
 
-/** A type that is built when it is first looked up. */
-export interface DeferredType {
-  readonly oid: number;
-  readonly arrayOid: number;
-  readonly schema: string;
-  readonly name: string;
-  /** Adds the type to the registry. */
-  readonly add: () => void;
+/** Types that are built when they are first looked up. Each method adds those that match, once, with their arrays. */
+export interface DeferredTypes {
+  addByOid(oid: number): void;
+  addByName(name: string, schema: string): void;
+  addAll(): void;
 }
 
 export class TypeRegistry implements SqlTypes {
@@ -134,10 +131,7 @@ export class TypeRegistry implements SqlTypes {
   readonly #byOid: Map<number, SqlType>;
   /** Per schema, by all names: `int4`, `integer`, `_int4`, `int4[]`. Resolving one call does hundreds of lookups. */
   readonly #byName = new Map<string, Map<string, SqlType>>();
-  /** By OID and by array OID, until the type is built. */
-  readonly #deferred = new Map<number, DeferredType>();
-  /** Per schema. Built by the first lookup outside pg_catalog. */
-  #deferredNames: Map<string, Map<string, DeferredType>> | undefined;
+  #deferred: DeferredTypes | undefined;
 
   /** Shares the types of `builtin`, except for `record`, whose fields may have any type of this registry. */
   constructor(builtin?: TypeRegistry) {
@@ -155,7 +149,8 @@ export class TypeRegistry implements SqlTypes {
   byOid(oid: number): SqlType | undefined {
     const found = this.#byOid.get(oid);
     if (found !== undefined || oid === 0) return found;
-    return this.#build(this.#deferred.get(oid)) ? this.#byOid.get(oid) : families().byOid.get(oid);
+    this.#deferred?.addByOid(oid);
+    return this.#byOid.get(oid) ?? families().byOid.get(oid);
   }
 
   byName(name: string, schema = "pg_catalog"): SqlType | undefined {
@@ -169,40 +164,21 @@ export class TypeRegistry implements SqlTypes {
     return name.endsWith("[][]") ? this.byName(name.slice(0, -2), schema) : undefined;
   }
 
-  /** Like `byOid`, but builds no deferred type. */
-  has(oid: number): boolean {
-    return this.#deferred.has(oid) || this.byOid(oid) !== undefined;
-  }
-
   /** Includes array types and pseudo-types. */
   all(): readonly SqlType[] {
-    for (const type of this.#deferred.values()) this.#build(type);
+    this.#deferred?.addAll();
     return [...this.#byOid.values(), ...families().byOid.values()];
   }
 
-  /** Only before the first lookup by name. */
-  defer(type: DeferredType): void {
-    this.#deferred.set(type.oid, type).set(type.arrayOid, type);
-  }
-
-  #build(type: DeferredType | undefined): boolean {
-    if (type === undefined || !this.#deferred.delete(type.oid)) return false;
-    this.#deferred.delete(type.arrayOid);
-    type.add();
-    return true;
+  defer(types: DeferredTypes): void {
+    this.#deferred = types;
   }
 
   /** Builds the deferred types that the name may stand for. */
   #buildNamed(name: string, schema: string): void {
-    if (this.#deferred.size === 0) return;
-    if (this.#deferredNames === undefined) {
-      this.#deferredNames = new Map();
-      for (const type of this.#deferred.values()) namesIn(this.#deferredNames, type.schema).set(type.name, type);
-    }
-    const names = this.#deferredNames.get(schema);
-    this.#build(names?.get(name));
-    if (name.startsWith("_")) this.#build(names?.get(name.slice(1)));
-    if (name.endsWith("[]")) this.#build(names?.get(name.slice(0, -2)));
+    this.#deferred?.addByName(name, schema);
+    if (name.startsWith("_")) this.#deferred?.addByName(name.slice(1), schema);
+    if (name.endsWith("[]")) this.#deferred?.addByName(name.slice(0, -2), schema);
   }
 
   /** Also adds the array type. */

@@ -4,6 +4,7 @@
  * Source  PostgreSQL 15, ATExecAttachPartition() and ATExecDetachPartition(), for the rules and the messages.
  */
 import type { AlterTableCmd, PartitionCmd } from "@pgsql/types";
+import { referencingTables } from "../../catalog/catalog-indexes.ts";
 import { ancestorsOf, descendantsOf, leavesOf, partitionsOf } from "../../catalog/partitions.ts";
 import type { Constraint, Table } from "../../catalog/relation.ts";
 import { partitionConstraintText } from "../../definitions/partition-definitions.ts";
@@ -149,7 +150,7 @@ async function detach(ddl: DdlContext, parent: Table, { partitionOf: _, ...child
   change.put({ ...child, indexes: child.indexes.map(standalone), constraints: child.constraints.map(standalone) });
   // foreign-key/parent-exists
   const referenced = [parent, ...ancestorsOf(change.catalog, parent)].map(({ oid }) => oid);
-  for (const table of change.catalog.tables()) {
+  for (const table of referencingTables(change.catalog, referenced)) {
     const constraints = referencesOf(table).filter((it) => referenced.includes(it.parent));
     if (constraints.length === 0 || leavesOf(change.catalog, table)[0] !== table) continue;
     await change.blockWriters(table.rows);

@@ -1,5 +1,6 @@
 /** A partition has a copy of each row trigger of its parent. The copies are updated after each DDL statement. */
 import type { Catalog } from "../../catalog/catalog.ts";
+import { changedSince, inOidOrder } from "../../catalog/catalog-indexes.ts";
 import { ancestorsOf, descendantsOf, mapColumns, parentOf } from "../../catalog/partitions.ts";
 import type { Table } from "../../catalog/relation.ts";
 import type { Trigger } from "../../catalog/trigger.ts";
@@ -11,9 +12,10 @@ import { withoutComment } from "../like-table.ts";
 export async function inheritTriggers(ddl: DdlContext, before: Catalog): Promise<void> {
   const { change } = ddl;
   const depthOf = (table: Table): number => ancestorsOf(change.catalog, table).length;
-  const tables = change.catalog
-    .tables()
-    .filter(({ oid, partitionOf }) => (partitionOf ?? before.tableOf(oid)?.partitionOf) !== undefined);
+  const changed = changedSince(before, change.catalog).filter((it) => it.kind === "table");
+  const tables = inOidOrder(changed.flatMap((it) => [it, ...descendantsOf(change.catalog, it)])).filter(
+    ({ oid, partitionOf }) => (partitionOf ?? before.tableOf(oid)?.partitionOf) !== undefined,
+  );
   for (const table of tables.sort((a, b) => depthOf(a) - depthOf(b))) {
     const parent = parentOf(change.catalog, table);
     const { triggers: old = [] } = table;

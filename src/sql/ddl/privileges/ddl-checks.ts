@@ -12,6 +12,7 @@ import type { Node } from "@pgsql/types";
 import { aclKindOf, type Ownership, ownedDatabase, withOwner } from "../../catalog/acl.ts";
 import { Authority } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
+import { changedSince, ownedSequences } from "../../catalog/catalog-indexes.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
 import { type CatalogObject, isTemporary, TEMPORARY_SCHEMA } from "../../catalog/relation.ts";
 import { actsAsOwner, reachesBeyondDatabase } from "../../catalog/roles.ts";
@@ -31,7 +32,7 @@ export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () =>
   const result = await work();
   if (change.catalog !== before) setOwnerSerials(ddl, before);
   if (change.catalog !== before && as(node, "RenameStmt")?.renameType !== "OBJECT_ROLE") {
-    const changed = [...change.catalog.objects()].filter((object) => before.objectOf(object.oid) !== object);
+    const changed = changedSince(before, change.catalog);
     if (!isChecked && !("CreateSchemaStmt" in node)) checkOwnsChanged(ddl, before);
     const hasNew = changed.some(({ oid }) => before.objectOf(oid) === undefined);
     const database = hasNew ? await currentDatabase(ddl) : undefined;
@@ -51,9 +52,9 @@ export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () =>
 
 /** roles/owner-by-serial */
 function setOwnerSerials({ authority, change, roles }: DdlContext, before: Catalog): void {
-  for (const object of [...change.catalog.objects()]) {
+  for (const object of changedSince(before, change.catalog)) {
     const old = before.objectOf(object.oid);
-    if (old === object || !actsAsOwner(object)) continue;
+    if (!actsAsOwner(object)) continue;
     const { owner, ownerSerial: known }: Ownership = object;
     // A renamed role has a new serial, which the objects of a former role with its name must not get.
     const keepsSerial = old !== undefined && (old.owner === owner || authority.scope.roles.isReplaced(old));
@@ -65,7 +66,7 @@ function setOwnerSerials({ authority, change, roles }: DdlContext, before: Catal
 
 /** ddl-checks/default-deny */
 function checkOwnsChanged({ authority, change }: DdlContext, before: Catalog): void {
-  for (const old of before.objects()) if (change.catalog.objectOf(old.oid) !== old) authority.requireOwner(old);
+  for (const [old] of change.catalog.changesSince(before)) if (old !== undefined) authority.requireOwner(old);
 }
 
 /** The types that an object stores, takes or returns. */
@@ -139,10 +140,8 @@ async function completeChange(ddl: DdlContext, node: Node, old: CatalogObject, c
     object = withOwner({ ...object, owner: old.owner }, owner);
     if (object.kind === "table") object = { ...object, columns: columnsWithOwner(object.columns, old.owner, owner) };
     if (object.kind === "view") object = { ...object, columns: columnsWithOwner(object.columns, old.owner, owner) };
-    for (const owned of [...change.catalog.objects()]) {
-      if (owned.kind === "sequence" && owned.ownedBy?.table === object.oid && owned.owner !== owner)
-        change.put(withOwner(owned, owner));
-    }
+    for (const owned of ownedSequences(change.catalog, object.oid))
+      if (owned.owner !== owner) change.put(withOwner(owned, owner));
   }
   if (object !== changed) change.put(object);
 }

@@ -20,6 +20,7 @@ import {
   union,
 } from "../../catalog/acl.ts";
 import { Authority, permissionDenied } from "../../catalog/authority.ts";
+import { referrersOf } from "../../catalog/catalog-indexes.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
 import { installedExtensions } from "../../catalog/extensions.ts";
 import type { CatalogObject, Schema, Table, View } from "../../catalog/relation.ts";
@@ -169,7 +170,7 @@ function allIn(ddl: DdlContext, type: ObjectType | undefined, node: Node): reado
   const schema = schemaNamed(ddl, nameOf(node));
   ddl.authority.require(schema, "U");
   const kind = type === undefined ? undefined : kinds[type]?.[0];
-  return [...ddl.change.catalog.objects()].filter((object) => {
+  return referrersOf(ddl.change.catalog, schema.oid).filter((object) => {
     if (object.kind === "schema" || object.schema !== schema.oid || aclKindOf(object) !== kind) return false;
     if (object.kind !== "routine" || type === "OBJECT_ROUTINE") return true;
     return (object.routineKind === "procedure") === (type === "OBJECT_PROCEDURE");

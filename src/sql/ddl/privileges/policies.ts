@@ -10,6 +10,7 @@
 import type { AlterPolicyStmt, AlterTableCmd, CreatePolicyStmt, Node, RangeVar } from "@pgsql/types";
 import { PUBLIC } from "../../catalog/acl.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
+import { affectedSince } from "../../catalog/name-mentions.ts";
 import type { CatalogObject, Oid, Policy, StoredExpression, Table } from "../../catalog/relation.ts";
 import { binders } from "../../query/bind/binders.ts";
 import { Binding } from "../../query/bind/binding.ts";
@@ -183,9 +184,12 @@ export function followRenames(ddl: DdlContext, before: Catalog, changed: readonl
   if (names.length > 0) checkSameColumns(ddl, before, names);
 }
 
+const affectedTables = ({ change }: DdlContext, before: Catalog): readonly Table[] =>
+  affectedSince(before, change.catalog).filter((it) => it.kind === "table");
+
 function rewritePolicies(ddl: DdlContext, before: Catalog): void {
   const followNames = followingRenames(ddl, before);
-  for (const table of ddl.change.catalog.tables()) {
+  for (const table of affectedTables(ddl, before)) {
     const old = before.tableOf(table.oid);
     if (old?.policies === undefined || table.policies === undefined) continue;
     const policies = table.policies.map((policy) => {
@@ -237,7 +241,7 @@ function renamed(
 
 /** policy/same-columns. A new column, or the alias that a renamed or moved table gets, may capture a reference. */
 function checkSameColumns(ddl: DdlContext, before: Catalog, names: readonly string[]): void {
-  for (const table of ddl.change.catalog.tables()) {
+  for (const table of affectedTables(ddl, before)) {
     const old = before.tableOf(table.oid);
     for (const policy of table.policies ?? []) {
       const earlier = old?.policies?.find(({ oid }) => oid === policy.oid);

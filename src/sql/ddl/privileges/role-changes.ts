@@ -17,6 +17,7 @@ import { isUserName } from "../../../access/user-rows.ts";
 import { type Ownership, PUBLIC } from "../../catalog/acl.ts";
 import type { Authority } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
+import { ownsObjects } from "../../catalog/catalog-indexes.ts";
 import { concurrentRoleChange, type RoleCatalog, type RoleDraft } from "../../catalog/roles.ts";
 import { SqlError } from "../../sql-error.ts";
 
@@ -124,7 +125,7 @@ export class RoleChanges {
   grantee(spec: RoleSpec | undefined, objects: Catalog): string {
     const name = this.nameOf(spec);
     if (name === PUBLIC || this.#catalog.role(name) !== undefined) return name;
-    for (const { owner } of objects.objects()) if (owner === name) return name;
+    if (ownsObjects(objects, name)) return name;
     throw missingRole(name);
   }
 

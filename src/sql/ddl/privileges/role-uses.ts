@@ -8,8 +8,9 @@ import { BOOTSTRAP_ROLE, isPredefinedRole } from "../../../access/role-oids.ts";
 import { type Acl, type DefaultAcl, givenTo, ownedDatabase, PUBLIC, withOwner } from "../../catalog/acl.ts";
 import { nounOf } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
+import { inOidOrder } from "../../catalog/catalog-indexes.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
-import { rolesNamedBy } from "../../catalog/named-roles.ts";
+import { objectsNaming, rolesNamedBy } from "../../catalog/named-roles.ts";
 import { type CatalogObject, isTemporary } from "../../catalog/relation.ts";
 import { roleKey } from "../../catalog/role-locks.ts";
 import { quotedName } from "../../functions/quote.ts";
@@ -56,6 +57,9 @@ function usesIn(holder: Holder, role: string, describe: () => string): readonly 
 
 const isUsed = (holder: Holder, role: string): boolean => rolesNamedBy(holder).includes(role);
 
+const namingAny = ({ change }: DdlContext, roles: readonly string[]): readonly CatalogObject[] =>
+  inOidOrder(roles.flatMap((role) => objectsNaming(change.catalog, role)));
+
 function describe(ddl: DdlContext, object: CatalogObject): string {
   for (const kind of objectKinds) {
     const found = kind.within(object).find(({ oid, column }) => oid === object.oid && column === undefined);
@@ -68,7 +72,7 @@ async function usesElsewhere(ddl: DdlContext, role: string): Promise<readonly st
   const uses: string[] = [];
   for (const { oid, name } of await allDatabases(ddl)) {
     if (oid === ddl.change.database) continue;
-    const { length } = [...(await ddl.change.store.current(oid)).objects()].filter((it) => isUsed(it, role));
+    const { length } = objectsNaming(await ddl.change.store.current(oid), role);
     if (length > 0) uses.push(`${length} ${length === 1 ? "object" : "objects"} in database ${name}`);
   }
   return uses;
@@ -76,7 +80,7 @@ async function usesElsewhere(ddl: DdlContext, role: string): Promise<readonly st
 
 /** The lines of the detail of DROP ROLE's error. */
 export async function usesOf(ddl: DdlContext, role: string): Promise<readonly string[]> {
-  const objects = [...ddl.change.catalog.objects()].sort((a, b) => a.oid - b.oid);
+  const objects = objectsNaming(ddl.change.catalog, role);
   const databases = await allDatabases(ddl);
   return [
     ...databases.flatMap((database) => usesIn(database, role, () => `database ${database.name}`)),
@@ -113,7 +117,8 @@ export async function lockingRoles<T>(
     if (serial !== undefined && (serial === serials.get(name) || roles.draft?.changes.has(name) === true)) continue;
     // A guest or a removed user, whose name is still in use.
     const isOrphan = serial === undefined && !serials.has(name);
-    if (isOrphan && [...before.objects(), ...(await storedDatabases(ddl))].some((it) => isUsed(it, name))) continue;
+    if (isOrphan && [...objectsNaming(before, name), ...(await storedDatabases(ddl))].some((it) => isUsed(it, name)))
+      continue;
     throw droppedRole(name);
   }
   return result;
@@ -121,20 +126,15 @@ export async function lockingRoles<T>(
 
 const droppedRole = (name: string): SqlError => new SqlError("42704", `role "${name}" was concurrently dropped`);
 
-/** A name that the catalog has already needs no lock: DROP ROLE finds it, and only this transaction can remove it. */
+/** A name that an object has already needs no lock: DROP ROLE finds it there, and this transaction locks the object. */
 function rolesAddedSince({ change, user, roles }: DdlContext, before: Catalog): ReadonlySet<string> {
   const names = new Set<string>();
-  if (change.catalog === before) return names;
-  for (const object of change.catalog.objects()) {
-    const old = before.objectOf(object.oid);
-    if (old === object) continue;
+  for (const [old, object] of change.catalog.changesSince(before)) {
+    if (object === undefined) continue;
     const replaced = object.owner === user && old?.owner !== user ? roles.client.replacedRole : undefined;
     if (replaced !== undefined && roles.catalog.role(user) === undefined) throw droppedRole(replaced);
-    if (!isTemporary(object)) for (const name of rolesNamedBy(object)) names.add(name);
-  }
-  for (const object of before.objects()) {
-    if (names.size === 0) break;
-    if (!isTemporary(object)) for (const name of rolesNamedBy(object)) names.delete(name);
+    const known = new Set(old && rolesNamedBy(old));
+    if (!isTemporary(object)) for (const name of rolesNamedBy(object)) if (!known.has(name)) names.add(name);
   }
   return names;
 }
@@ -178,7 +178,7 @@ export async function renameUses(ddl: DdlContext, from: string, to: string): Pro
     ...rewritten(holder, { acl, role }),
     owner: role(holder.owner),
   });
-  const objects = [...ddl.change.catalog.objects()].filter((object) => isUsed(object, from));
+  const objects = objectsNaming(ddl.change.catalog, from);
   if (objects.length > 0) ddl.change.put(...objects.map(renamed));
   for (const database of await allDatabases(ddl))
     if (isUsed(database, from)) await changeDatabase(ddl, database, renamed);
@@ -203,7 +203,7 @@ export async function reassignOwned(ddl: DdlContext, statement: ReassignOwnedStm
   const owner = ddl.owner(statement.newrole);
   if (!ddl.authority.ownsAll && !ddl.authority.hasPrivilegesOf(owner))
     throw new SqlError("42501", "permission denied to reassign objects");
-  const objects = [...ddl.change.catalog.objects()].filter((object) => owners.includes(object.owner));
+  const objects = namingAny(ddl, owners).filter((object) => owners.includes(object.owner));
   if (objects.length > 0) ddl.change.put(...objects.map((object) => givenTo(object, owner)));
   for (const database of await allDatabases(ddl)) {
     if (!owners.includes(database.owner)) continue;
@@ -216,7 +216,7 @@ export async function reassignOwned(ddl: DdlContext, statement: ReassignOwnedStm
 export async function dropOwned(ddl: DdlContext, statement: DropOwnedStmt): Promise<string> {
   const owners = ownersOf(ddl, statement, "drop");
   const isOwned = ({ owner }: Holder): boolean => owners.includes(owner);
-  const owned = [...ddl.change.catalog.objects()].filter(
+  const owned = namingAny(ddl, owners).filter(
     (object) => isOwned(object) && !(object.kind === "sequence" && object.ownedBy !== undefined),
   );
   if (owned.length > 0) await dropObjects(ddl, owned, { isCascade: statement.behavior === "DROP_CASCADE" });
@@ -235,7 +235,7 @@ export async function dropOwned(ddl: DdlContext, statement: DropOwnedStmt): Prom
   };
   const names = new Set(owners);
   const isAffected = (holder: Holder): boolean => rolesNamedBy(holder).some((role) => names.has(role));
-  const objects = [...ddl.change.catalog.objects()].filter(isAffected);
+  const objects = namingAny(ddl, owners);
   const changed: CatalogObject[] = [];
   for (const object of objects) {
     changed.push(rewritten(object, rewrite));

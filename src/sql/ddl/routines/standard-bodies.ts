@@ -1,6 +1,7 @@
 /** Binds a body in the standard's syntax (BEGIN ATOMIC or RETURN), to find the objects and columns that it uses. */
 import type { Node, RangeVar } from "@pgsql/types";
-import type { Oid } from "../../catalog/relation.ts";
+import { possibleUsers } from "../../catalog/name-mentions.ts";
+import type { CatalogObject, Oid } from "../../catalog/relation.ts";
 import { isInput, type Routine } from "../../catalog/routine.ts";
 import { signatureOf } from "../../definitions/routine-definitions.ts";
 import type { PlanContext } from "../../query/query-plan.ts";
@@ -106,15 +107,17 @@ export function withOwnQualifier(context: PlanContext, routine: Routine, oldName
   return { ...routine, standardBody: { ...body, statements } };
 }
 
-/** The routines whose bodies may use the relation with this name. */
-export const possibleReaders = (ddl: DdlContext, name: string): readonly Routine[] =>
-  [...ddl.change.catalog.objects()]
+/** The routines whose bodies may use the relation. */
+export const possibleReaders = ({ change: { catalog } }: DdlContext, relation: CatalogObject): readonly Routine[] =>
+  possibleUsers(catalog, [relation])
     .filter((object) => object.kind === "routine")
-    .filter(({ standardBody }) => standardBody?.statements.some((sql) => sql.includes(name.replaceAll('"', '""'))));
+    .filter(({ standardBody }) =>
+      standardBody?.statements.some((sql) => sql.includes(relation.name.replaceAll('"', '""'))),
+    );
 
 /** Fails with 0A000, for a change of the column's type. */
-export function checkNoBodyUses(ddl: DdlContext, table: { oid: Oid; name: string }, column: number): void {
-  const user = possibleReaders(ddl, table.name).find((routine) =>
+export function checkNoBodyUses(ddl: DdlContext, table: CatalogObject, column: number): void {
+  const user = possibleReaders(ddl, table).find((routine) =>
     bodyDependencies(ddl.plan, routine).some((it) => it.oid === table.oid && it.column === column),
   );
   if (user === undefined) return;

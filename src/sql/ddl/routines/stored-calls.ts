@@ -10,10 +10,13 @@
 
 import type { FuncCall, Node } from "@pgsql/types";
 import { fileFormats } from "../../buckets/sql-buckets.ts";
-import type { Catalog } from "../../catalog/catalog.ts";
+import type { Catalog, CatalogIndex } from "../../catalog/catalog.ts";
+import { changedSince } from "../../catalog/catalog-indexes.ts";
 import { type InstalledExtension, installedExtensions, visibleExtensions } from "../../catalog/extensions.ts";
+import { affectedSince } from "../../catalog/name-mentions.ts";
 import type { StoredExpression } from "../../catalog/relation.ts";
 import type { Routine } from "../../catalog/routine.ts";
+import { isUserType } from "../../catalog/user-types.ts";
 import { typeName } from "../../definitions/sql-names.ts";
 import { functionsNamed } from "../../functions/function-catalog.ts";
 import type { ResolvedRoutine } from "../../query/bind/routine-resolution.ts";
@@ -29,7 +32,7 @@ import { bindSql, putChanged, type SqlOwner, statementText } from "../stored-sql
 /** routines/stored-calls-stable. `names`: the old and the new name of the routine that has been put. */
 export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly string[]): void {
   if (!names.some((name) => isCallable(ddl, before, name)) && installedExtensions(before).length === 0) return;
-  putChanged(ddl, pinningCalls(ddl, before, names));
+  putChanged(ddl, pinningCalls(ddl, before, names), affectedSince(before, ddl.change.catalog));
 }
 
 /** routines/stored-calls-stable, after the extension has been created or moved. */
@@ -48,7 +51,7 @@ export function preserveCallsFromConstructors(ddl: DdlContext, before: Catalog):
 
 /** The names of the range and multirange types that have been created, renamed or moved. */
 const newConstructors = ({ change }: DdlContext, before: Catalog): readonly string[] =>
-  [...change.catalog.objects()].flatMap((it) => {
+  changedSince(before, change.catalog).flatMap((it) => {
     if (it.kind !== "range" && it.kind !== "multirange") return [];
     const old = before.objectOf(it.oid);
     return old?.kind === it.kind && old.name === it.name && old.schema === it.schema ? [] : [it.name];
@@ -117,11 +120,12 @@ function callsExtension(
   return visibleExtensions(before, path, schema).some((it) => it.object.oid === object.oid);
 }
 
+const byTypeName: CatalogIndex = (object) => (isUserType(object) ? [object.name] : []);
+
 /** Whether stored SQL can have a call with this name. That of a type is a cast: `uuid(x)`. */
 function isCallable({ plan }: DdlContext, catalog: Catalog, name: string): boolean {
   if (catalog.routines(name).length > 0 || isBuiltin(plan, name)) return true;
-  const schemas = [...catalog.objects()].flatMap((it) => (it.kind === "schema" ? [it.name] : []));
-  return catalog.types.byName(name) !== undefined || catalog.userType(name, schemas) !== undefined;
+  return catalog.types.byName(name) !== undefined || catalog.find(byTypeName, name).length > 0;
 }
 
 const isBuiltin = ({ sessionFunctions }: PlanContext, name: string): boolean =>

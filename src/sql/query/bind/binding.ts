@@ -16,6 +16,7 @@ import { type Authority, permissionDenied } from "../../catalog/authority.ts";
 import { builtins } from "../../catalog/builtin-names.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { Oid, Table, View } from "../../catalog/relation.ts";
+import { definerOf } from "../../catalog/user-types.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { positionOf } from "../../syntax/parse-statement.ts";
 import { collatedType } from "../../values/collation.ts";
@@ -226,11 +227,10 @@ export class Binding {
   recordField(row: SqlType, index: number): void {
     const { onColumn } = this.context;
     if (onColumn === undefined) return;
-    for (const table of this.catalog.objects()) {
-      if (table.oid === row.oid) onColumn({ tableOid: table.oid, columnNumber: index + 1 }, this.text);
-      if ("rowType" in table && table.rowType === row.oid)
-        onColumn({ tableOid: table.oid, columnNumber: table.columns[index]?.number ?? 0 }, this.text);
-    }
+    const holder = definerOf(this.catalog, row.oid);
+    if (holder === undefined) return;
+    const columnNumber = "rowType" in holder ? (holder.columns[index]?.number ?? 0) : index + 1;
+    onColumn({ tableOid: holder.oid, columnNumber }, this.text);
   }
 
   type(name: string): SqlType {

@@ -178,6 +178,8 @@ export class MemoryTables implements StatementReads {
       index: () => undefined,
       objectOf: relationOf,
       objects: () => relations.values(),
+      find: (index, term) => [...relations.values()].filter((relation) => index(relation).includes(term)),
+      changesSince: () => [],
       userType: () => undefined,
       routines: () => [],
       tableOf: (oid: number) => tables().find((table) => table.oid === oid),

@@ -1,0 +1,142 @@
+/**
+ * Immutable maps whose versions share all but the changed paths, so that a change and a comparison of two versions take
+ * time for the changed entries only.
+ * Source  Bagwell 2001, Ideal Hash Trees; Okasaki & Gill 1998, Fast Mergeable Integer Maps.
+ */
+
+const BITS = 4;
+const WIDTH = 1 << BITS;
+const TOP_SHIFT = 32 - BITS;
+
+/** Any new object. Changes with the same batch may modify each other's results, so only the last one may be kept. */
+export type Batch = object;
+
+interface Leaf<V> {
+  readonly slots: undefined;
+  readonly key: number;
+  readonly value: V;
+}
+
+interface Branch<V> {
+  readonly slots: Trie<V>[];
+  readonly batch: Batch | undefined;
+}
+
+type Trie<V> = Leaf<V> | Branch<V> | undefined;
+
+export type Difference<V> = readonly [before: V | undefined, after: V | undefined];
+
+const slotOf = (key: number, shift: number): number => (key >>> shift) & (WIDTH - 1);
+
+/** A leaf counts as a branch that has only this leaf. */
+function childOf<V>(trie: Trie<V>, slot: number, shift: number): Trie<V> {
+  if (trie?.slots !== undefined) return trie.slots[slot];
+  return trie !== undefined && slotOf(trie.key, shift) === slot ? trie : undefined;
+}
+
+function withEntry<V>(trie: Trie<V>, shift: number, key: number, leaf: Leaf<V> | undefined, batch?: Batch): Trie<V> {
+  if (trie === undefined || (trie.slots === undefined && trie.key === key)) return leaf;
+  let branch: Branch<V>;
+  if (trie.slots !== undefined)
+    branch = batch !== undefined && trie.batch === batch ? trie : { slots: trie.slots.slice(), batch };
+  else if (leaf === undefined) return trie;
+  else {
+    branch = { slots: new Array<Trie<V>>(WIDTH).fill(undefined), batch };
+    branch.slots[slotOf(trie.key, shift)] = trie;
+  }
+  const slot = slotOf(key, shift);
+  branch.slots[slot] = withEntry(branch.slots[slot], shift - BITS, key, leaf, batch);
+  return leaf === undefined && branch.slots.every((it) => it === undefined) ? undefined : branch;
+}
+
+function addValues<V>(trie: Trie<V>, values: V[]): V[] {
+  if (trie?.slots !== undefined) for (const child of trie.slots) addValues(child, values);
+  else if (trie !== undefined) values.push(trie.value);
+  return values;
+}
+
+function addDifferences<V>(a: Trie<V>, b: Trie<V>, shift: number, found: Difference<V>[]): Difference<V>[] {
+  if (a === b) return found;
+  if (a?.slots === undefined && b?.slots === undefined && (a === undefined || b === undefined || a.key === b.key)) {
+    if (a?.value !== b?.value) found.push([a?.value, b?.value]);
+    return found;
+  }
+  for (let slot = 0; slot < WIDTH; slot++)
+    addDifferences(childOf(a, slot, shift), childOf(b, slot, shift), shift - BITS, found);
+  return found;
+}
+
+/** The keys are unsigned integers of 32 bits. Lists are in their order. */
+export class IntegerMap<V> {
+  readonly #root: Trie<V>;
+
+  constructor(root?: Trie<V>) {
+    this.#root = root;
+  }
+
+  get isEmpty(): boolean {
+    return this.#root === undefined;
+  }
+
+  get(key: number): V | undefined {
+    let trie = this.#root;
+    for (let shift = TOP_SHIFT; trie?.slots !== undefined; shift -= BITS) trie = trie.slots[slotOf(key, shift)];
+    return trie?.key === key ? trie.value : undefined;
+  }
+
+  has(key: number): boolean {
+    return this.get(key) !== undefined;
+  }
+
+  /** `undefined` removes the entry. */
+  with(key: number, value: V | undefined, batch?: Batch): IntegerMap<V> {
+    const leaf = value === undefined ? undefined : { slots: undefined, key, value };
+    return new IntegerMap(withEntry(this.#root, TOP_SHIFT, key, leaf, batch));
+  }
+
+  values(): V[] {
+    return addValues(this.#root, []);
+  }
+
+  /** The entries whose values are not identical. */
+  differencesFrom(before: IntegerMap<V>): Difference<V>[] {
+    return addDifferences(before.#root, this.#root, TOP_SHIFT, []);
+  }
+}
+
+/** The entries whose keys have one hash. */
+interface Bucket<V> {
+  readonly key: string;
+  readonly value: V;
+  readonly next: Bucket<V> | undefined;
+}
+
+/** FNV-1a */
+function hashOf(key: string): number {
+  let hash = 0x811c_9dc5;
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x0100_0193);
+  return hash >>> 0;
+}
+
+export class StringMap<V> {
+  readonly #buckets: IntegerMap<Bucket<V>>;
+
+  constructor(buckets: IntegerMap<Bucket<V>> = new IntegerMap()) {
+    this.#buckets = buckets;
+  }
+
+  get(key: string): V | undefined {
+    let bucket = this.#buckets.get(hashOf(key));
+    while (bucket !== undefined && bucket.key !== key) bucket = bucket.next;
+    return bucket?.value;
+  }
+
+  /** `undefined` removes the entry. */
+  with(key: string, value: V | undefined, batch?: Batch): StringMap<V> {
+    const hash = hashOf(key);
+    let bucket: Bucket<V> | undefined = value === undefined ? undefined : { key, value, next: undefined };
+    for (let old = this.#buckets.get(hash); old !== undefined; old = old.next)
+      if (old.key !== key) bucket = { key: old.key, value: old.value, next: bucket };
+    return new StringMap(this.#buckets.with(hash, bucket, batch));
+  }
+}
