@@ -11,7 +11,7 @@
 
 import { DATABASE_OWNER } from "../../access/role-oids.ts";
 import type { SqlRole } from "../../access/sql-roles.ts";
-import { SqlError } from "../sql-error.ts";
+import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { type Acl, aclKindOf, aclOf, type Owned, type Privilege, PUBLIC } from "./acl.ts";
 import type { Catalog } from "./catalog.ts";
 import type { Column, Table } from "./relation.ts";
@@ -178,10 +178,15 @@ export class Authority {
     return this.owns(object) || this.#isIn([...aclOf(object), ...(column?.acl ?? [])], privilege, "grantable");
   }
 
-  /** Whether the table's policies apply to this role. */
+  /** Whether the table's policies apply to this role. Fails with 40001 (newest-privileges/policy-or-retry). */
   isSubjectToPolicies(table: Table): boolean {
     if (table.hasRowSecurity !== true || this.isSuperuser || this.role.bypassesRowSecurity) return false;
-    return table.forcesRowSecurity === true || !this.owns(table);
+    if (table.forcesRowSecurity !== true && this.owns(table)) return false;
+    if (table.hasNewerPolicies !== true) return true;
+    throw concurrentUpdate({
+      detail: `The policies of table "${table.name}" use a definition that is newer than the transaction's snapshot.`,
+      hint: "Retry the transaction.",
+    });
   }
 
   /** For a qualified name. Fails with 42501. */

@@ -100,7 +100,7 @@ function usableIn(schema: Schema | undefined, acl: Acl, owner: string): Acl {
 }
 
 /** What decides which rows a view or routine shows. */
-function codeOf(object: CatalogObject): string {
+export function codeOf(object: CatalogObject): string {
   if (object.kind === "view") return JSON.stringify([object.query, object.parameters, object.reads]);
   if (object.kind !== "routine") return "";
   const { source, standardBody, parameters, isSecurityDefiner, settings, aggregate } = object;
@@ -136,7 +136,7 @@ function rowSecurityOf(
 const textOf = ({ oid, using }: Policy): string => JSON.stringify([oid, using?.sql, using?.searchPath]);
 
 /** Also true if the name is only in a string. */
-function mentions(sql: string, name: string): boolean {
+export function mentions(sql: string, name: string): boolean {
   const pattern = name.replaceAll('"', '""').replaceAll(/[$()*+.?[\\\]^{|}]/g, "\\$&");
   return new RegExp(`(?<!\\w)${pattern}(?!\\w)`, "i").test(sql);
 }

@@ -156,6 +156,8 @@ export interface Table extends Relation {
   readonly hasRowSecurity?: boolean;
   readonly forcesRowSecurity?: boolean;
   readonly policies?: readonly Policy[];
+  /** Never stored: its policies cannot be bound with this catalog (newest-privileges/policy-or-retry). */
+  readonly hasNewerPolicies?: boolean;
   /** Only recorded in the catalog: the rows are replicated like all others. */
   readonly isUnlogged?: boolean;
   /** Checks that writers already enforce while an ALTER TABLE validates them (`announced-checks.ts`). */

@@ -61,6 +61,7 @@ export function planStatement(
   const where = [
     catalog.version,
     catalog.overlay,
+    catalog.privilegesVersion,
     given.statistics?.version,
     databaseOid,
     database,

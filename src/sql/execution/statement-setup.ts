@@ -12,6 +12,7 @@ import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import { withNewestPrivileges } from "../catalog/newest-privileges.ts";
 import type { Table } from "../catalog/relation.ts";
 import { searchPathIn, TemporarySchema } from "../catalog/temporary-objects.ts";
 import { nameOfRange } from "../ddl/ddl-context.ts";
@@ -210,9 +211,22 @@ export class StatementSetup {
 
   knownCatalog(block: TransactionBlock): CatalogVersion | undefined {
     const { draft, temporary } = block.state;
-    return draft === undefined && block.catalog !== undefined
-      ? temporary.over(block.catalog)
-      : this.newestCatalog(block);
+    if (draft !== undefined || block.catalog === undefined) return this.newestCatalog(block);
+    const { services, database } = this.#session;
+    return temporary.over(withNewestPrivileges(block.catalog, block.catalog, services.store.newest(database.oid)));
+  }
+
+  /** newest-privileges/each-statement. Returns undefined if there is nothing to wait for. */
+  refreshPrivileges(): Promise<void> | undefined {
+    const { block, roles } = this.#session;
+    if (block === undefined || block.level === "read-committed" || block.past !== undefined) return undefined;
+    const mayHaveSnapshot = block.isUsed || block.catalog !== undefined;
+    return mayHaveSnapshot && !roles.authority.isSuperuser && !this.#hasNewest() ? this.loadNewest() : undefined;
+  }
+
+  #hasNewest(): boolean {
+    const { services, database } = this.#session;
+    return this.header.lease(services.store.newest(database.oid)?.version) !== undefined;
   }
 
   async catalog(block: TransactionBlock): Promise<CatalogVersion> {
@@ -250,8 +264,9 @@ export class StatementSetup {
     const checked = known && new CheckedStatement(statement, { header: this.header, version: known.version });
     const isLeased = known !== undefined && (await checked?.checkByLease()) === true;
     const found = isLeased ? known : await services.store.load(database.oid, statement);
-    if (block.level !== "read-committed") block.catalog = found; // fixed by the snapshot, whatever other sessions load
-    return block.state.temporary.over(found);
+    if (block.level === "read-committed") return block.state.temporary.over(found);
+    block.catalog = found; // fixed by the snapshot, whatever other sessions load
+    return block.state.temporary.over(withNewestPrivileges(found, found, services.store.newest(database.oid)));
   }
 
   /**
@@ -260,8 +275,7 @@ export class StatementSetup {
    */
   async loadNewest(): Promise<void> {
     const { services, database } = this.#session;
-    if (this.header.lease(services.store.newest(database.oid)?.version) === undefined)
-      await services.store.current(database.oid);
+    if (!this.#hasNewest()) await services.store.current(database.oid);
   }
 
   /** For statements without a plan: retries `work` if the catalog changes before its first read. */

@@ -147,8 +147,13 @@ export class StatementRunner implements StatementServices {
 
   /** Synchronous unless the statement has to wait. May also throw synchronously. */
   run(statement: ParsedStatement, options: RunOptions): MaybePromise<StatementRun> {
+    this.session.checkNotFailed(statement);
+    const refresh = "TransactionStmt" in statement.node ? undefined : this.setup.refreshPrivileges();
+    return refresh === undefined ? this.#run(statement, options) : refresh.then(() => this.#run(statement, options));
+  }
+
+  #run(statement: ParsedStatement, options: RunOptions): MaybePromise<StatementRun> {
     const session = this.session;
-    session.checkNotFailed(statement);
     const { node } = statement;
     checkStatement(session, node);
     if (!hasValidNames(statement, session.database.name)) {
