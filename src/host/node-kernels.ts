@@ -44,6 +44,26 @@ export const nodeKernels: Kernels = {
     const cipher = createCipheriv("aes-256-ctr", key, counter);
     return (bytes) => cipher.update(bytes);
   },
+  aes256Gcm: (key) => ({
+    seal(nonce, plain) {
+      const cipher = createCipheriv("aes-256-gcm", key, nonce);
+      const encrypted = cipher.update(plain);
+      cipher.final();
+      return [encrypted, cipher.getAuthTag()];
+    },
+    open(nonce, sealed) {
+      const length = sealed.length - TAG_BYTES;
+      if (length < 0) return undefined;
+      const cipher = createDecipheriv("aes-256-gcm", key, nonce, { authTagLength: TAG_BYTES });
+      const plain = cipher.setAuthTag(sealed.subarray(length)).update(sealed.subarray(0, length));
+      try {
+        cipher.final(); // compares the tag
+      } catch {
+        return undefined;
+      }
+      return plain;
+    },
+  }),
   encrypt({ key, nonce, context }, plain) {
     const cipher = createCipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
     cipher.setAAD(context, { plaintextLength: plain.length });

@@ -33,6 +33,7 @@ export interface Kernels {
    * or decrypts the next bytes into new memory. It does not authenticate them.
    */
   aes256Ctr(key: Uint8Array, counter: Uint8Array): (bytes: Uint8Array) => Uint8Array;
+  aes256Gcm(key: Uint8Array): BlockCipher;
   /** For text search. undefined: there is no Snowball algorithm of this name. The simulator has none. */
   language?(name: string): Language | undefined;
 }
@@ -41,6 +42,14 @@ export interface Kernels {
 export interface Language {
   readonly stem: (word: string) => string;
   readonly stopWords: ReadonlySet<string>;
+}
+
+/** AES-256-GCM (NIST SP 800-38D) without associated data. A nonce has 12 bytes, and must not be used again. */
+export interface BlockCipher {
+  /** Returns the ciphertext, and a tag of 16 bytes. */
+  seal(nonce: Uint8Array, plain: Uint8Array): readonly [Uint8Array, Uint8Array];
+  /** Takes the ciphertext followed by its tag. Undefined: it was modified, or has another key or nonce. */
+  open(nonce: Uint8Array, sealed: Uint8Array): Uint8Array | undefined;
 }
 
 export interface Cipher {

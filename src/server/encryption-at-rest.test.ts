@@ -37,6 +37,7 @@ const ASSEMBLED: typeof OBJECTS = [
   ["log", SECRET.repeat(3), {}],
   ["copy", SECRET.repeat(3), {}],
   ["parts", SECRET, {}],
+  ["range", SECRET.repeat(600_000).slice(8_300_001, 8_500_000), {}],
   ["sparse", `${SECRET.slice(0, 5)}${SECRET}`.padEnd(100_000, "\0") + SECRET, {}],
 ];
 
@@ -141,6 +142,16 @@ beforeAll(async () => {
   const { etag } = (await s3(node, { method: "PUT", path: `${upload}&partNumber=1`, body: SECRET })).headers;
   const body = `<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>${etag}</ETag></Part></CompleteMultipartUpload>`;
   await s3(node, { method: "POST", path: upload, body });
+  // It begins and ends inside a block, in different blobs.
+  const second = await s3(node, { method: "POST", path: "/vault/range?uploads" });
+  const ranged = `/vault/range?uploadId=${/<UploadId>(.*?)</.exec(second.text)?.[1]}`;
+  const range = { "x-amz-copy-source": "vault/large", "x-amz-copy-source-range": "bytes=8300001-8499999" };
+  const part = await s3(node, { method: "PUT", path: `${ranged}&partNumber=1`, headers: range });
+  await s3(node, {
+    method: "POST",
+    path: ranged,
+    body: body.replace(/<ETag>.*<\/ETag>/, /<ETag>.*<\/ETag>/.exec(part.text)?.[0] ?? ""),
+  });
   const inodes = new InodePaths(node.node.files?.inodes.store ?? expect.unreachable(), "vault");
   await inodes.create("sparse");
   for (const offset of [0, 100_000, 5]) await inodes.write("sparse", [offset, SECRET]);

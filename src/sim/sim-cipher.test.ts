@@ -59,3 +59,24 @@ test.each([
     );
   }
 });
+
+test("aes256Gcm() is the same on both hosts, and rejects one flipped bit", () => {
+  const bytes = (length: number): fc.Arbitrary<Uint8Array> => fc.uint8Array({ minLength: length, maxLength: length });
+  fc.assert(
+    fc.property(bytes(32), bytes(12), fc.uint8Array({ maxLength: 200 }), fc.nat(), (key, nonce, plain, at) => {
+      const sealed = Buffer.concat(nodeKernels.aes256Gcm(key).seal(nonce, plain));
+      expect(hex(Buffer.concat(simKernels.aes256Gcm(key).seal(nonce, plain)))).toBe(hex(sealed));
+      const changed = new Uint8Array(sealed);
+      const bit = at % (8 * sealed.length);
+      changed[bit >> 3] = (changed[bit >> 3] ?? 0) ^ (1 << (bit & 7));
+      for (const cipher of [simKernels.aes256Gcm(key), nodeKernels.aes256Gcm(key)]) {
+        expect(hex(cipher.open(nonce, sealed) ?? new Uint8Array(1))).toBe(hex(plain));
+        expect([cipher.open(nonce, changed), cipher.open(nonce, sealed.subarray(0, 15))]).toEqual([
+          undefined,
+          undefined,
+        ]);
+      }
+    }),
+    { numRuns: 30 },
+  );
+});

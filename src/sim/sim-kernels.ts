@@ -1,5 +1,5 @@
 /** The Kernels port without native code. Every result equals that of `host/`. */
-import { ctr } from "@noble/ciphers/aes.js";
+import { ctr, gcm } from "@noble/ciphers/aes.js";
 import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { md5, sha1 } from "@noble/hashes/legacy.js";
 import { pbkdf2 } from "@noble/hashes/pbkdf2.js";
@@ -7,7 +7,7 @@ import { sha224, sha256, sha384, sha512 } from "@noble/hashes/sha2.js";
 import { hashSync } from "bcryptjs";
 import { CRC32_POLYNOMIAL, CRC32C_POLYNOMIAL, type Crc32, crc32With, crc64nvme } from "../base/crc.ts";
 import { hmacSha256 } from "../base/sha256.ts";
-import type { Cipher, Kernels } from "../ports/kernels.ts";
+import type { BlockCipher, Cipher, Kernels } from "../ports/kernels.ts";
 
 export const crc32: Crc32 = crc32With(CRC32_POLYNOMIAL);
 
@@ -45,6 +45,20 @@ function aes256Ctr(key: Uint8Array, counter: Uint8Array): (bytes: Uint8Array) =>
   };
 }
 
+const aes256Gcm = (key: Uint8Array): BlockCipher => ({
+  seal(nonce, plain) {
+    const sealed = gcm(key, nonce).encrypt(plain);
+    return [sealed.subarray(0, plain.length), sealed.subarray(plain.length)];
+  },
+  open(nonce, sealed) {
+    try {
+      return gcm(key, nonce).decrypt(sealed);
+    } catch {
+      return undefined; // the authentication tag is missing or wrong
+    }
+  },
+});
+
 export const simKernels: Kernels = {
   crc32,
   crc32c: crc32With(CRC32C_POLYNOMIAL),
@@ -60,4 +74,5 @@ export const simKernels: Kernels = {
   encrypt: ({ key, nonce, context }, plain) => chacha20poly1305(key, nonce, context).encrypt(plain),
   decrypt,
   aes256Ctr,
+  aes256Gcm,
 };

@@ -17,6 +17,14 @@ export const encryptionMutants: readonly Mutant[] = [
     why: "two ciphertexts with one key reveal the XOR of their plaintexts",
   },
   {
+    name: "block-position-ignored",
+    engine: "unit",
+    invariant: "encryption/authenticated",
+    test: "src/fs/encryption/encryption.test.ts",
+    edits: [{ file: "src/fs/encryption/sealed-blobs.ts", find: "BigInt(position))", replace: "BigInt(0 * position))" }],
+    why: "the blocks of a file can be reordered on disk without an error",
+  },
+  {
     name: "compaction-decrypts",
     engine: "unit",
     invariant: "encryption/marked-means-encrypted",

@@ -13,7 +13,7 @@ import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { ShardReader } from "../erasure/shard-reader.ts";
 import { type BlobNodes, type BlobPlacement, READ_BYTES_MAX, slotOfBlob } from "./blob-nodes.ts";
 import { type BlobPart, isHole, partsOf } from "./content-blobs.ts";
-import type { Content } from "./content-store.ts";
+import type { Content, PlanParts, StoredPart } from "./content-store.ts";
 import { extentsAround, nextIteration, STEP_EXTENTS } from "./extent-steps.ts";
 import { hedgedCall, TooFewNodes } from "./hedged-calls.ts";
 import type { OpenReads } from "./open-reads.ts";
@@ -40,7 +40,12 @@ export class ContentReader {
     this.#options = options;
   }
 
-  async *read(content: Content, from: number, to: number): AsyncGenerator<Uint8Array, void, undefined> {
+  async *read(
+    content: Content,
+    from: number,
+    to: number,
+    plan?: PlanParts,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
     if (content.type === "inline") {
       const bytes = content.bytes.subarray(from, to);
       if (bytes.length > 0) yield new Uint8Array(bytes); // the row may be the store's memory, and readers may write
@@ -50,7 +55,7 @@ export class ContentReader {
     const { extents, ...range } = extentsAround(content.extents, { from, to: Math.min(to, content.byteCount) });
     const end = extents.length > STEP_EXTENTS ? await openReads.beginInSteps(clock, extents) : openReads.begin(extents);
     try {
-      const parts = partsOf(extents, range, { partBytes: READ_BYTES_MAX, blobBytes });
+      const parts = plan?.(extents, range) ?? partsOf(extents, range, { partBytes: READ_BYTES_MAX, blobBytes });
       const ahead: Promise<Uint8Array>[] = [];
       const fetchNext = (): void => {
         const { value } = parts.next();
@@ -77,7 +82,7 @@ export class ContentReader {
   }
 
   /** `except` is known to have no intact replica. Fails with NOT_FOUND, DATA_CORRUPT, UNREACHABLE, CLOSED. */
-  async readPart(part: BlobPart, except?: NodeId): Promise<Uint8Array> {
+  async readPart(part: StoredPart, except?: NodeId): Promise<Uint8Array> {
     try {
       return await this.#readAnywhere(part, except);
     } catch (error) {
@@ -86,7 +91,7 @@ export class ContentReader {
     }
   }
 
-  async #readAnywhere({ id, from, to }: BlobPart, except: NodeId | undefined): Promise<Uint8Array> {
+  async #readAnywhere({ id, from, to, decode }: StoredPart, except: NodeId | undefined): Promise<Uint8Array> {
     const { clock, nodes, placement, addHint, shards } = this.#options;
     const owners = placement.owners(slotOfBlob(id));
     const coded = shards === undefined ? [] : [shards];
@@ -94,7 +99,7 @@ export class ContentReader {
     const order = new Set([...first, nodes.self, ...owners, ...coded, ...placement.allNodes]);
     if (except !== undefined) order.delete(except);
     const needRepair: NodeId[] = [];
-    const call = async (node: NodeId | (typeof coded)[number]): Promise<Uint8Array> => {
+    const fetch = async (node: NodeId | (typeof coded)[number]): Promise<Uint8Array> => {
       if (typeof node === "object") {
         const bytes = await node.read({ id, from, to });
         needRepair.length = 0; // a blob with shards needs no copies
@@ -108,6 +113,7 @@ export class ContentReader {
         throw error;
       }
     };
+    const call: typeof fetch = decode === undefined ? fetch : (node) => fetch(node).then(decode);
     try {
       const calls = { clock, nodes: [...order], concurrency: 1, needed: 1, hedgeMs: HEDGE_MS, call };
       const [bytes] = await hedgedCall(calls);

@@ -10,6 +10,7 @@
  *     { type: "blobs", byteCount: 20971520, extents: [{ session: 7, first: 40, byteCount: 20971520 }] }
  */
 
+import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 
@@ -87,6 +88,34 @@ export interface ContentStore {
   settle(contents: readonly Content[], outcome: "committed" | "unknown"): void;
   /** A transaction with an unknown outcome may have removed the last reference to some blobs. */
   requestAudit(): void;
+}
+
+/** Returns the bytes to store for those of one blob, which begins at `position` of its content. They may be longer. */
+export type EncodeBlob = (parts: readonly Uint8Array[], position: number) => readonly Uint8Array[];
+
+/** A range of the stored bytes of a blob. It may reach beyond their end. */
+export interface StoredPart {
+  readonly id: BlobId;
+  readonly from: number;
+  readonly to: number;
+  /** Returns the bytes of the content, and may overwrite `stored`. After DATA_CORRUPT another replica is tried. */
+  readonly decode?: (stored: Uint8Array) => Uint8Array;
+}
+
+/** Cuts a range of some extents into parts of at most 1 MiB, each in one blob or hole. */
+export type PlanParts = (
+  extents: readonly Extent[],
+  range: { readonly from: number; readonly to: number },
+) => Iterator<StoredPart, void, undefined>;
+
+/** A store in which encryption can keep other bytes than those of a content. Extents count those of the content. */
+export interface EncodingStore extends ContentStore {
+  /** As `write`, for a content that is never inline. */
+  writeEncoded(encode: EncodeBlob): ContentWriter;
+  /** As `read`, for a content in blobs. */
+  readEncoded(content: Content, from: number, to: number, plan: PlanParts): AsyncIterable<Uint8Array>;
+  /** Stores these bytes as one blob. Fails as a writer does. Its content must be settled or discarded. */
+  writeBlob(stored: Uint8Array): Promise<BlobId>;
 }
 
 export interface ContentWriter {

@@ -11,12 +11,13 @@ import { concatBytes } from "../../base/bytes.ts";
 import type { Crc32 } from "../../base/crc.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Slab } from "../../base/slab.ts";
+import { BLOCK_BYTES } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { slotOfBlob } from "./blob-nodes.ts";
 import { PagedBody } from "./body-buffers.ts";
 import type { BodyMemory } from "./body-memory.ts";
 import { RUN_BLOBS } from "./content-blobs.ts";
-import { type Content, type ContentWriter, type Extent, INLINE_BYTES_MAX } from "./content-store.ts";
+import { type Content, type ContentWriter, type EncodeBlob, type Extent, INLINE_BYTES_MAX } from "./content-store.ts";
 import type { CopyWriter, WrittenBlob } from "./copy-writer.ts";
 
 export interface ContentWriterParts {
@@ -30,6 +31,7 @@ export interface ContentWriterParts {
   readonly discard: (extents: readonly Extent[]) => void;
   readonly inlineBytesMax: number;
   readonly blobBytes: number;
+  readonly encode?: EncodeBlob | undefined;
 }
 
 /** One blob is written to disk while the next one is in transit. */
@@ -140,7 +142,7 @@ export class BlobContentWriter implements ContentWriter {
     const { memory } = this.#parts;
     if (this.#state !== "open" || this.#failure !== undefined) memory.release(page);
     this.#requireOpen();
-    this.#body ??= new PagedBody({ crc32: this.#parts.crc32 });
+    this.#body ??= new PagedBody({ crc32: this.#parts.encode === undefined ? this.#parts.crc32 : undefined });
     this.#body.extend(page);
     memory.hasGrown(this.#body, () => void this.#send().catch(() => undefined)); // the caller's next call fails
   }
@@ -162,11 +164,12 @@ export class BlobContentWriter implements ContentWriter {
     this.#requireOpen();
     const body = this.#body;
     this.#body = undefined;
+    const encoded = this.#encoded(body);
     this.#sentBytes += body.byteCount;
     memory.isStoring(body);
     this.#addToExtents(id, body.byteCount);
-    const checksums = body.checksums();
-    const blob = { id, slot: slotOfBlob(id), parts: body.parts(), ...(checksums !== undefined && { checksums }) };
+    const checksums = encoded.checksums();
+    const blob = { id, slot: slotOfBlob(id), parts: encoded.parts(), ...(checksums !== undefined && { checksums }) };
     const { owners, durable, settled } = copies.store(blob);
     this.#written.push({ id, owners });
     const stored = durable
@@ -181,6 +184,19 @@ export class BlobContentWriter implements ContentWriter {
       this.#unsettled.delete(ended);
     });
     this.#unsettled.add(ended);
+  }
+
+  /** The encoded bytes overwrite the pages of the body. What does not fit gets a page that is not pooled. */
+  #encoded(body: PagedBody): PagedBody {
+    const { encode, crc32 } = this.#parts;
+    if (encode === undefined) return body;
+    const encoded = new PagedBody({ crc32 });
+    for (const chunk of encode(body.parts(), this.#sentBytes)) {
+      for (let at = 0; at < chunk.length; at += encoded.append(chunk.subarray(at))) {
+        if (!encoded.hasSpace) encoded.extend(body.pages[encoded.pages.length] ?? new Uint8Array(BLOCK_BYTES));
+      }
+    }
+    return encoded;
   }
 
   async #nextId(size: "single" | "large"): Promise<BlobId> {

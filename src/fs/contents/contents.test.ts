@@ -6,11 +6,14 @@ import { beforeEach, describe, expect, it, vi } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
+import { Prng } from "../../base/prng.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
 import { sleep } from "../../ports/clock.ts";
-import { fakePorts } from "../../sim/testing/fake-ports.ts";
+import { fakePorts, fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
+import { EncryptedContents } from "../encryption/encrypted-contents.ts";
 import { BLOBS_PER_REQUEST, type BlobNodes, type BlobPlacement } from "./blob-nodes.ts";
 import { BodyBuffers } from "./body-buffers.ts";
 import { FIRST_RUN, holeOf, partsOf, RUN_BLOBS } from "./content-blobs.ts";
@@ -54,7 +57,7 @@ class MemoryNodes implements BlobNodes {
     const bytes = this.#disk(node).get(blobIdText(id));
     if (bytes === undefined) throw new AlthingError("NOT_FOUND", "Cannot read: not here");
     if (this.damaged.has(`${node} ${blobIdText(id)}`)) throw new AlthingError("DATA_CORRUPT", "Cannot read: damaged");
-    return bytes.subarray(from, to);
+    return bytes.slice(from, to);
   }
 
   async delete(node: NodeId, runs: readonly { session: number; first: number; count: number }[]): Promise<void> {
@@ -134,6 +137,59 @@ function open(bodies: BodyBuffers, uploadBytesMax = 1_000_000): ReplicatedConten
     blobBytes: BLOB_BYTES,
   });
 }
+
+describe("encrypted contents", () => {
+  const [customer, other] = [1, 2].map((byte) => new Uint8Array(32).fill(byte)) as [Uint8Array, Uint8Array];
+  const encrypting = (inner: ReplicatedContents, seed: number): EncryptedContents =>
+    new EncryptedContents({
+      ...{ clock, kernels: nodeKernels, random: fakeRandom(seed), contents: inner, blobBytes: BLOB_BYTES },
+      features: { isActive: () => seed % 3 !== 0 },
+      keyring: undefined as never, // only customers' keys are used
+    });
+  async function readAll(
+    store: EncryptedContents,
+    content: Content,
+    range: readonly [number, number],
+    key: Uint8Array,
+  ) {
+    const parts: Uint8Array[] = [];
+    for await (const part of store.read(content, ...range, key)) parts.push(part);
+    return Buffer.concat(parts);
+  }
+
+  it.each([1, 2, 3])("return every range after early flushes, with alternating keys, seed %i", async (seed) => {
+    const random = new Prng(seed);
+    const store = encrypting(open(new BodyBuffers(1_000), 12_000), seed);
+    const write = async (key: Uint8Array) => {
+      const bytes = Buffer.from(Array.from({ length: 20_000 + random.below(9_000) }, () => random.below(256)));
+      const writer = store.write({ encryption: { type: "customer", key } });
+      for (let [at, size] = [0, 0]; at < bytes.length; at += size)
+        await writer.write(bytes.subarray(at, at + (size = 1 + random.below(3_000))));
+      return { key, bytes, content: await writer.finish() };
+    };
+    const written = await Promise.all([customer, other, customer].map(write));
+    expect(written.some(({ content }) => content.type === "blobs" && content.extents.length > 1)).toBe(true);
+    for (let round = 0; round < 60; round++) {
+      const { key, bytes, content } = written[random.below(3)] ?? expect.unreachable();
+      const from = random.below(bytes.length);
+      const to = round % 4 === 0 ? bytes.length : from + random.below(bytes.length - from);
+      expect((await readAll(store, content, [from, to], key)).equals(bytes.subarray(from, to))).toBe(true);
+    }
+  });
+
+  it("encryption/authenticated: a modified replica is skipped", async () => {
+    const store = encrypting(contents, 1);
+    const writer = store.write({ encryption: { type: "customer", key: customer } });
+    await writer.write(Buffer.from("pay 100"));
+    const content = await writer.finish();
+    await clock.advance(10);
+    const modify = (node: number): void => nodes.disks.get(nodeId(node))?.forEach((blob) => void blob.reverse());
+    [1, 2].forEach(modify);
+    expect(String(await readAll(store, content, [0, 7], customer))).toBe("pay 100");
+    modify(3);
+    await expect(readAll(store, content, [0, 7], customer)).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+  });
+});
 
 class CountedBuffers extends BodyBuffers {
   inUse = 0;

@@ -11,12 +11,22 @@ import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 import type { BlobIds } from "./blob-ids.ts";
-import { type BlobNodes, type BlobPlacement, READ_BYTES_MAX } from "./blob-nodes.ts";
+import { type BlobNodes, type BlobPlacement, READ_BYTES_MAX, slotOfBlob } from "./blob-nodes.ts";
 import type { BodyBuffers } from "./body-buffers.ts";
 import { BodyMemory } from "./body-memory.ts";
 import { blobRun, isHole, slotRanges } from "./content-blobs.ts";
 import { ContentReader, type ContentReaderOptions } from "./content-reader.ts";
-import type { Content, ContentStore, ContentWriter, Extent, LocatedRange, ReleasedContent } from "./content-store.ts";
+import type {
+  Content,
+  ContentStore,
+  ContentWriter,
+  EncodeBlob,
+  EncodingStore,
+  Extent,
+  LocatedRange,
+  PlanParts,
+  ReleasedContent,
+} from "./content-store.ts";
 import { BlobContentWriter, inlineLimit } from "./content-writer.ts";
 import { CopyFetcher } from "./copy-fetcher.ts";
 import { CopyWriter } from "./copy-writer.ts";
@@ -48,7 +58,7 @@ export interface ReplicatedContentsOptions {
 /** Memory limit for the uploads that a node is receiving or storing. */
 const UPLOAD_BYTES_MAX: number = 128 * 1024 * 1024;
 
-export class ReplicatedContents implements ContentStore {
+export class ReplicatedContents implements EncodingStore {
   readonly openReads: OpenReads = new OpenReads();
   readonly erasure: ContentStore["erasure"];
   readonly fetcher: CopyFetcher;
@@ -88,6 +98,28 @@ export class ReplicatedContents implements ContentStore {
   }
 
   write(options: { readonly inline?: boolean } = {}): ContentWriter {
+    return this.#writer(options);
+  }
+
+  writeEncoded(encode: EncodeBlob): ContentWriter {
+    return this.#writer({ inline: false }, encode);
+  }
+
+  async writeBlob(stored: Uint8Array): Promise<BlobId> {
+    const id = await this.#options.ids.newId("single");
+    const { owners, durable, settled } = this.#copies.store({ id, slot: slotOfBlob(id), parts: [stored] });
+    try {
+      await durable;
+      await this.#copies.completeCopies([{ id, owners }]);
+      return id;
+    } catch (error) {
+      // blob-write/delete-after-puts
+      void settled.then(() => this.#discard([{ session: id.session, first: id.counter, byteCount: 1 }]));
+      throw error;
+    }
+  }
+
+  #writer(options: { readonly inline?: boolean }, encode?: EncodeBlob): ContentWriter {
     const { bodies, ports } = this.#options;
     return new BlobContentWriter({
       copies: this.#copies,
@@ -97,11 +129,16 @@ export class ReplicatedContents implements ContentStore {
       discard: (extents) => this.#discard(extents),
       inlineBytesMax: inlineLimit(options),
       blobBytes: this.#blobBytes,
+      encode,
     });
   }
 
   read(content: Content, from: number, to: number): AsyncIterable<Uint8Array> {
     return this.#reader.read(content, from, to);
+  }
+
+  readEncoded(content: Content, from: number, to: number, plan: PlanParts): AsyncIterable<Uint8Array> {
+    return this.#reader.read(content, from, to, plan);
   }
 
   recycle(part: Uint8Array): void {
@@ -110,7 +147,7 @@ export class ReplicatedContents implements ContentStore {
 
   /** A whole blob in parts. Fails as `read` does. */
   async *readBlob(id: BlobId): AsyncGenerator<Uint8Array, void, undefined> {
-    for (let from = 0; from < this.#blobBytes; from += READ_BYTES_MAX) {
+    for (let from = 0; ; from += READ_BYTES_MAX) {
       const part = await this.#reader.readPart({ id, from, to: from + READ_BYTES_MAX });
       if (part.length > 0) yield part;
       if (part.length < READ_BYTES_MAX) return;

@@ -1,7 +1,8 @@
 /**
  * Encrypts contents on their way into a `ContentStore`, and decrypts them on their way out. Replication, repair and
  * backups are below it, and see only ciphertext.
- * Source  NIST SP 800-38A, section 6.5 (counter mode). The ciphertext is not authenticated (ADR 168).
+ * Leaves  the format of blobs to `sealed-blobs.ts`. Before cluster version 3 they are written in counter mode
+ *         (NIST SP 800-38A, section 6.5), without authentication (ADR 168).
  *
  * encryption/fresh-keystream. Each write has its own AES key, derived from 128 random bits, and blobs never change. So
  *     no part of a keystream encrypts two plaintexts, even if a file is overwritten in place.
@@ -10,13 +11,25 @@
  */
 import { assert } from "../../base/assert.ts";
 import { toBase64 } from "../../base/base64.ts";
-import { concatBytes, utf8 } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
+import type { BlockCipher } from "../../ports/kernels.ts";
 import type { Ports } from "../../ports/ports.ts";
-import type { Content, ContentStore, ContentWriter, Extent } from "../contents/content-store.ts";
+import { READ_BYTES_MAX } from "../contents/blob-nodes.ts";
+import { type BlobPart, partsOf } from "../contents/content-blobs.ts";
+import type {
+  Content,
+  ContentStore,
+  ContentWriter,
+  EncodingStore,
+  Extent,
+  StoredPart,
+} from "../contents/content-store.ts";
 import { extentsAround, inSteps } from "../contents/extent-steps.ts";
 import { needsCustomerKey } from "./encryption-error.ts";
 import { isEncrypted, keyIdOf, type StreamPosition, streamOf, withCipher } from "./extent-cipher.ts";
-import type { Keyring } from "./keyring.ts";
+import type { DataKey, Keyring } from "./keyring.ts";
+import { SealedBlobs } from "./sealed-blobs.ts";
 
 /** `managed` is SSE-S3: the cluster's data key. `customer` is SSE-C: 32 bytes that the client sends each time. */
 export type EncryptionKey = { readonly type: "managed" } | { readonly type: "customer"; readonly key: Uint8Array };
@@ -29,30 +42,27 @@ export type WriteOptions = NonNullable<Parameters<ContentStore["write"]>[0]> & {
 };
 
 export interface EncryptedContentsOptions extends Pick<Ports, "clock" | "kernels" | "random"> {
-  readonly contents: ContentStore;
+  readonly contents: EncodingStore;
+  readonly features: FeatureGates;
   readonly keyring: Keyring;
   readonly blobBytes: number;
 }
 
-/** Consecutive bytes of a read that are in one extent. */
-interface Span {
-  readonly byteCount: number;
-  readonly stream: (StreamPosition & { readonly key: Uint8Array }) | undefined;
-}
-
 type Keys = ReadonlyMap<string, Uint8Array>;
-type Transform = (bytes: Uint8Array) => Uint8Array;
+type Range = Pick<BlobPart, "from" | "to">;
 
 export const SALT_BYTES = 16;
 const BLOCK_BYTES = 16;
 
 export class EncryptedContents implements ContentStore {
   readonly #options: EncryptedContentsOptions;
-  readonly #inner: ContentStore;
+  readonly #inner: EncodingStore;
+  readonly #sealed: SealedBlobs;
 
   constructor(options: EncryptedContentsOptions) {
     this.#options = options;
     this.#inner = options.contents;
+    this.#sealed = new SealedBlobs(options.blobBytes);
   }
 
   get erasure(): ContentStore["erasure"] {
@@ -63,29 +73,42 @@ export class EncryptedContents implements ContentStore {
   write(options: WriteOptions = {}): ContentWriter {
     const { encryption } = options;
     if (encryption === undefined) return this.#inner.write(options);
-    const { keyring, random } = this.#options;
-    const writer = this.#inner.write({ ...options, inline: false }); // encryption/never-inline
+    const { keyring, random, features } = this.#options;
     const salt = toBase64(random.bytes(SALT_BYTES)).replaceAll("=", ""); // encryption/fresh-keystream
-    let keyId = "";
-    let encrypt: Transform | undefined;
-    const start = async (): Promise<Transform> => {
-      const { id, key } = encryption.type === "customer" ? { id: "", key: encryption.key } : await keyring.current();
-      keyId = id;
-      return this.#keystream(key, salt, 0);
-    };
+    const isAuthenticated = features.isActive("safe-defaults");
+    let used: DataKey | undefined;
+    const loadKey = async (): Promise<DataKey> =>
+      encryption.type === "customer" ? { id: "", key: encryption.key } : await keyring.current();
+    // encryption/never-inline
+    const writer = this.#inner.writeEncoded((parts, position) => {
+      assert(used !== undefined, "the key is loaded before the first byte is written");
+      if (isAuthenticated) return this.#sealed.seal(this.#blockCipher(used.key, salt), parts, position);
+      return parts.map(this.#keystream(used.key, salt, position));
+    });
     return {
       write: async (bytes) => {
-        encrypt ??= await start();
-        await writer.write(encrypt(bytes));
+        used ??= await loadKey();
+        await writer.write(bytes);
       },
       finish: async () => {
-        encrypt ??= await start(); // an empty content needs the key too
+        used ??= await loadKey(); // an empty content needs the key too
         const content = await writer.finish();
         assert(content.type === "blobs", "encryption/never-inline: the store keeps a content in blobs on request");
-        return { ...content, extents: alongStream(content.extents, { keyId, salt, position: 0 }) };
+        const start = { keyId: used.id, salt, position: 0, isAuthenticated };
+        return { ...content, extents: alongStream(content.extents, start) };
       },
       abandon: () => writer.abandon(),
     };
+  }
+
+  /**
+   * Stores the blocks with a part of an authenticated extent as a new blob, without their key. `blob` has the stored
+   * bytes of the part's blob, and `stream` the position of the part. Fails as a writer does.
+   */
+  async copySealed(blob: Uint8Array, part: BlobPart, stream: StreamPosition): Promise<Extent> {
+    const { from, to, start } = this.#sealed.blocksOf(part);
+    const { session, counter: first } = await this.#inner.writeBlob(blob.subarray(from, to));
+    return withCipher({ session, first, skip: part.from - start, byteCount: part.to - part.from }, stream);
   }
 
   /** The caller has verified `customerKey`. Also fails with REQUEST_INVALID without it, and as `Keyring.dataKey`. */
@@ -105,29 +128,9 @@ export class EncryptedContents implements ContentStore {
     range: { readonly from: number; readonly to: number },
     customerKey: Uint8Array | undefined,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    const around = extentsAround(content.extents, range);
-    const spans = this.#spans(around, await this.#keysOf(around.extents, customerKey)); // encryption/no-ciphertext-out
-    let left = 0;
-    let decrypt: Transform | undefined;
-    for await (const part of this.#inner.read(content, range.from, range.to)) {
-      const pieces: Uint8Array[] = [];
-      for (let at = 0; at < part.length; ) {
-        if (left === 0) {
-          const span = spans.next().value;
-          assert(span !== undefined, "encryption/no-ciphertext-out: each byte of a read is in an extent");
-          const { stream } = span;
-          left = span.byteCount;
-          decrypt = stream === undefined ? undefined : this.#keystream(stream.key, stream.salt, stream.position);
-        }
-        const piece = part.subarray(at, at + left);
-        pieces.push(decrypt === undefined ? new Uint8Array(piece) : decrypt(piece));
-        at += piece.length;
-        left -= piece.length;
-      }
-      this.#inner.recycle?.(part);
-      const [only, second] = pieces;
-      yield only !== undefined && second === undefined ? only : concatBytes(pieces);
-    }
+    // encryption/no-ciphertext-out
+    const keys = await this.#keysOf(extentsAround(content.extents, range).extents, customerKey);
+    yield* this.#inner.readEncoded(content, range.from, range.to, (extents, own) => this.#parts(extents, own, keys));
   }
 
   /** The keys of these extents, by their ids. */
@@ -145,21 +148,42 @@ export class EncryptedContents implements ContentStore {
     return keys;
   }
 
-  *#spans({ extents, from, to }: ReturnType<typeof extentsAround>, keys: Keys): Generator<Span, void, undefined> {
+  *#parts(extents: readonly Extent[], { from, to }: Range, keys: Keys): Generator<StoredPart, void, undefined> {
+    const { blobBytes } = this.#options;
     let at = 0;
     for (const extent of extents) {
-      const begin = Math.max(from - at, 0);
-      const byteCount = Math.min(to - at, extent.byteCount) - begin;
+      const range = { from: Math.max(from - at, 0), to: Math.min(to - at, extent.byteCount) };
       at += extent.byteCount;
-      if (byteCount <= 0) continue;
-      const stream = streamOf(extent, this.#options.blobBytes);
-      const key = (stream && keys.get(stream.keyId)) as Uint8Array; // `#keysOf` has loaded it
-      yield { byteCount, stream: stream && { ...stream, key, position: stream.position + begin } };
+      if (range.from >= range.to) continue;
+      const stream = streamOf(extent, blobBytes);
+      const partBytes = stream?.isAuthenticated === true ? this.#sealed.partBytes : READ_BYTES_MAX;
+      let position = (stream?.position ?? 0) + range.from;
+      for (const part of partsOf([extent], range, { partBytes, blobBytes })) {
+        yield stream === undefined ? part : this.#decrypting(part, { ...stream, position }, keys);
+        position += part.to - part.from;
+      }
     }
   }
 
+  #decrypting(part: BlobPart, { keyId, salt, position, isAuthenticated }: StreamPosition, keys: Keys): StoredPart {
+    const key = keys.get(keyId) as Uint8Array; // `#keysOf` has loaded it
+    const decode = (stored: Uint8Array): Uint8Array => {
+      if (isAuthenticated) return this.#sealed.open(this.#blockCipher(key, salt), stored, part, position - part.from);
+      const plain = this.#keystream(key, salt, position)(stored);
+      this.#inner.recycle?.(stored);
+      return plain;
+    };
+    const { from, to } = isAuthenticated ? this.#sealed.blocksOf(part) : part;
+    return { id: part.id, from, to, decode };
+  }
+
+  #blockCipher(key: Uint8Array, salt: string): BlockCipher {
+    const { kernels } = this.#options;
+    return kernels.aes256Gcm(kernels.hmacSha256(key, utf8(`blocks ${salt}`)));
+  }
+
   /** The keystream of one write, from `position` on. */
-  #keystream(key: Uint8Array, salt: string, position: number): Transform {
+  #keystream(key: Uint8Array, salt: string, position: number): (bytes: Uint8Array) => Uint8Array {
     const { kernels } = this.#options;
     const counter = new Uint8Array(BLOCK_BYTES);
     new DataView(counter.buffer).setBigUint64(8, BigInt(Math.floor(position / BLOCK_BYTES)));

@@ -1,4 +1,9 @@
-/** Which key a write uses when its client names none, and copies between objects with different keys. */
+/**
+ * Which key a write uses when its client names none, and copies between objects with different keys.
+ *
+ * encryption/key-before-bytes. A write to an encrypted file learns that before it stores a byte. So a node without the
+ *     master key fails without leaving plaintext on the disks.
+ */
 import { toBase64 } from "../../base/base64.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -36,9 +41,8 @@ export async function keyForPath(
   write: "replace" | "change",
 ): Promise<EncryptionKey | undefined> {
   const byDefault = (await store.bucket(name.bucket)).settings.isEncrypted === true ? MANAGED : undefined;
-  // Most clusters have no key file, and skip the lookup. The transaction then rejects plaintext for an encrypted file
-  // (encryption/marked-means-encrypted, encryption/stays-encrypted).
-  if (byDefault !== undefined || !store.encryption.keyring.hasKeyFile) return byDefault;
+  // encryption/key-before-bytes. Most clusters have no data key, and skip the lookup.
+  if (byDefault !== undefined || !(await store.encryption.keyring.mayBeInUse())) return byDefault;
   const found = await store.get(name).catch((error: unknown) => {
     if (hasCode(error, "NOT_FOUND")) return undefined;
     throw error;

@@ -39,8 +39,12 @@ class World extends ObjectWorld {
     });
   }
 
-  async content(bytes: Uint8Array, encryption: EncryptionKey): Promise<Content & { readonly type: "blobs" }> {
-    const writer = this.store.contents.write({ encryption });
+  async content(
+    bytes: Uint8Array,
+    encryption: EncryptionKey,
+    store: ObjectStore = this.store,
+  ): Promise<Content & { readonly type: "blobs" }> {
+    const writer = store.contents.write({ encryption });
     for (let at = 0; at < bytes.length; at += 7) await this.until(writer.write(bytes.subarray(at, at + 7)));
     const content = await this.until(writer.finish());
     return content.type === "blobs" ? content : expect.unreachable("encryption/never-inline");
@@ -74,15 +78,21 @@ describe("EncryptedContents", () => {
     const world = await World.with([A]);
     const prng = new Prng(1);
     const random = (): Uint8Array => Uint8Array.from({ length: 70 }, () => prng.below(256));
-    const [first, second, third] = [random(), random(), random()];
+    const [first, second, third, old] = [random(), random(), random(), random()];
+    const masterKeys = () => Promise.resolve([A]);
+    const before = world.open({ contents: world.contents, masterKeys, features: { isActive: () => false } });
     const sources = [
       [first, await world.content(first, MANAGED)],
       [second, await world.content(second, { type: "customer", key: CUSTOMER })],
       [third, world.contents.store(third)],
+      [old, await world.content(old, MANAGED, before)],
     ] as const;
+    expect(
+      sources.map(([, content]) => content.type === "blobs" && content.extents[0]?.cipher?.endsWith(".g")),
+    ).toEqual([true, true, undefined, false]);
     for (let round = 0; round < 50; round++) {
       const pieces = Array.from({ length: 5 }, () => {
-        const [bytes, content] = sources[prng.below(3)] ?? expect.unreachable();
+        const [bytes, content] = sources[prng.below(4)] ?? expect.unreachable();
         const from = prng.below(69);
         const to = from + 1 + prng.below(70 - from);
         const extents = content.type === "blobs" ? cutExtents(content.extents, { from, to }, 4) : [];
@@ -101,10 +111,32 @@ describe("EncryptedContents", () => {
     const world = await World.with([A]);
     const blocks: string[] = [];
     for (const key of [MANAGED, MANAGED, ...Array(2).fill({ type: "customer", key: CUSTOMER })] as EncryptionKey[]) {
-      const stored = hexOf(world.contents.bytesOf(await world.content(new Uint8Array(160), key)));
-      blocks.push(...(stored.match(/.{32}/g) ?? []));
+      for (const name of (await world.content(new Uint8Array(20), key)).extents.flatMap((it) =>
+        world.contents.namesOf(it),
+      ))
+        blocks.push(...(hexOf(world.contents.blobs.get(name) ?? new Uint8Array()).match(/.{36}/g) ?? []));
     }
-    expect(new Set([...blocks, "0".repeat(32)]).size).toBe(41);
+    expect(new Set(blocks).size).toBe(40); // each has two bytes and a tag
+  });
+
+  test("encryption/authenticated: a changed, moved, foreign or missing block fails the read", async () => {
+    const world = await World.with([A]);
+    for (const key of ["a", "b"]) await world.putEncrypted(key);
+    const { blobs } = world.contents;
+    const all = [...blobs];
+    const [name, own] = all[0] ?? expect.unreachable();
+    const forged = [
+      ...Array.from(own, (_, at) => own.map((byte, i) => (i === at ? byte ^ 1 : byte))),
+      ...Array.from(own, (_, length) => own.subarray(0, length)),
+      concatBytes([own.subarray(own.length / 2), own.subarray(0, own.length / 2)]),
+      ...all.slice(1).map(([, other]) => other),
+    ];
+    for (const bytes of forged) {
+      blobs.set(name, bytes);
+      await expect(world.read("a")).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+    }
+    blobs.set(name, own);
+    expect(await world.read("a")).toBe(TEXT);
   });
 
   test("encryption/no-ciphertext-out: without the customer's key the file API fails, and changes nothing", async () => {
@@ -231,16 +263,32 @@ describe("the file API", () => {
 
   test("encryption/marked-means-encrypted: a node without a key file cannot append plaintext", async () => {
     const world = await World.with([A]);
+    const node = world.node();
+    await world.write("file", "plain", "ab", node); // it has just seen a cluster without data keys
     await world.putEncrypted("log");
-    await expect(world.write("append", "log", "plain text", world.node())).rejects.toThrow("it is encrypted");
+    await expect(world.write("append", "log", "plain text", node)).rejects.toThrow("it is encrypted");
     expect(await world.read("log")).toBe(TEXT);
+  });
+
+  test("encryption/key-before-bytes: a node without a key file stores nothing for an encrypted file", async () => {
+    const world = await World.with([A]);
+    const node = world.node();
+    await world.write("file", "plain", "plain text", node);
+    await world.putEncrypted("a");
+    await world.cluster.pass(1_000);
+    using stored = vi.spyOn(world.contents, "store");
+    for (const type of ["file", "append"] as const)
+      await expect(world.write(type, "a", "secret text", node)).rejects.toThrow("has no master key file");
+    expect(stored).not.toHaveBeenCalled();
+    await world.write("append", "plain", "more", node);
   });
 
   test("encryption/stays-encrypted: a node without a key file cannot replace a file with plaintext", async () => {
     const world = await World.with([A]);
+    const store = world.open({ contents: world.contents, masterKeys: undefined });
+    vi.spyOn(store.encryption.keyring, "mayBeInUse").mockResolvedValue(false); // as just after the first data key
     await world.putEncrypted("a");
     await world.write("file", "plain", "ab");
-    const store = world.open({ contents: world.contents, masterKeys: undefined });
     const files = new StoredFiles(store, nodeKernels);
     const [path, bytes] = ["photos/a", utf8("ab")];
     const md5 = digestOf(nodeKernels, bytes);
@@ -276,6 +324,11 @@ describe("inodes", () => {
     world.contents.store = (bytes, inline) => {
       written.push(fromUtf8(bytes));
       return store(bytes, inline);
+    };
+    const writeBlob = world.contents.writeBlob.bind(world.contents);
+    world.contents.writeBlob = (bytes) => {
+      written.push(fromUtf8(bytes));
+      return writeBlob(bytes);
     };
     await world.bucket();
     await world.until(test(world, written), 3_600_000);

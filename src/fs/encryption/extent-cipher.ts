@@ -3,7 +3,7 @@
  * not at the extent's first byte, so it stays valid when the extent is cut.
  *
  * Example, with blobs of 8 bytes: `k.s.40.100` says that blob 40 starts at byte 100 of the keystream. So the extent
- * { first: 41, skip: 2 } starts at byte 110.
+ * { first: 41, skip: 2 } starts at byte 110. With `.g` at the end, the blobs have the format of `sealed-blobs.ts`.
  */
 import { isHole } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
@@ -15,18 +15,22 @@ export interface StreamPosition {
   /** Random for each write, in base64. */
   readonly salt: string;
   readonly position: number;
+  /** False: counter mode without tags, which cluster versions before 3 write. */
+  readonly isAuthenticated: boolean;
 }
 
 /** Marks an extent whose first byte was encrypted at this position. */
-export function withCipher(extent: Extent, { keyId, salt, position }: StreamPosition): Extent {
-  return { ...extent, cipher: `${keyId}.${salt}.${extent.first}.${position - (extent.skip ?? 0)}` };
+export function withCipher(extent: Extent, { keyId, salt, position, isAuthenticated }: StreamPosition): Extent {
+  const cipher = `${keyId}.${salt}.${extent.first}.${position - (extent.skip ?? 0)}`;
+  return { ...extent, cipher: isAuthenticated ? `${cipher}.g` : cipher };
 }
 
 /** The position of an extent's first byte. Undefined: it is not encrypted. */
 export function streamOf({ cipher, first, skip = 0 }: Extent, blobBytes: number): StreamPosition | undefined {
   if (cipher === undefined) return undefined;
-  const [keyId = "", salt = "", blob, position] = cipher.split(".");
-  return { keyId, salt, position: Number(position) + (first - Number(blob)) * blobBytes + skip };
+  const [keyId = "", salt = "", blob, start, mode] = cipher.split(".");
+  const position = Number(start) + (first - Number(blob)) * blobBytes + skip;
+  return { keyId, salt, position, isAuthenticated: mode === "g" };
 }
 
 export const keyIdOf = ({ cipher }: Extent): string | undefined => cipher?.slice(0, cipher.indexOf("."));

@@ -75,6 +75,7 @@ export class Keyring {
   /** keyring/keys-stay */
   readonly #keys = new Map<string, Uint8Array>();
   #first: Uint8Array | undefined;
+  #exists: { readonly answer: Promise<boolean>; untilMs: number } | undefined;
   #current: { readonly key: Promise<DataKey>; readonly sinceMs: number } | undefined;
 
   constructor(options: KeyringOptions) {
@@ -83,6 +84,18 @@ export class Keyring {
 
   get hasKeyFile(): boolean {
     return this.#options.masterKeys !== undefined;
+  }
+
+  /** False: no object has SSE-S3, or the first one is younger than `FRESH_MS` and this node has no key file. */
+  mayBeInUse(): Promise<boolean> {
+    if (this.hasKeyFile) return Promise.resolve(true);
+    const { clock, database } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (this.#exists !== undefined && nowMs < this.#exists.untilMs) return this.#exists.answer;
+    const cached = { answer: database.get(KEYRING).then((row) => row !== undefined), untilMs: nowMs + FRESH_MS };
+    this.#exists = cached;
+    cached.answer.catch(() => (cached.untilMs = Number.NEGATIVE_INFINITY));
+    return cached.answer;
   }
 
   /** The key for new bytes. The first call in a cluster creates it. Fails with CONFIG_INVALID. */

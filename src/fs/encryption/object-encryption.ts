@@ -5,7 +5,7 @@
  * encryption/marked-means-encrypted. All bytes of an object with a mark are encrypted with that kind of key. The
  *     transaction that changes its content checks this.
  * encryption/stays-encrypted. The file API does not replace an object that has SSE-S3 with plaintext. The transaction
- *     checks this, because a node without a key file does not look up the object before it writes.
+ *     checks this, because the object may have been encrypted since the write looked it up.
  * encryption/sealed-digests. Rows have the ETag and the checksums of an encrypted object only in encrypted form. A
  *     plain MD5 would confirm a guess of the content, and a CRC-32 gives away four bytes.
  * encryption/customer-key-not-stored. Of a customer's key only a salted HMAC is stored, to recognize a wrong one.

@@ -152,7 +152,7 @@ export class FileContents {
     const { buckets, encryption } = this.#parts;
     try {
       if ((await buckets.get(bucket)).settings.isEncrypted === true) return MANAGED;
-      if (!encryption.keyring.hasKeyFile) return undefined;
+      if (!(await encryption.keyring.mayBeInUse())) return undefined;
       const inode = await inSnapshot(this.#parts, { bucket, refs: [file] }, {}, (view) => view.find(file));
       return inode.isDirectory || inode.found.newest.attributes.encryption === undefined ? undefined : MANAGED;
     } catch (error) {

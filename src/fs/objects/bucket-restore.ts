@@ -18,7 +18,7 @@ import type { RestoreControl, RestoreSource } from "../../database/restore-sourc
 import { decodeTuple, encodeTuple, type Tuple, tupleRange } from "../../keyspace/tuple.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
-import { bytesIn, holeOf, isHole, partsOf } from "../contents/content-blobs.ts";
+import { type BlobPart, bytesIn, holeOf, isHole, partsOf } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
 import { alongStream } from "../encryption/encrypted-contents.ts";
 import { isEncrypted, streamOf } from "../encryption/extent-cipher.ts";
@@ -55,6 +55,7 @@ export interface BucketSource extends RestoreSource {
   readBlob(id: BlobId): Promise<Uint8Array>;
 }
 
+const WHOLE_BLOBS = { partBytes: BLOB_BYTES_MAX, blobBytes: BLOB_BYTES_MAX };
 const CONCURRENT_OBJECTS = 8;
 const PAGE_OBJECTS = 256;
 /** bucket-restore/no-truncation. The warnings are stored with the job, so further objects are only counted. */
@@ -309,6 +310,17 @@ async function copyContent(
       const stream = streamOf(extent, BLOB_BYTES_MAX);
       if (stream !== undefined && stream.keyId !== "") await adoptKeys();
       // Each in blobs of its own, because a blob that two extents cover would be shared.
+      if (stream?.isAuthenticated === true) {
+        let { position } = stream;
+        for (const part of partsOf([extent], { from: 0, to: extent.byteCount }, WHOLE_BLOBS)) {
+          signal.throwIfAborted();
+          const copy = await store.contents.copySealed(await blobWith(source, part), part, { ...stream, position });
+          copies.push({ type: "blobs", byteCount: copy.byteCount, extents: [copy] });
+          copied.push(copy);
+          position += copy.byteCount;
+        }
+        continue;
+      }
       const copy = await copyExtents(store, source, [extent], { signal, inline: false });
       copies.push(copy);
       if (copy.type === "blobs") copied.push(...(stream ? alongStream(copy.extents, stream) : copy.extents));
@@ -328,16 +340,19 @@ async function copyExtents(
 ): Promise<Content> {
   const writer = store.contents.write({ inline });
   try {
-    const sizes = { partBytes: BLOB_BYTES_MAX, blobBytes: BLOB_BYTES_MAX };
-    for (const { id, from, to } of partsOf(extents, { from: 0, to: bytesIn(extents) }, sizes)) {
+    for (const part of partsOf(extents, { from: 0, to: bytesIn(extents) }, WHOLE_BLOBS)) {
       signal.throwIfAborted();
-      const blob = await source.readBlob(id);
-      if (blob.length < to) throw new AlthingError("DATA_CORRUPT", "Cannot restore: a blob of the backup is too short");
-      await writer.write(blob.subarray(from, to));
+      await writer.write((await blobWith(source, part)).subarray(part.from, part.to));
     }
     return await writer.finish();
   } catch (error) {
     writer.abandon();
     throw error;
   }
+}
+
+async function blobWith(source: BucketSource, { id, to }: BlobPart): Promise<Uint8Array> {
+  const blob = await source.readBlob(id);
+  if (blob.length < to) throw new AlthingError("DATA_CORRUPT", "Cannot restore: a blob of the backup is too short");
+  return blob;
 }

@@ -15,7 +15,7 @@ import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
 import type { TaskRegistry } from "../../ports/task-registry.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
-import type { Content, ContentStore } from "../contents/content-store.ts";
+import type { Content, EncodingStore } from "../contents/content-store.ts";
 import { EncryptedContents, MANAGED } from "../encryption/encrypted-contents.ts";
 import { Keyring, type MasterKeys } from "../encryption/keyring.ts";
 import { MANAGED_MARK, ObjectEncryption } from "../encryption/object-encryption.ts";
@@ -78,7 +78,7 @@ import { Uploads } from "./uploads.ts";
 
 export interface ObjectStoreOptions {
   readonly database: Database;
-  readonly contents: ContentStore;
+  readonly contents: EncodingStore;
   readonly features: FeatureGates;
   readonly clock: Clock;
   readonly random: Random;
@@ -178,7 +178,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     });
     const { blobBytes = BLOB_BYTES_MAX } = tuning;
     const keyring = new Keyring({ database, clock, random, kernels, masterKeys });
-    const contents = new EncryptedContents({ contents: options.contents, keyring, clock, kernels, random, blobBytes });
+    const contents = new EncryptedContents({ ...options, keyring, blobBytes });
     this.contents = contents;
     this.encryption = new ObjectEncryption({ keyring, contents, kernels, random });
     const layouts = new Layouts({ newId, clock }, new SharedBlobs(blobBytes), tuning);

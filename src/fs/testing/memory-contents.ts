@@ -4,13 +4,16 @@
  */
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { blobCount, isHole } from "../contents/content-blobs.ts";
 import type {
   Content,
-  ContentStore,
   ContentWriter,
+  EncodeBlob,
+  EncodingStore,
   Extent,
   LocatedRange,
+  PlanParts,
   ReleasedContent,
 } from "../contents/content-store.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
@@ -25,7 +28,7 @@ export interface MemoryContentsOptions {
   readonly first?: number;
 }
 
-export class MemoryContents implements ContentStore {
+export class MemoryContents implements EncodingStore {
   /** By `session/number`. */
   readonly blobs: Map<string, Uint8Array>;
   /** The blobs of this store's session that are neither settled nor released. */
@@ -45,6 +48,10 @@ export class MemoryContents implements ContentStore {
   }
 
   write({ inline = true }: { readonly inline?: boolean } = {}): ContentWriter {
+    return this.#writer((bytes) => this.store(bytes, inline));
+  }
+
+  #writer(store: (bytes: Uint8Array) => Content): ContentWriter {
     const parts: Uint8Array[] = [];
     let written: Content | undefined;
     return {
@@ -53,13 +60,46 @@ export class MemoryContents implements ContentStore {
         return Promise.resolve();
       },
       finish: () => {
-        written = this.store(concatBytes(parts), inline);
+        written = store(concatBytes(parts));
         return Promise.resolve(written);
       },
       abandon: () => {
         if (written !== undefined) this.discard([written]);
       },
     };
+  }
+
+  writeEncoded(encode: EncodeBlob): ContentWriter {
+    const { session, blobBytes } = this.#options;
+    return this.#writer((bytes) => {
+      const first = this.#next;
+      for (let at = 0; at < bytes.length; at += blobBytes)
+        void this.writeBlob(concatBytes(encode([bytes.subarray(at, at + blobBytes)], at)));
+      return { type: "blobs", byteCount: bytes.length, extents: [{ session, first, byteCount: bytes.length }] };
+    });
+  }
+
+  writeBlob(stored: Uint8Array): Promise<BlobId> {
+    const id = { session: this.#options.session, counter: this.#next++ };
+    this.unsettled.add(`${id.session}/${id.counter}`);
+    this.blobs.set(`${id.session}/${id.counter}`, stored.slice());
+    return Promise.resolve(id);
+  }
+
+  async *readEncoded(
+    content: Content,
+    from: number,
+    to: number,
+    plan: PlanParts,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
+    const parts = plan(content.type === "blobs" ? content.extents : [], { from, to });
+    for (let part = parts.next().value; part !== undefined; part = parts.next().value) {
+      const { id, decode } = part;
+      const stored = isHole(id)
+        ? new Uint8Array(part.to - part.from)
+        : this.#blob(`${id.session}/${id.counter}`).slice(part.from, part.to);
+      yield await Promise.resolve(decode?.(stored) ?? stored);
+    }
   }
 
   async health(): Promise<FilesReport> {
@@ -94,12 +134,13 @@ export class MemoryContents implements ContentStore {
   #bytesOf(extent: Extent): Uint8Array {
     const { skip = 0, byteCount } = extent;
     if (isHole(extent)) return new Uint8Array(byteCount);
-    const found = this.namesOf(extent).map((name) => {
-      const blob = this.blobs.get(name);
-      if (blob === undefined) throw new AlthingError("NOT_FOUND", `Cannot read the blob ${name}: it was deleted`);
-      return blob;
-    });
-    return concatBytes(found).subarray(skip, skip + byteCount);
+    return concatBytes(this.namesOf(extent).map((name) => this.#blob(name))).subarray(skip, skip + byteCount);
+  }
+
+  #blob(name: string): Uint8Array {
+    const blob = this.blobs.get(name);
+    if (blob === undefined) throw new AlthingError("NOT_FOUND", `Cannot read the blob ${name}: it was deleted`);
+    return blob;
   }
 
   namesOf(extent: Extent): readonly string[] {

@@ -7,7 +7,7 @@ import { ByteReader, BytesError, ByteWriter, fromUtf8, utf8 } from "../../base/b
 import { BLOBS_PER_REQUEST, type BlobRun, READ_BYTES_MAX, type SessionProgress } from "../../fs/contents/blob-nodes.ts";
 import type { NodePieces, Piece } from "../../fs/erasure/shard-nodes.ts";
 import type { UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
-import { BLOB_BYTES_MAX, blockCount } from "../../storage/blobs/blob-format.ts";
+import { BODY_BYTES_MAX, blockCount } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 
 export interface BlobHeader {
@@ -114,7 +114,7 @@ export function decodeRequest(bytes: Uint8Array): BlobRequest {
   }
 }
 
-/** At most 560 bytes. */
+/** At most 564 bytes. */
 export function encodeBlobHeader(header: BlobHeader): Uint8Array {
   const { checksums = [] } = header;
   const out = writeHeader(new ByteWriter(64 + 4 * checksums.length), header);
@@ -186,7 +186,7 @@ function writeHeader(out: ByteWriter, { id, slot, replaces, bodyBytes }: BlobHea
 
 function readHeader(input: ByteReader): BlobHeader {
   const header = { id: readId(input), slot: input.varint(), replaces: input.u8() === 1, bodyBytes: input.varint() };
-  if (header.bodyBytes > BLOB_BYTES_MAX) throw new BytesError("a blob of more than 8 MiB");
+  if (header.bodyBytes > BODY_BYTES_MAX) throw new BytesError("a blob that is too long");
   return header;
 }
 

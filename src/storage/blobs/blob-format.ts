@@ -12,7 +12,10 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { BlobId } from "./blob-id.ts";
 
+/** The bytes of a file in one blob. */
 export const BLOB_BYTES_MAX: number = 8 * 1024 * 1024;
+/** An encrypted blob also has an authentication tag of 16 bytes for each 64 KiB. */
+export const BODY_BYTES_MAX: number = BLOB_BYTES_MAX + 2 * 1024;
 /** The checksum granularity of a body, and so the smallest unit of a verified read. */
 export const BLOCK_BYTES: number = 64 * 1024;
 export const HEADER_BYTES = 64;
@@ -106,7 +109,7 @@ export function looksLikeHeader(view: DataView, at: number): boolean {
 
 /** The size of the header and checksums according to the header at `at`, which is not verified yet. */
 function announcedPrefixBytes(view: DataView, at: number): number {
-  return prefixBytes(Math.min(view.getUint32(at + 12, true), BLOB_BYTES_MAX));
+  return prefixBytes(Math.min(view.getUint32(at + 12, true), BODY_BYTES_MAX));
 }
 
 /** Decodes a header with its checksums. Undefined: not a record of this segment. Fails with DATA_NEWER. */

@@ -24,7 +24,7 @@ import type { Ports } from "../../ports/ports.ts";
 import { BlobFiles, isUnreadable } from "./blob-files.ts";
 import {
   areIntact,
-  BLOB_BYTES_MAX,
+  BODY_BYTES_MAX,
   BLOCK_BYTES,
   blockCount,
   decodePrefix,
@@ -234,7 +234,7 @@ export class BlobStore {
     let bodyBytes = 0;
     for (const part of parts) bodyBytes += part.length;
     const key = blobIdText(id);
-    assert(bodyBytes <= BLOB_BYTES_MAX, "a blob has at most 8 MiB", { bodyBytes });
+    assert(bodyBytes <= BODY_BYTES_MAX, "a blob has at most 8 MiB and its tags", { bodyBytes });
     assert(checksums === undefined || checksums.length === blockCount(bodyBytes), "a checksum for each block");
     for (let other = this.#pending.get(key); other !== undefined; other = this.#pending.get(key)) await other;
     const known = this.#index.get(id);

@@ -12,7 +12,7 @@ import type { Kernels } from "../../ports/kernels.ts";
 import {
   alignUp,
   areIntact,
-  BLOB_BYTES_MAX,
+  BODY_BYTES_MAX,
   decodePrefix,
   HEADER_BYTES,
   looksLikeHeader,
@@ -28,7 +28,7 @@ import type { BlobLocation, IndexEntry } from "./blob-index.ts";
 import type { SegmentContent } from "./segment-list.ts";
 
 const WINDOW_BYTES = 256 * 1024;
-const PREFIX_BYTES_MAX = prefixBytes(BLOB_BYTES_MAX);
+const PREFIX_BYTES_MAX = prefixBytes(BODY_BYTES_MAX);
 
 type ScannedFile = Pick<DiskFile, "read" | "length">;
 
