@@ -9,13 +9,17 @@
  *
  * `--put FILE` first writes the request body: the gRPC prefix and a PutRequest with a 4-byte key and a 256-byte value.
  */
+
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
+import { Ledger } from "../src/base/ledger.ts";
+import { NodeClock } from "../src/host/node-clock.ts";
 import { noopObserver } from "../src/ports/observer.ts";
 import { GrpcServer } from "../src/protocols/grpc/grpc-server.ts";
 import { frameMessage } from "../src/protocols/grpc/message.ts";
 import { FRAME_HEADROOM } from "../src/protocols/grpc/method.ts";
 import { Listener } from "../src/protocols/listener.ts";
+import { testBudget } from "../src/protocols/testing/test-budget.ts";
 
 const { values } = parseArgs({ options: { port: { type: "string", default: "7411" }, put: { type: "string" } } });
 
@@ -36,11 +40,12 @@ const server = new GrpcServer({
   observer: noopObserver,
   messageBytesMax: 2_097_152,
   streamsPerConnectionMax: 1_000,
-  unfinishedBytesMax: 64 * 1024 * 1024,
+  ...testBudget(),
 });
 await Listener.open({
   address: `127.0.0.1:${values.port}`,
   connectionsMax: 1_000,
+  ledger: new Ledger(new NodeClock()),
   observer: noopObserver,
   http1: (socket) => socket.destroy(),
   http2: (socket) => server.take(socket),

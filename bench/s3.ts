@@ -4,8 +4,10 @@
  * GETs of 1 KiB are under way at a time, and `keys` are listed, 1,000 a page. Times are CPU time of this thread, so
  * other work on the machine counts little: the median and the best of all rounds.
  */
+
 import { createHash } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
+import { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { memoryAccess } from "../src/access/testing/memory-access.ts";
@@ -24,6 +26,7 @@ import { TabletStore } from "../src/keyspace/tablet-store.ts";
 import { noopObserver } from "../src/ports/observer.ts";
 import { S3Http } from "../src/protocols/s3/s3-http.ts";
 import { readShortRequest } from "../src/protocols/s3/short-request.ts";
+import { testBudget } from "../src/protocols/testing/test-budget.ts";
 import { Gateway } from "../src/txn/gateway/gateway.ts";
 import { TabletLeader } from "../src/txn/tablet/tablet-leader.ts";
 import type { Routing, TabletLink } from "../src/txn/tablet-link.ts";
@@ -132,7 +135,9 @@ const random = {
   bytes: (length: number) => new Uint8Array(length),
 };
 const link = new OneTablet();
+const socket = new Socket();
 const http = new S3Http({
+  budget: testBudget().budget,
   store: openObjectStore({
     timeBounds: () => Promise.resolve({ earliestMs: Date.now(), latestMs: Date.now() }),
     database: openDatabase(new Gateway({ process: 1, link, timestamps: link, clock }), { clock, random }).withValues(
@@ -177,6 +182,7 @@ async function exchange(bytes: Buffer): Promise<string> {
     body: { next },
     address: "127.0.0.1",
     isEncrypted: false,
+    socket,
   });
   if (status !== 200) throw new Error(`Cannot measure: ${request.method} ${request.url} returned ${status}`);
   if (typeof body === "string") return body;

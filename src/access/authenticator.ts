@@ -224,6 +224,12 @@ export class Authenticator {
     return this.#conclude(client, protocol, this.#claimed(client));
   }
 
+  /** The principal that `identify` would return now, or undefined. It records nothing, and is only for accounting. */
+  peek(client: Client): Principal | undefined {
+    const principal = (client.token ?? client.certificate) === undefined ? this.guest(client) : this.#claimed(client);
+    return principal !== undefined && this.access.isAuthenticated(principal) ? principal : undefined;
+  }
+
   /** Whether this cluster has issued the token. It may have expired. */
   isToken(text: string): boolean {
     return this.#ofToken(text) !== undefined;

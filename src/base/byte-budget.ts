@@ -1,15 +1,17 @@
 /**
- * A shared limit on bytes in memory. Budgets nest: a connection's usage also counts against the server's budget. So one
- * connection reaches its own limit before it can exhaust the memory of all others.
+ * The limit of one connection on bytes in memory. Its usage also counts against its user's share (`ledger.ts`). So one
+ * connection reaches its own limit before it can stop the other connections of that user.
  */
 import { assert } from "./assert.ts";
 
+type Parent = Pick<ByteBudget, "tryAcquire" | "charge" | "release" | "isExhausted">;
+
 export class ByteBudget {
   readonly #bytesMax: number;
-  readonly #parent: ByteBudget | undefined;
+  readonly #parent: Parent | undefined;
   #used = 0;
 
-  constructor(bytesMax: number, parent?: ByteBudget) {
+  constructor(bytesMax: number, parent?: Parent) {
     this.#bytesMax = bytesMax;
     this.#parent = parent;
   }

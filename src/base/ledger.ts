@@ -7,6 +7,8 @@
  *     single application can use eight ninths of a node, and a user who holds little still gets what is left.
  * ledger/small-before-login. Clients that have not authenticated are charged by address. All addresses together get a
  *     quarter of a resource, and each leaves half as much of that free as it holds.
+ * ledger/overdraft. Where an amount is known only once it is in use, an account can exceed its share by that amount.
+ *     It must not stop others meanwhile, so users who hold little are admitted until twice the limit is in use.
  *
  * Example: of 1,000 transactions, A opens 889 and is refused. B can then open 99, and C 11.
  */
@@ -23,6 +25,8 @@ const ADDRESS_PREFIX = "(address) ";
 const USER_FACTOR = 8;
 const ADDRESS_FACTOR = 2;
 const ANONYMOUS_SHARE = 1 / 4;
+/** ledger/overdraft */
+const LITTLE_SHARE = 1 / 64;
 
 export const userAccount = (user: string): Account => user as Account; // the brand's constructor
 
@@ -88,6 +92,20 @@ export class Resource {
     return !isAddress(account) || this.#anonymous + amount + Math.floor(held / ADDRESS_FACTOR) <= this.#anonymousMax;
   }
 
+  /** Whether the account must not begin anything that is charged afterwards (ledger/overdraft). */
+  isExhausted(account: Account): boolean {
+    if (this.fits(account)) return false;
+    const { max } = this.spec;
+    return isAddress(account) || this.heldBy(account) >= max * LITTLE_SHARE || this.#used >= 2 * max;
+  }
+
+  /** The opposite of `isExhausted`, for a caller that refuses the request otherwise. */
+  admits(account: Account): boolean {
+    const isExhausted = this.isExhausted(account);
+    if (isExhausted) this.refusals++;
+    return !isExhausted;
+  }
+
   /** False: the amount does not fit, and nothing was charged. */
   tryAcquire(account: Account, amount = 1): boolean {
     const fits = this.fits(account, amount);
@@ -148,6 +166,11 @@ export class Holding {
     return this.#used;
   }
 
+  /** As `Resource.isExhausted`. */
+  get isExhausted(): boolean {
+    return this.resource.isExhausted(this.#account);
+  }
+
   /** As `Resource.tryAcquire`. */
   tryAcquire(amount: number): boolean {
     if (!this.resource.tryAcquire(this.#account, amount)) return false;
@@ -169,6 +192,13 @@ export class Holding {
   /** Releases everything. It may be called again, and the holding may be used again. */
   close(): void {
     if (this.#used > 0) this.charge(-this.#used);
+  }
+
+  /** Transfers the holding, even above the share of `account`. */
+  moveTo(account: Account): void {
+    this.resource.release(this.#account, this.#used);
+    this.#account = account;
+    this.resource.charge(account, this.#used);
   }
 
   /** Transfers the holding, as after a login. False: it does not fit there, and stays with its account. */
@@ -193,6 +223,11 @@ export class Ledger {
 
   get resources(): Iterable<Resource> {
     return this.#resources.values();
+  }
+
+  /** Lists a resource that its owner has created, for the metrics. */
+  add(resource: Resource): void {
+    this.#resources.set(resource.spec.name, resource);
   }
 
   /** The resource with the name in `spec`. The first call creates it. */

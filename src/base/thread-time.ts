@@ -34,6 +34,7 @@ export class ThreadTime {
   /** When each account's debt is paid. */
   readonly #paidAtMs = new BoundedMap<number>(DEBTORS_MAX);
   readonly #waits = new Map<string, Promise<void>>();
+  #isInStep = false;
   #lastAccount = "";
   #lastMs = Number.NEGATIVE_INFINITY;
   /** The last step of any account other than `#lastAccount`. */
@@ -43,12 +44,15 @@ export class ThreadTime {
     this.#clock = clock;
   }
 
-  /** Runs one step, and charges it. Steps must not nest. */
+  /** Runs one step, and charges it. A nested step is a part of the outer one. */
   run<T>(account: string, step: () => T): T {
+    if (this.#isInStep) return step();
     const beganMs = this.#clock.monotonicMs();
+    this.#isInStep = true;
     try {
       return step();
     } finally {
+      this.#isInStep = false;
       const nowMs = this.#clock.monotonicMs();
       this.record(account, nowMs - beganMs, nowMs);
     }
@@ -79,6 +83,13 @@ export class ThreadTime {
     if (debtMs <= DEBT_MS_MAX) return undefined;
     this.delays++;
     return this.#waits.get(account) ?? this.#wait(account, debtMs - DEBT_MS_MAX / 2);
+  }
+
+  /** Calls `step` in the account's turn, which is usually now, and charges it. */
+  inTurn(account: string, step: () => void): void {
+    const wait = this.turn(account);
+    if (wait === undefined) this.run(account, step);
+    else void wait.then(() => this.inTurn(account, step));
   }
 
   #wait(account: string, ms: number): Promise<void> {

@@ -1,4 +1,7 @@
-/** All limits of a node, with their defaults. A request above a limit is rejected before it is buffered. */
+/**
+ * All limits of a node, with their defaults. A request above a limit is rejected before it is buffered. Of what clients
+ * hold (connections, streams, transactions and memory), one user gets at most eight ninths (`base/ledger.ts`).
+ */
 export interface Limits {
   /** The size of a request. etcd's default: 1.5 MiB. */
   readonly requestBytesMax: number;
@@ -36,16 +39,17 @@ export interface Limits {
   readonly dirtyBytesMax: number;
   /** Tablets awake on a node after a failure or a start. Further ones are queued, unless a request needs them. */
   readonly awakeGroupsMax: number;
-  /** Connections of one node, and HTTP/2 streams of one connection. */
+  /** Connections of one node, its open gRPC calls, and those of one connection. */
   readonly connectionsMax: number;
+  readonly streamsMax: number;
   readonly streamsPerConnectionMax: number;
   /** Bytes of events per watch stream and event-loop iteration. Watchers read the rest from the history. */
   readonly watchQueueBytesMax: number;
   /**
-   * Bytes of responses that clients have not read yet, over all connections. Above it, large reads of etcd clients are
-   * rejected. One response is built at a time, of at most 256 MiB (`coordination/store/range.ts`). So any number of
-   * large reads needs this much memory plus seven times the largest response: its rows, its bytes, its JSON, and
-   * garbage (docs/guide/performance.md, "Memory").
+   * Bytes of responses that clients have not read yet, over all connections. Large reads of a user above the share are
+   * rejected. One response of etcd is built at a time, of at most 256 MiB (`coordination/store/range.ts`). So any number
+   * of large reads of one user needs this much memory plus seven times the largest response: its rows, its bytes, its
+   * JSON, and garbage (docs/guide/performance.md, "Memory").
    */
   readonly unreadBytesMax: number;
   /** Memory of all SQL statements on this node together. 0: a quarter of the JavaScript heap limit. */
@@ -86,7 +90,7 @@ export const defaultLimits: Limits = {
   valueBytesMax: 1024 * 1024,
   transactionBytesMax: 16 * 1024 * 1024,
   writeBufferRowsMax: 10_000,
-  openTransactionsMax: 1_000,
+  openTransactionsMax: 1_200,
   pendingCommandsMax: 50_000,
   pendingBytesMax: 64 * 1024 * 1024,
   uncommittedEntriesMax: 4_096,
@@ -97,6 +101,7 @@ export const defaultLimits: Limits = {
   dirtyBytesMax: 4 * 1024 * 1024,
   awakeGroupsMax: 64,
   connectionsMax: 10_000,
+  streamsMax: 100_000,
   streamsPerConnectionMax: 1_000,
   watchQueueBytesMax: 4 * 1024 * 1024,
   unreadBytesMax: 256 * 1024 * 1024,

@@ -1,13 +1,17 @@
 /** TLS on the public port, with servers that echo. `test/e2e/cluster/tls-cluster.test.ts` has the real protocols. */
+
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import tls, { type ConnectionOptions } from "node:tls";
 import { afterAll, afterEach, expect, test } from "vitest";
+import { Ledger, userAccount } from "../base/ledger.ts";
 import { parseAddress } from "../host/network/address.ts";
+import { NodeClock } from "../host/node-clock.ts";
 import { NodeCertificates } from "../host/tls/node-certificates.ts";
 import { CertsDirectories, TestAuthority } from "../host/tls/testing/test-certificates.ts";
 import { noopObserver } from "../ports/observer.ts";
 import { crossesNetwork } from "./address.ts";
+import { chargeConnection } from "./client-connections.ts";
 import { type ConnectionSecurity, securityOf } from "./connection-security.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 
@@ -43,6 +47,7 @@ async function open(options: Partial<ListenerOptions> = {}): Promise<void> {
   listener = await Listener.open({
     ...{ address: "127.0.0.1:0", connectionsMax: 100, observer: noopObserver, needsTls: () => true },
     ...{ http1: echo("http1"), http2: echo("http2"), postgresql: echo("postgresql") },
+    ledger: new Ledger(new NodeClock()),
     tls: { certificates, onRejected: () => undefined },
     ...options,
   });
@@ -160,14 +165,16 @@ test("old versions and ciphers without authenticated encryption are rejected, an
   expect(served).toMatchObject([{ clientCertificate: undefined }]);
 });
 
-test("the listener's limits apply to TLS connections (listener/detection-timeout, listener/evict-idle)", async () => {
+test("the listener's limits apply to TLS connections (listener/detection-timeout, connections/evict-idle)", async () => {
   await open({ detectionMs: 50 });
   expect(await ask(plain(), "\x16\x03\x01")).toBe("");
   await listener?.close();
 
   const closeIfIdle = (socket: Socket): boolean => socket === served[0]?.socket && socket.destroy().destroyed;
   await open({ connectionsMax: 1, closeIfIdle });
-  for (let i = 0; i < 2; i++) expect(await ask(secure(), greetings.http1)).toBe(greetings.http1);
+  expect(await ask(secure(), greetings.http1)).toBe(greetings.http1);
+  for (const { socket } of served) expect(chargeConnection(socket, userAccount("anna"))).toBeUndefined();
+  expect(await ask(secure(), greetings.http1)).toBe(greetings.http1);
   expect([served[0]?.socket.destroyed, listener?.connections]).toEqual([true, 1]);
   expect(listener?.bytes.received).toBeGreaterThan(500);
   clients.at(-1)?.destroy();

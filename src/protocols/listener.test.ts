@@ -1,10 +1,13 @@
 /** The listener over real sockets: every first byte, slow and silent clients, rejections, limits. */
 // @slow
+
 import { connect, type Socket } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
 import { AlthingError } from "../base/errors.ts";
+import { Ledger, userAccount } from "../base/ledger.ts";
+import { NodeClock } from "../host/node-clock.ts";
 import type { ObservedEvent } from "../ports/observer.ts";
-import { ConnectionReserve } from "./connection-reserve.ts";
+import { chargeConnection } from "./client-connections.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { usedBytes } from "./testing/used-bytes.ts";
 
@@ -19,6 +22,7 @@ async function open(options: Partial<ListenerOptions> = {}): Promise<void> {
   listener = await Listener.open({
     address: "127.0.0.1:0",
     connectionsMax: 1_000,
+    ledger: new Ledger(new NodeClock()),
     observer: { observe: (event) => observed.push(event) },
     detectionMs: 60_000,
     http1: (socket) => taken.push({ protocol: "http1", socket }),
@@ -177,11 +181,12 @@ describe("Listener", () => {
     expect(many.received.length).toBeLessThanOrEqual(3);
   });
 
-  it("listener/evict-idle: closes a connection over the limit immediately if all others are in use, and accepts again below it", async () => {
+  it("closes a connection over the limit immediately if users keep all others busy, and accepts again below it", async () => {
     await open({ connectionsMax: 2 });
     const held = [dial(), dial()];
     for (const socket of held) socket.write("GET / ");
     await expect.poll(() => taken.length).toBe(2);
+    for (const { socket } of taken) chargeConnection(socket, userAccount("ada"));
     expect((await converse()).received.length).toBe(0);
     expect(observed).toMatchObject([{ type: "client-connection-rejected", limit: "connectionsMax" }]);
     expect(held.map((socket) => socket.destroyed)).toEqual([false, false]);
@@ -189,108 +194,6 @@ describe("Listener", () => {
     await expect.poll(() => listener.connections).toBe(1);
     dial().write("GET / ");
     await expect.poll(() => taken.length).toBe(3);
-  });
-
-  it("listener/evict-idle: connections that do nothing give way to new ones, the oldest first, and those in use stay", async () => {
-    const busy = new Set<Socket>();
-    await open({
-      connectionsMax: 10,
-      detectionMs: 60_000,
-      closeIfIdle: (socket) => !busy.has(socket) && socket.destroy().destroyed,
-    });
-    const caller = dial();
-    caller.write("GET / ");
-    await expect.poll(() => taken.length).toBe(1);
-    busy.add(taken[0]?.socket as Socket);
-    const served = dial().resume(); // otherwise it would not notice its end
-    served.write("GET / ");
-    await expect.poll(() => taken.length).toBe(2);
-    const silent: Socket[] = [];
-    for (let i = 0; i < 100; i++) {
-      silent.push(dial().resume());
-      await new Promise((resolve) => silent.at(-1)?.once("connect", resolve));
-    }
-    const newcomer = dial();
-    newcomer.write("GET / ");
-    await expect.poll(() => taken.length).toBe(3);
-    expect(listener.connections).toBe(10);
-    expect(caller.destroyed).toBe(false);
-    await expect.poll(() => served.destroyed).toBe(true); // idle, and older than the silent ones
-    await expect.poll(() => silent.filter((socket) => !socket.destroyed).length).toBe(8);
-    expect(silent.at(-1)?.destroyed).toBe(false);
-    expect(observed.filter(({ type }) => type === "client-connection-rejected")).toEqual([]);
-  });
-
-  it("listener/evict-idle: the oldest connection stays between its calls while a flood pushes out the silent ones", async () => {
-    await open({ connectionsMax: 10, detectionMs: 60_000, closeIfIdle: (socket) => socket.destroy().destroyed });
-    const regular = dial();
-    regular.write("GET / ");
-    await expect.poll(() => taken.length).toBe(1);
-    const served = taken[0]?.socket as Socket;
-    served.resume();
-    for (let i = 0; i < 30; i++) {
-      await new Promise((resolve) => dial().once("connect", resolve));
-      if (i % 3 !== 0) continue;
-      const before = served.bytesRead;
-      regular.write("x");
-      await expect.poll(() => served.destroyed || served.bytesRead > before, { interval: 1 }).toBe(true);
-    }
-    expect(observed).toContainEqual(expect.objectContaining({ type: "client-connections-idle" }));
-    expect(served.destroyed).toBe(false);
-  });
-
-  it("connection-reserve/not-evicted: a connection in the reserve is not closed for a newer one", async () => {
-    await open({ connectionsMax: 200, detectionMs: 60_000 }); // 4 places, and 2 of them for this network
-    for (let i = 0; i < 196; i++) dial().write("GET / ");
-    await expect.poll(() => taken.length).toBe(196);
-    const slow = dial();
-    await expect.poll(() => listener.connections).toBe(197);
-    await new Promise((resolve) => setTimeout(resolve, 110)); // until the next search for idle connections
-    dial().write("GET / ");
-    await expect.poll(() => taken.length).toBe(197);
-    expect((await converse()).received.length).toBe(0);
-    slow.write("GET / ");
-    await expect.poll(() => taken.length).toBe(198);
-  });
-
-  it("listener/time-to-log-in: the only idle connection is not closed for a newer one while it is new", async () => {
-    await open({ connectionsMax: 100 }); // 2 in the reserve, and 1 newcomer for each network
-    const first = dial();
-    first.write("GET / ");
-    await expect.poll(() => taken.length).toBe(1);
-    for (let i = 0; i < 97; i++) dial().write("GET / ");
-    await expect.poll(() => taken.length).toBe(98);
-    taken[0]?.socket.destroy(); // all have one address here, so the login needs the place of this newcomer
-    await expect.poll(() => listener.connections).toBe(97);
-    const login = dial();
-    await expect.poll(() => listener.connections).toBe(98);
-    dial().write("GET / ");
-    await expect.poll(() => taken.length).toBe(99);
-    login.write("GET / ");
-    await expect.poll(() => taken.length).toBe(100);
-  });
-
-  it("listener/time-to-log-in: ends after the detection timeout", async () => {
-    await open({
-      connectionsMax: 100,
-      detectionMs: 1_000,
-      closeIfIdle: (socket) => socket === taken[0]?.socket && socket.destroy().destroyed,
-    });
-    for (let i = 0; i < 98; i++) dial().write("GET / ");
-    await expect.poll(() => taken.length).toBe(98);
-    await new Promise((resolve) => setTimeout(resolve, 1_100));
-    dial();
-    await expect.poll(() => taken[0]?.socket.destroyed).toBe(true);
-  });
-
-  it("connection-reserve/per-network: a busy client leaves places for others", () => {
-    const reserve = new ConnectionReserve(10_000);
-    const admitted = (remoteAddress: (i: number) => string): number =>
-      Array.from({ length: 300 }, (_, i) => reserve.admit({ remoteAddress: remoteAddress(i) })).filter(Boolean).length;
-    expect([admitted(() => "10.0.0.1"), admitted((i) => `2001:db8::${i}`)]).toEqual([10, 10]);
-    expect([reserve.isNeeded(9_820), reserve.isNeeded(9_819)]).toEqual([true, false]);
-    expect(admitted((i) => `2001:db8:${i + 1}::`)).toBe(180);
-    expect([reserve.isNeeded(9_799), admitted(() => "10.0.0.1")]).toEqual([false, 10]);
   });
 
   it("listener/cheap-until-detected: keeps no memory of a thousand rejected connections", async () => {
@@ -320,6 +223,7 @@ describe("Listener", () => {
     const again = Listener.open({
       address: listener.address,
       connectionsMax: 1,
+      ledger: new Ledger(new NodeClock()),
       observer: { observe: () => undefined },
       http1: () => undefined,
       http2: () => undefined,
@@ -337,6 +241,7 @@ describe("Listener", () => {
         Listener.open({
           address,
           connectionsMax: 1,
+          ledger: new Ledger(new NodeClock()),
           observer: { observe: () => undefined },
           http1: () => undefined,
           http2: () => undefined,

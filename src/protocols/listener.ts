@@ -2,14 +2,10 @@
  * The public TCP port: reads the first bytes of each connection, detects the protocol (`protocol-detection.ts`), and
  * hands the socket to the server of that protocol. The bytes are pushed back into the socket first, so the server reads
  * the connection from its beginning.
+ * Leaves  the limit on connections to `client-connections.ts`.
  *
  * listener/detection-timeout. A connection is closed if its protocol is not known after `detectionMs`.
  * listener/cheap-until-detected. Until then, a connection costs one read buffer and nothing else.
- * listener/evict-idle. At the limit, connections without a request are evicted for new ones, the longest idle first.
- *     If there are none, the new connection takes a place in `connection-reserve.ts`, or is closed immediately. So idle
- *     clients cannot lock others out, and no client loses a call or a watch.
- * listener/time-to-log-in. A few new connections of each network are not evicted for `detectionMs`. Otherwise a client
- *     that keeps all but one connection busy could evict each login, which is the only idle connection.
  * listener/tls-required. A connection that needs TLS reaches no server without it. The one exception is PostgreSQL's
  *     CancelRequest, which libpq before version 17 never encrypts.
  * listener/nothing-before-tls. After PostgreSQL's SSLRequest only a TLS handshake may follow. So bytes that an attacker
@@ -17,14 +13,16 @@
  * listener/input-first. The kernel resets a connection that is closed with unread data, and those that still wait to
  *     be accepted when the port closes. So a draining listener processes pending input immediately before either step.
  */
+
 import { createServer, type Server, type Socket } from "node:net";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { AlthingError } from "../base/errors.ts";
+import type { Ledger } from "../base/ledger.ts";
 import { formatAddress } from "../host/network/address.ts";
 import type { Observer } from "../ports/observer.ts";
 import { parseAddress } from "./address.ts";
+import { ClientConnections } from "./client-connections.ts";
 import { acceptTls, type ClientTls } from "./client-tls.ts";
-import { ConnectionReserve } from "./connection-reserve.ts";
 import { recordForeign } from "./connection-security.ts";
 import { throttleEnd } from "./disconnect-throttle.ts";
 import { type Detection, detectProtocol } from "./protocol-detection.ts";
@@ -43,6 +41,7 @@ export interface ListenerOptions {
   /** `host:port`; port 0 picks a free one. */
   readonly address: string;
   readonly connectionsMax: number;
+  readonly ledger: Ledger;
   readonly observer: Observer;
   /** Default 10 s. */
   readonly detectionMs?: number;
@@ -56,7 +55,7 @@ export interface ListenerOptions {
   readonly needsTls?: (socket: Socket) => boolean;
   /** Decides `ConnectionSecurity.isForeign`, and never fails. Default: no connection is foreign. */
   readonly isForeign?: ((socket: Socket) => Promise<boolean>) | undefined;
-  /** listener/evict-idle. Closes a server's connection unless it is in use. Default: all are in use. */
+  /** connections/evict-idle. Closes a server's connection unless it is in use. Default: all are in use. */
   readonly closeIfIdle?: (socket: Socket) => boolean;
 }
 
@@ -72,10 +71,6 @@ const BACKLOG = 1024;
 const LINGER_MS = 1_000;
 /** A PostgreSQL client requests GSSAPI once and TLS once. */
 const ENCRYPTION_REQUESTS_MAX = 2;
-/** A search for idle connections may scan all of them, so it evicts a batch: this share of the limit. */
-const EVICTION_SHARE = 0.01;
-/** The delay after a search that found no idle connection. */
-const SEARCH_RETRY_MS = 100;
 /** listener/input-first: the duration of an event-loop iteration without work, and the longest wait for one. */
 const IDLE_ITERATION_MS = 0.1;
 const CATCH_UP_MS = 250;
@@ -83,11 +78,8 @@ const CATCH_UP_MS = 250;
 export class Listener {
   readonly #options: ListenerOptions;
   readonly #server: Server;
-  readonly #reserve: ConnectionReserve<Socket>;
-  /** listener/time-to-log-in. It has the limits of the reserve, but its connections count among the others. */
-  readonly #newcomers: ConnectionReserve<Socket>;
-  /** Each socket's received bytes at the last `#updateLruOrder`. The longest idle come first (listener/evict-idle). */
-  readonly #sockets = new Map<Socket, number>();
+  readonly #connections: ClientConnections;
+  readonly #sockets = new Set<Socket>();
   /** Connections whose protocol is unknown or rejected. A closing listener does not wait for them. */
   readonly #unserved = new Set<Socket>();
   /** The TLS socket on top of a TCP socket. The servers get the former, and the limits here count the latter. */
@@ -100,8 +92,6 @@ export class Listener {
   #received = 0;
   #sent = 0;
   #address: string;
-  /** listener/evict-idle. */
-  #searchAtMs = 0;
   #accepted = 0;
 
   /** Fails with ADDRESS_IN_USE, CONFIG_INVALID. */
@@ -115,8 +105,7 @@ export class Listener {
   private constructor(options: ListenerOptions) {
     this.#options = options;
     this.#address = options.address;
-    this.#reserve = new ConnectionReserve(options.connectionsMax);
-    this.#newcomers = new ConnectionReserve(options.connectionsMax);
+    this.#connections = new ClientConnections({ ...options, closeIfIdle: (socket) => this.#closeIfIdle(socket) });
     // Half-open, because an HTTP/1.1 client may end its side before the response. Each path below ends ours.
     this.#server = createServer({ noDelay: true, allowHalfOpen: true, keepAlive: true, keepAliveInitialDelay: 60_000 });
     this.#server.on("connection", (socket) => this.#accept(socket));
@@ -128,13 +117,13 @@ export class Listener {
   }
 
   get connections(): number {
-    return this.#sockets.size;
+    return this.#connections.size;
   }
 
   /** Since the start, over all connections. */
   get bytes(): { readonly received: number; readonly sent: number } {
     let [received, sent] = [this.#received, this.#sent];
-    for (const socket of this.#sockets.keys()) {
+    for (const socket of this.#sockets) {
       received += socket.bytesRead;
       sent += socket.bytesWritten;
     }
@@ -154,11 +143,15 @@ export class Listener {
    */
   async closeQuiet(): Promise<void> {
     await this.#catchUp();
-    for (const socket of this.#sockets.keys()) {
+    for (const socket of this.#sockets) {
       const bytes = socket.bytesRead + socket.bytesWritten;
       if (this.#transferred.get(socket) !== bytes) this.#transferred.set(socket, bytes);
-      else if (!this.#unserved.has(socket)) this.#options.closeIfIdle?.(this.#encrypted.get(socket) ?? socket);
+      else if (!this.#unserved.has(socket)) this.#closeIfIdle(socket);
     }
+  }
+
+  #closeIfIdle(tcp: Socket): boolean {
+    return this.#options.closeIfIdle?.(this.#encrypted.get(tcp) ?? tcp) === true;
   }
 
   /** listener/input-first. Node.js accepts one connection in each iteration, and more arrive during a long one. */
@@ -192,7 +185,7 @@ export class Listener {
   /** Closes every connection that is left. */
   async close(): Promise<void> {
     this.stopAccepting();
-    for (const socket of this.#sockets.keys()) socket.destroy();
+    for (const socket of this.#sockets) socket.destroy();
     await this.#allClosed();
   }
 
@@ -224,27 +217,27 @@ export class Listener {
 
   #accept(socket: Socket): void {
     socket.on("error", () => undefined); // a reset; `close` follows
-    if (++this.#accepted % this.#evictionCount === 0) this.#updateLruOrder();
-    if (this.#reserve.isNeeded(this.#sockets.size) && !this.#evictIdle() && !this.#reserve.admit(socket)) {
+    this.#accepted++;
+    if (!this.#connections.admit(socket)) {
       this.#options.observer.observe({
         type: "client-connection-rejected",
         level: "warn",
-        connections: this.#sockets.size,
+        connections: this.connections,
         limit: "connectionsMax",
       });
       socket.destroy();
       return;
     }
-    this.#sockets.set(socket, 0);
+    this.#sockets.add(socket);
     socket.once("close", () => {
       this.#unserved.delete(socket);
-      this.#reserve.release(socket);
-      if (this.#sockets.delete(socket)) this.#count(socket);
+      this.#sockets.delete(socket);
+      this.#received += socket.bytesRead;
+      this.#sent += socket.bytesWritten;
       if (this.#sockets.size > 0) return;
       this.#emptied?.resolve();
       this.#emptied = undefined;
     });
-    this.#protectLogin(socket);
     throttleEnd(socket);
     this.#unserved.add(socket);
     const { isForeign } = this.#options;
@@ -254,59 +247,6 @@ export class Listener {
       if (socket.destroyed || socket.readableEnded) socket.destroy();
       else this.#detect(socket, { type: "plaintext" });
     });
-  }
-
-  /** listener/time-to-log-in */
-  #protectLogin(socket: Socket): void {
-    if (!this.#newcomers.admit(socket)) return;
-    const release = (): void => {
-      clearTimeout(timer);
-      socket.off("close", release);
-      this.#newcomers.release(socket);
-    };
-    const timer = setTimeout(release, this.#options.detectionMs ?? 10_000);
-    socket.on("close", release);
-  }
-
-  #count(socket: Socket): void {
-    this.#received += socket.bytesRead;
-    this.#sent += socket.bytesWritten;
-  }
-
-  get #evictionCount(): number {
-    return Math.max(1, Math.floor(this.#options.connectionsMax * EVICTION_SHARE));
-  }
-
-  /**
-   * For listener/evict-idle: moves connections that have sent data to the end of the eviction order. By age alone, a
-   * flood would first evict long-lived clients that are merely between two calls. New connections trigger this scan, so
-   * it costs requests nothing.
-   */
-  #updateLruOrder(): void {
-    for (const [socket, bytes] of [...this.#sockets]) {
-      if (socket.bytesRead === bytes) continue;
-      this.#sockets.delete(socket);
-      this.#sockets.set(socket, socket.bytesRead);
-    }
-  }
-
-  /** listener/evict-idle. False: all connections are in use. */
-  #evictIdle(): boolean {
-    const nowMs = performance.now();
-    if (nowMs < this.#searchAtMs) return false;
-    let closed = 0;
-    for (const socket of this.#sockets.keys()) {
-      if (closed === this.#evictionCount) break;
-      if (this.#reserve.has(socket) || this.#newcomers.has(socket)) continue;
-      if (this.#unserved.has(socket)) socket.destroy();
-      else if (this.#options.closeIfIdle?.(this.#encrypted.get(socket) ?? socket) !== true) continue;
-      this.#sockets.delete(socket); // immediately, because `close` fires in a later event-loop iteration
-      this.#count(socket);
-      closed++;
-    }
-    if (closed === 0) this.#searchAtMs = nowMs + SEARCH_RETRY_MS;
-    else this.#options.observer.observe({ type: "client-connections-idle", level: "info", closed });
-    return closed > 0;
   }
 
   #detect(tcp: Socket, stage: Stage): void {
@@ -365,6 +305,7 @@ export class Listener {
     acceptTls(tcp, tls, afterSslRequest, (secure, allowed) => {
       clearTimeout(timer);
       this.#encrypted.set(tcp, secure);
+      this.#connections.alias(secure, tcp);
       throttleEnd(secure);
       this.#detect(tcp, { type: "encrypted", allowed });
     });

@@ -1,9 +1,10 @@
 /** A client without credentials chooses the size of a body's chunks. Small ones must not multiply its cost. */
+
 import { EventEmitter } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { ByteBudget } from "../base/byte-budget.ts";
+import { userAccount } from "../base/ledger.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { JsonSplitter } from "./etcd/json-text.ts";
 import { type Body, readBody } from "./http/request-body.ts";
@@ -11,6 +12,7 @@ import { MessageReader } from "./pg/client-messages.ts";
 import { receiveText } from "./s3/body.ts";
 import { FormBody } from "./s3/form-body.ts";
 import { HttpBody } from "./s3/http-body.ts";
+import { testBudget } from "./testing/test-budget.ts";
 import { usedBytes } from "./testing/used-bytes.ts";
 
 const TEXT = "0123456789é".repeat(20_000);
@@ -22,7 +24,7 @@ test("a request body", async () => {
   const request = Object.assign(new EventEmitter(), { headers: {} }) as IncomingMessage; // it uses nothing else
   const { promise, resolve } = Promise.withResolvers<Body>();
   const before = await usedBytes();
-  readBody(request, { bytesMax: 3 * BYTES.length, budget: new ByteBudget(3 * BYTES.length) }, resolve);
+  readBody(request, { bytesMax: 3 * BYTES.length, ...testBudget(), account: userAccount("user") }, resolve);
   for (let at = 0; at < BYTES.length; at++) request.emit("data", byteAt(at));
   expect((await usedBytes()) - before).toBeLessThan(USED_BYTES_MAX);
   for (const text of [TEXT, TEXT.slice(0, -5), "e", "nd"]) request.emit("data", Buffer.from(text));

@@ -2,9 +2,10 @@
 
 import type { Socket } from "node:net";
 import { assert } from "../base/assert.ts";
-import type { ByteBudget } from "../base/byte-budget.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { isLoopback, parseAddress } from "../protocols/address.ts";
+import type { ClientBudget } from "../protocols/client-budget.ts";
+import type { AccountFinder } from "../protocols/client-identity.ts";
 import type { etcdServices } from "../protocols/etcd/services.ts";
 import { HttpAccess } from "../protocols/http/http-access.ts";
 import { fixedPaths, HttpServer, type HttpServerOptions } from "../protocols/http/http-server.ts";
@@ -17,10 +18,8 @@ export interface Port extends ProtocolServerOptions {
   /** etcd's methods, and the size limit of their messages. */
   readonly routes: ReturnType<typeof etcdServices>["routes"];
   readonly messageBytesMax: number;
-  /** Limits the responses that clients have not read yet. */
-  readonly unread: ByteBudget;
-  /** Limits the HTTP request bodies that are being received or processed. */
-  readonly pending: ByteBudget;
+  readonly budget: ClientBudget;
+  readonly findAccount: AccountFinder;
   /** Listeners that are called while the node has had no leader for some time (grpc/require-leader). */
   readonly leaderlessListeners: (() => void)[];
 }

@@ -96,7 +96,7 @@ describe("explainedStatus()", () => {
 });
 
 describe("more connections than the node may have", () => {
-  it("push out those without a call; a watch, a call that waits and a newcomer are served", async () => {
+  it("push out those without credentials; a watch, a call that waits and a newcomer are served", async () => {
     await server.close({ graceMs: 0 });
     await open({ limits: { ...defaultLimits, connectionsMax: 6 } });
     const watching = new GrpcClient(server.address);
@@ -110,7 +110,6 @@ describe("more connections than the node may have", () => {
     });
     await expect.poll(() => store.watchStats.open).toBe(1);
     const idle = { http1: new Agent({ keepAlive: true }), http2: new GrpcClient(server.address) };
-    const ended = new Promise((resolve) => idle.http2.session.once("close", resolve));
     await idle.http2.call("/etcdserverpb.Maintenance/Status", { chunks: [frame(new Uint8Array())] });
     await new Promise<void>((resolve) => {
       const [host, portText] = server.address.split(":");
@@ -121,7 +120,8 @@ describe("more connections than the node may have", () => {
     const silent = Array.from({ length: 30 }, () => connect(port()).on("error", () => undefined));
     await Promise.all(silent.map((socket) => new Promise((resolve) => socket.once("connect", resolve))));
     expect((await call("GET", "/livez")).status).toBe(200); // after all the others
-    await ended;
+    expect(idle.http2.session.closed).toBe(false);
+    idle.http2.close();
     store.put(m.PutRequest.make({ key: Buffer.from("k"), value: Buffer.from("v") }));
     expect((await watch).messages).toHaveLength(2);
     expect(server.connections).toBeLessThanOrEqual(6);

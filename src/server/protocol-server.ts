@@ -4,12 +4,14 @@
  * Owns    the sockets. The services belong to the node.
  * Leaves  all but gRPC to `protocols.ts`.
  */
+
 import { randomUUID } from "node:crypto";
 import type { Socket } from "node:net";
-import { ByteBudget } from "../base/byte-budget.ts";
 import { messageOf } from "../base/errors.ts";
 import { LocalPeers } from "../host/network/local-peers.ts";
 import { crossesNetwork } from "../protocols/address.ts";
+import { clientBudget } from "../protocols/client-budget.ts";
+import { accountFinder } from "../protocols/client-identity.ts";
 import { etcdServices } from "../protocols/etcd/services.ts";
 import { GrpcServer } from "../protocols/grpc/grpc-server.ts";
 import { healthService } from "../protocols/grpc/health-service.ts";
@@ -48,7 +50,10 @@ export async function openProtocolServer(
   const { services, routes } = etcdServices(options.coordination, options.authenticator, options.limits);
   const isServing = (): boolean => health.livez().length === 0 && health.readyz().length === 0;
   const messageBytesMax = limits.requestBytesMax + MESSAGE_OVERHEAD_BYTES;
-  const unread = new ByteBudget(limits.unreadBytesMax);
+  // The largest message must fit into the share of one user.
+  const pendingBytesMax = Math.max(limits.pendingBytesMax, Math.ceil(messageBytesMax * 1.25));
+  const budget = clientBudget(options.ledger, { ...limits, pendingBytesMax });
+  const findAccount = accountFinder(options.authenticator);
   const allServices = {
     ...services,
     "grpc.health.v1.Health": healthService(
@@ -63,9 +68,7 @@ export async function openProtocolServer(
     observer,
     messageBytesMax,
     streamsPerConnectionMax: limits.streamsPerConnectionMax,
-    unfinishedBytesMax: limits.pendingBytesMax,
-    unread,
-    ...{ mapStatus, traffic, calls, hasLeader },
+    ...{ budget, findAccount, mapStatus, traffic, calls, hasLeader },
     onLeaderless: () => {
       for (const listener of leaderlessListeners) listener();
     },
@@ -77,8 +80,7 @@ export async function openProtocolServer(
   const load = async (): Promise<ProtocolRouter | undefined> => {
     const [{ routeProtocols }, protocolsOf] = await Promise.all([import("./protocol-router.ts"), loadProtocols()]);
     if (closing !== undefined || router !== undefined) return router;
-    const pending = new ByteBudget(limits.pendingBytesMax);
-    const port = { ...options, routes, messageBytesMax, unread, pending, leaderlessListeners };
+    const port = { ...options, routes, messageBytesMax, budget, findAccount, leaderlessListeners };
     router = routeProtocols(port, protocolsOf(port));
     return router;
   };
@@ -105,6 +107,7 @@ export async function openProtocolServer(
     listener = await Listener.open({
       address,
       connectionsMax: limits.connectionsMax,
+      ledger: options.ledger,
       observer,
       ...(timings.detectionMs === undefined ? {} : { detectionMs: timings.detectionMs }),
       tls: options.tls,

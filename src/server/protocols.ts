@@ -68,9 +68,6 @@ import type { SqlServer } from "../sql/contract/sql-session.ts";
 import { debugRoute } from "./monitoring/debug-route.ts";
 import { httpAccessOf, type Port, type Protocol, trustsHosts } from "./protocol-router.ts";
 
-/** The share of `connectionsMax` that SQL may use. Its sessions are never evicted for a new connection. */
-const SESSIONS_SHARE = 0.9;
-
 /** The region that S3 reports. Clients may sign with any region. */
 const REGION = "us-east-1";
 
@@ -116,13 +113,12 @@ export function dataNodeProtocols(port: Port, services: DataServices): readonly 
 }
 
 function etcdGateway(port: Port): Protocol {
-  const { routes, unread, observer, readers, mapStatus, timings = {} } = port;
+  const { routes, budget, findAccount, observer, readers, mapStatus, timings = {} } = port;
   const gateway = new JsonGateway({
-    ...{ routes, unread, observer },
+    ...{ routes, budget, findAccount, observer },
     bodyBytesMax: port.messageBytesMax * 2, // base64 adds a third, and the field names are short
     itemsMax: Math.max(10_000, 20 * port.limits.txnOperationsMax),
     proxies: new TrustedProxies(port.trustedProxies),
-    budget: port.pending,
     lane: port.lane ?? new BackgroundLane(new NodeClock()),
     ...(timings.unreadMs === undefined ? {} : { unreadMs: timings.unreadMs }),
     ...(readers === undefined ? {} : { readers }),
@@ -175,11 +171,12 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
+  port.ledger.add(transactions.resource);
   const http = httpAccessOf(port);
   const files = objects && { service: new StoredFiles(objects, nodeKernels), guard: new FileGuard(http, objects) };
   const { access } = http;
   const tables = new TableAccess(service, access, port.authenticator.users?.sqlRoles);
-  const shared = { transactions, limits, budget: port.pending, observer, http };
+  const shared = { transactions, limits, budget: port.budget, observer, http };
   const calls = new ClientCalls({ service, tables, ...shared });
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
   const db = openDatabase(service, ports);
@@ -257,7 +254,7 @@ function inodeContents(port: Port, { objects, inodes }: DataServices): Protocol 
   const http = httpAccessOf(port);
   const guard = new FileGuard(http, objects);
   const recycle = (part: Uint8Array): void => objects.contents.recycle?.(part);
-  const contents = new InodeContents({ inodes, http, guard, budget: port.pending, observer: port.observer, recycle });
+  const contents = new InodeContents({ inodes, http, guard, budget: port.budget, observer: port.observer, recycle });
   return {
     mounts: {
       [READ_PATH]: (path, _, response) => path === READ_PATH && contents.serve("read", response),
@@ -295,7 +292,7 @@ export function s3(
 ): Protocol {
   const { observer, authenticator, traffic, timings = {} } = port;
   const server = new S3Http({
-    ...{ authenticator, observer },
+    ...{ authenticator, observer, budget: port.budget },
     store: objects,
     settings,
     subscriptions: events?.subscriptions,
@@ -331,7 +328,6 @@ function postgresql(port: Port, { sql }: DataServices): Protocol {
     kernels: nodeKernels,
     random: new NodeRandom(),
     startMs: timings.detectionMs ?? 10_000,
-    sessionsMax: Math.ceil(limits.connectionsMax * SESSIONS_SHARE),
   });
   return {
     postgresql: server,

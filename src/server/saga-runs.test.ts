@@ -183,12 +183,10 @@ test.each([
 });
 
 test("run-routes/bounded-waiters: one user cannot take all places", () => {
-  const waiters = new RunWaiters({ node: 3, user: 2 });
-  const [leave] = ["a", "a"].map((user) => waiters.enter({ user }));
-  expect(() => waiters.enter({ user: "a" })).toThrow("2 of them for this user");
-  waiters.enter({ user: "b" });
-  expect(() => waiters.enter({ user: "c" })).toThrow("serves 3 waiting requests");
-  expect(waiters).toMatchObject({ count: 3, rejected: 2 });
+  const waiters = new RunWaiters(9);
+  const [leave] = Array.from({ length: 8 }, () => waiters.enter({ user: "a" }));
+  expect(() => waiters.enter({ user: "a" })).toThrow("user a holds 8 requests that wait for a run");
+  waiters.enter({ user: "b" })();
   leave?.();
   waiters.enter({ user: "a" });
 });

@@ -75,6 +75,7 @@ import { createFirstAdministrator, type FirstAdministrator, firstPassword } from
 import { requireNoOtherUse } from "./foreign-directory.ts";
 import { entranceOf, guestAccessOf } from "./guests.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
+import { ledgerMetrics } from "./ledger-metrics.ts";
 import { ChangeLogUpkeep } from "./monitoring/change-log-upkeep.ts";
 import { workloadReader } from "./monitoring/workload.ts";
 import { workloadMetrics } from "./monitoring/workload-metrics.ts";
@@ -322,6 +323,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
   );
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
+  metrics.addSource(() => ledgerMetrics(ledger));
   const sessions = data && (() => data.sql.sessionCounts());
   const connections = (): number => server.connections;
   const workload = workloadReader(scope, { node, ports, disk, sessions, connections, runWaiters: data?.runWaiters });
@@ -332,6 +334,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
   metrics.addSource(() => accessMetrics(node.audit.counts, node.access.counts));
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
+    ledger.add(data.runWaiters);
     metrics.addSource(() => data.changeLogs.metrics());
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
     metrics.addSource(() => replicationMetrics(data.replication.controller));

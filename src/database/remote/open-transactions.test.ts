@@ -28,7 +28,7 @@ function tableOf(openMax: number): {
 }
 
 const begin = (protocol: Protocol, handle: string, idleMs?: number): Held =>
-  protocol.begin(handle, () => new Held(), idleMs);
+  protocol.begin(handle, () => new Held(), { idleMs });
 
 describe("OpenTransactions", () => {
   it("open-txn/bounded: counts the transactions of all protocols together; one that ends makes capacity for any other", () => {
@@ -39,7 +39,7 @@ describe("OpenTransactions", () => {
     const refused = expect.objectContaining({
       code: "GROUP_OVERLOADED",
       message:
-        "Cannot begin a transaction: 3 are open on this node, which is its limit (openTransactionsMax); try again when one has ended",
+        "Cannot begin a transaction: user (node) holds 3 open transactions, and more would exceed its share of the node's limit of 3 (limits.openTransactionsMax); try again when one has ended",
     }) as Error;
     expect(() => begin(one, "d")).toThrow(refused);
     expect(() => begin(other, "d")).toThrow(refused);
@@ -55,7 +55,7 @@ describe("OpenTransactions", () => {
     const { all, one } = tableOf(1);
     const reading = Promise.withResolvers<void>();
     const read = all.within(() => reading.promise);
-    expect(() => begin(one, "a")).toThrow("1 are open on this node");
+    expect(() => begin(one, "a")).toThrow("holds 1 open transactions");
     reading.resolve();
     await read;
     begin(one, "a");

@@ -5,7 +5,7 @@
  *         `protocols/api/transaction-routes.ts` for JSON.
  * Source  Gray & Cheriton 1989, "Leases" (a grant expires automatically when its client is unresponsive).
  *
- * open-txn/bounded. At most `openMax` transactions are open, across all protocols.
+ * open-txn/bounded. At most `openMax` transactions are open, across all protocols, and each user has a share of them.
  * open-txn/idle-timeout. A transaction whose client sends nothing for the idle timeout is rolled back, so a client that
  *     vanishes leaves no lock behind. `althing/client` sends a heartbeat every 3 s, so its transactions stay open while
  *     the application runs. The timeout is suspended while a request of the transaction executes.
@@ -18,7 +18,9 @@
  * open-txn/close. After `close` no transaction begins. Idle ones are rolled back immediately, the others when their
  *     request is done.
  */
+
 import { AlthingError } from "../../base/errors.ts";
+import { type Account, Resource, userAccount } from "../../base/ledger.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 
 export interface OpenTransactionsOptions {
@@ -32,26 +34,32 @@ export interface OpenTransactionsOptions {
 const IDLE_MS = 10_000;
 /** open-txn/outcome-retained: the number of outcomes retained per protocol. */
 const ENDED_MAX = 10_000;
+/** The account of the application that embeds the node. */
+const EMBEDDER = userAccount("(node)");
 
 export class OpenTransactions {
   readonly clock: Clock;
   readonly idleMs: number;
-  readonly #openMax: number;
-  readonly #protocols: { readonly size: number; rollBackIdle(): void }[] = [];
-  /** Transactions running in `within`. */
-  #short = 0;
+  readonly resource: Resource;
+  readonly #protocols: { rollBackIdle(): void }[] = [];
   #isDraining = false;
   #isClosed = false;
 
   constructor({ clock, openMax, idleMs = IDLE_MS }: OpenTransactionsOptions) {
     this.clock = clock;
     this.idleMs = idleMs;
-    this.#openMax = openMax;
+    this.resource = new Resource({
+      name: "open_transactions",
+      unit: "open transactions",
+      max: openMax,
+      setting: "limits.openTransactionsMax",
+      next: "try again when one has ended",
+    });
   }
 
   /** Open transactions of all protocols. */
   get size(): number {
-    return this.#protocols.reduce((sum, { size }) => sum + size, this.#short);
+    return this.resource.used;
   }
 
   get isClosed(): boolean {
@@ -66,21 +74,18 @@ export class OpenTransactions {
   }
 
   /** open-txn/bounded, open-txn/close. Fails with AlthingError GROUP_OVERLOADED, CLOSED. */
-  checkCapacity(): void {
+  acquire(account: Account): void {
     if (this.#isDraining) throw new AlthingError("CLOSED", "Cannot begin a transaction: the node is shutting down");
-    if (this.size < this.#openMax) return;
-    const why = `${this.size} are open on this node, which is its limit (openTransactionsMax)`;
-    throw new AlthingError("GROUP_OVERLOADED", `Cannot begin a transaction: ${why}; try again when one has ended`);
+    this.resource.acquire(account, 1, "begin a transaction");
   }
 
-  /** Runs a whole transaction within one request, without a handle. Fails as `checkCapacity` and `work` do. */
-  async within<R>(work: () => Promise<R>): Promise<R> {
-    this.checkCapacity();
-    this.#short++;
+  /** Runs a whole transaction within one request, without a handle. Fails as `acquire` and `work` do. */
+  async within<R>(work: () => Promise<R>, account: Account = EMBEDDER): Promise<R> {
+    this.acquire(account);
     try {
       return await work();
     } finally {
-      this.#short--;
+      this.resource.release(account);
     }
   }
 
@@ -101,6 +106,7 @@ export class OpenTransactions {
 export interface TransactionOwner {
   /** Equal for clients that may use each other's transactions. */
   readonly name: string;
+  readonly account: Account;
   /** Calls `onRevoked` once if the client loses a permission. Returns a function that unsubscribes. */
   watch(onRevoked: () => void): () => void;
 }
@@ -117,7 +123,13 @@ export interface OpenTransaction<Outcome> {
   onEnd?: (() => void) | undefined;
 }
 
+interface BeginOptions {
+  readonly account?: Account | undefined;
+  readonly idleMs?: number | undefined;
+}
+
 interface Entry<Transaction> {
+  readonly account: Account;
   readonly transaction: Transaction;
   readonly idleMs: number;
   isBusy: boolean;
@@ -139,10 +151,17 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, 
     return this.#open.size;
   }
 
-  /** Fails with AlthingError as `OpenTransactions.checkCapacity` and `begin` do; no transaction is open then. */
-  begin(handle: string, begin: () => Transaction, idleMs: number = this.#all.idleMs): Transaction {
-    this.#all.checkCapacity();
-    const entry: Entry<Transaction> = { transaction: begin(), idleMs, isBusy: false, timer: undefined };
+  /** Fails with AlthingError as `OpenTransactions.acquire` and `begin` do; no transaction is open then. */
+  begin(handle: string, begin: () => Transaction, options: BeginOptions = {}): Transaction {
+    const { account = EMBEDDER, idleMs = this.#all.idleMs } = options;
+    this.#all.acquire(account);
+    let entry: Entry<Transaction>;
+    try {
+      entry = { account, transaction: begin(), idleMs, isBusy: false, timer: undefined };
+    } catch (error) {
+      this.#all.resource.release(account);
+      throw error;
+    }
     this.#open.set(handle, entry);
     this.#startIdleTimeout(handle, entry);
     return entry.transaction;
@@ -180,6 +199,7 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, 
     const entry = this.#open.get(handle);
     if (entry === undefined) return;
     this.#open.delete(handle);
+    this.#all.resource.release(entry.account);
     entry.transaction.onEnd?.();
     entry.timer?.cancel();
     this.#ended.set(handle, outcome);

@@ -111,7 +111,8 @@ export class TransactionSessions {
       return ACKNOWLEDGED;
     }
     if (action.type === "read") {
-      const result = await this.#transactions.within(() => this.#read(call.options, action.step, checkReader));
+      const read = (): Promise<StepResult> => this.#read(call.options, action.step, checkReader);
+      const result = await this.#transactions.within(read, owner?.account);
       return { type: "result", result }; // txn-session/stateless-read
     }
     if (action.type === "watch")
@@ -126,7 +127,8 @@ export class TransactionSessions {
     if (session !== undefined) return await this.#execute(handle, session, call, action, checkReader);
     if (last !== undefined) return notOpen(action, false); // it ended before this call
     if (number !== 1 || call.isRetry) return notOpen(action, call.isRetry); // txn-session/unknown-commit
-    const begun = this.#sessions.begin(handle, () => new Session(this.#service.begin(call.options)));
+    const begin = (): Session => new Session(this.#service.begin(call.options));
+    const begun = this.#sessions.begin(handle, begin, { account: owner?.account });
     begun.onEnd = owner?.watch(() => this.#sessions.rollBack(handle));
     return await this.#execute(handle, begun, call, action, checkReader);
   }

@@ -9,6 +9,7 @@ import type { Observer } from "../../ports/observer.ts";
 const LINES_MAX = 10;
 const WINDOW_MS = 60_000;
 const LIMITED: ReadonlySet<string> = new Set([
+  "client-connections-evicted",
   ...["client-certificate-rejected", "client-connection-rejected", "client-connections-idle", "client-accept-failed"],
   ...["client-keepalive-timeout", "client-ping-flood", "client-reset-flood", "client-stream-stalled"],
   ...["connection-dropped", "connection-rejected", "peer-rejected", "accept-failed", "response-aborted"],

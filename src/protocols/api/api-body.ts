@@ -1,13 +1,15 @@
 /** Bodies of the HTTP API: requests that are buffered within a limit, and downloads that are streamed. */
+
 import { once } from "node:events";
 import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { finished } from "node:stream/promises";
+import type { Principal } from "../../access/principal.ts";
 import { AssertionError } from "../../base/assert.ts";
-import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { accountOf } from "../client-budget.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
-import { readBody } from "../http/request-body.ts";
+import { type BodyLimits, readBody } from "../http/request-body.ts";
 
 /** A client that reads nothing for this long is disconnected. */
 const STALL_MS = 300_000;
@@ -17,22 +19,27 @@ export const BINARY_HEADERS = {
   "x-content-type-options": "nosniff",
 } as const;
 
+interface ApiBody extends Omit<BodyLimits, "account"> {
+  readonly principal: Principal;
+  /** Names the body in errors. */
+  readonly what: string;
+}
+
 /** Calls `done` unless the request is aborted. `bytes` throws REQUEST_TOO_LARGE or GROUP_OVERLOADED. */
 export function receiveApiBody(
   response: ServerResponse,
-  { bytesMax, budget, what }: { readonly bytesMax: number; readonly budget: ByteBudget; readonly what: string },
+  { bytesMax, budget, principal, what }: ApiBody,
   done: (bytes: () => Uint8Array) => void,
 ): void {
-  readBody(response.req, { bytesMax, budget }, (body) => {
+  const account = accountOf(principal);
+  readBody(response.req, { bytesMax, budget, account }, (body) => {
     if (body.type === "aborted" || response.headersSent) return; // the request may have timed out
     if (body.type === "complete") return done(() => body.bytes);
     response.setHeader("connection", "close");
     response.req.resume();
     done(() => {
-      const operation = `Cannot read the ${what}`;
-      if (body.type === "too-large")
-        throw new AlthingError("REQUEST_TOO_LARGE", `${operation}: it is over ${bytesMax} bytes`);
-      throw new AlthingError("GROUP_OVERLOADED", `${operation}: too many other requests are arriving; try again later`);
+      if (body.type === "over-budget") throw budget.pending.refusal(account, `read the ${what}`);
+      throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the ${what}: it is over ${bytesMax} bytes`);
     });
   });
 }

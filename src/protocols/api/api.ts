@@ -15,7 +15,6 @@
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Principal } from "../../access/principal.ts";
-import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { Limits } from "../../config/limits.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
@@ -31,9 +30,11 @@ import type { KeyspaceAdmin } from "../../node/tablets/keyspace-admin.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TaskRegistry } from "../../ports/task-registry.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
+import { accountOf, type ClientBudget } from "../client-budget.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
 import { AUDIT, type HttpAccess, MONITOR, OPERATE } from "../http/http-access.ts";
 import { longPolls, respondJson } from "../http/respond.ts";
+import { ResponseMemory } from "../http/response-memory.ts";
 import { adminRoutes } from "./admin-routes.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { KeyspaceAccess } from "./authorized-service.ts";
@@ -72,7 +73,7 @@ export interface ApiOptions {
   readonly join?: JoinService | undefined;
   readonly transactions: OpenTransactions;
   readonly limits: Pick<Limits, "transactionBytesMax">;
-  readonly budget: ByteBudget;
+  readonly budget: ClientBudget;
   readonly observer: Observer;
   /** Paths of the console. Default: none. */
   readonly extraRoutes?: readonly ApiRoute[];
@@ -163,7 +164,8 @@ export class JsonApi {
         const call = { names: parameters, principal };
         if (route.method === "POST") return this.#receive(route, call, path, response);
         request.resume();
-        void this.#respond(route, call, () => queryOf(request.url ?? ""), path, response);
+        const respond = (): void => void this.#respond(route, call, () => queryOf(request.url ?? ""), path, response);
+        this.#options.budget.time.inTurn(accountOf(principal), respond);
       },
       (error: unknown) => {
         request.resume();
@@ -200,7 +202,7 @@ export class JsonApi {
     const { limits, budget } = this.#options;
     const base64Bytes = Math.ceil((limits.transactionBytesMax * 4) / 3);
     const bytesMax = route.carriesData === true ? base64Bytes + STATEMENT_BYTES : PLAIN_BODY_BYTES_MAX;
-    receiveApiBody(response, { bytesMax, budget, what: "request" }, (bytes) => {
+    receiveApiBody(response, { bytesMax, budget, principal: call.principal, what: "request" }, (bytes) => {
       void this.#respond(route, call, () => bodyOf(response.req, bytes()), path, response);
     });
   }
@@ -216,6 +218,9 @@ export class JsonApi {
     response.once("close", () => closed.abort());
     if (response.destroyed) closed.abort(); // the client has left during its authentication
     if (route.isLongPoll === true) longPolls.add(response);
+    const { unread, time } = this.#options.budget;
+    const account = accountOf(principal);
+    const memory = new ResponseMemory(unread, account, response);
     let result: object;
     try {
       // access/current-before-changing. Not before the body has arrived, which the client can delay.
@@ -223,14 +228,18 @@ export class JsonApi {
       this.#options.http.require(principal, route.rule, operationAt(path)); // http-access/rule-first
       if (reportsOnCluster(route) && this.#options.isRemoved?.() === true) throw removedError(operationAt(path));
       const handle = (): Promise<object> =>
-        route.handle({ names, principal, input: read(), request: response.req, signal: closed.signal });
+        route.handle({ names, principal, input: read(), request: response.req, signal: closed.signal, memory });
       const isAudited = route.method === "POST" && route.rule === OPERATE;
       const action = isAudited ? route.path.replaceAll("/{}", "").replaceAll("/", ".") : undefined;
       result = await (action === undefined
         ? handle()
         : this.#options.http.access.audited(principal, { category: "admin", action, target: names[0] }, handle));
-      // Fails if the result exceeds the longest string.
-      if (!(result instanceof EventStream)) return respondJson(response, 200, `${JSON.stringify(result)}\n`);
+      if (!(result instanceof EventStream)) {
+        const json = time.run(account, () => `${JSON.stringify(result)}\n`); // fails above the longest string
+        if (route.method === "GET") memory.reserve(json.length);
+        else memory.reserveAfterEffects(json.length);
+        return respondJson(response, 200, json);
+      }
     } catch (error) {
       this.#fail(error, path, response);
       return;
@@ -257,11 +266,11 @@ const reportsOnCluster = ({ rule, isAboutNode }: ApiRoute): boolean =>
 const RUN_MS = 30_000;
 
 /** Runs a whole transaction in one request. The client has seen no results, so the node retries after conflicts. */
-async function runTransaction(runner: TransactionRunner, { input, signal }: ApiCall): Promise<JsonObject> {
+async function runTransaction(runner: TransactionRunner, { input, signal, memory }: ApiCall): Promise<JsonObject> {
   const request = parseRequest(runRequest, input, "run the transaction");
   const { isolation = "serializable", timeoutMs = RUN_MS, statements } = request;
   const work = (calls: TransactionCalls): Promise<readonly JsonObject[]> =>
-    new StatementRunner(calls, isolation).run(statements);
+    new StatementRunner(calls, isolation).run(statements, memory);
   try {
     return { results: await runner.run(work, { isolation, timeoutMs, signal }) };
   } catch (error) {

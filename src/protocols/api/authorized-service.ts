@@ -9,6 +9,7 @@
 
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { ActionOn, Principal } from "../../access/principal.ts";
+import type { Account } from "../../base/ledger.ts";
 import type { TransactionCall } from "../../database/remote/call-wire.ts";
 import type { TransactionOwner } from "../../database/remote/open-transactions.ts";
 import { NO_KEYS, SERVICE_ROWS, SQL_ROWS } from "../../database/reserved-rows.ts";
@@ -20,6 +21,7 @@ import type {
   TransactionStep,
   WriteStatement,
 } from "../../txn/transaction-service.ts";
+import { accountOf } from "../client-budget.ts";
 import { requireSystemRows } from "./system-rows.ts";
 
 type KeyAction = ActionOn<"keyspace">;
@@ -43,6 +45,10 @@ export class KeyspaceAccess implements TransactionOwner {
 
   get name(): string {
     return this.#access.sessionOwnerOf(this.#principal);
+  }
+
+  get account(): Account {
+    return accountOf(this.#principal);
   }
 
   watch(onRevoked: () => void): () => void {

@@ -3,9 +3,9 @@
  * Leaves  the format to `database/remote/call-wire.ts`, the transactions to `database/remote/transaction-sessions.ts`.
  * Source  RFC 9110, section 9.3.3 (POST).
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Principal } from "../../access/principal.ts";
-import type { ByteBudget } from "../../base/byte-budget.ts";
 import { BytesError } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Limits } from "../../config/limits.ts";
@@ -15,9 +15,11 @@ import type { OpenTransactions } from "../../database/remote/open-transactions.t
 import { TransactionSessions } from "../../database/remote/transaction-sessions.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { ClientBudget } from "../client-budget.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
 import type { HttpAccess } from "../http/http-access.ts";
 import { longPolls, respondBytes } from "../http/respond.ts";
+import { ResponseMemory } from "../http/response-memory.ts";
 import { verified } from "./api.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { KeyspaceAccess } from "./authorized-service.ts";
@@ -27,7 +29,7 @@ export interface ClientCallsOptions {
   readonly service: TransactionService;
   readonly transactions: OpenTransactions;
   readonly limits: Pick<Limits, "transactionBytesMax">;
-  readonly budget: ByteBudget;
+  readonly budget: ClientBudget;
   readonly observer: Observer;
   readonly http: HttpAccess;
   readonly tables: TableAccess;
@@ -57,7 +59,7 @@ export class ClientCalls {
     http.authorize(request, "handler", "execute the call").then(
       (principal) => {
         const respond = (bytes: () => Uint8Array): void => void this.#respond(principal, bytes, response);
-        receiveApiBody(response, { bytesMax, budget, what: "call" }, respond);
+        receiveApiBody(response, { bytesMax, budget, principal, what: "call" }, respond);
       },
       (error: unknown) => {
         request.resume();
@@ -80,7 +82,12 @@ export class ClientCalls {
         caller,
       );
       if (isWatch) caller.checkCall(call); // the permission may have been revoked during the wait
-      respondBytes(response, encodeCallResponse(result));
+      const { unread, time } = this.#options.budget;
+      const encoded = time.run(caller.account, () => encodeCallResponse(result));
+      const memory = new ResponseMemory(unread, caller.account, response);
+      if (call.action.type === "read" || isWatch) memory.reserve(encoded.length);
+      else memory.reserveAfterEffects(encoded.length); // the client's retry gets the cached response
+      respondBytes(response, encoded);
     } catch (error) {
       this.#fail(error, response);
     }

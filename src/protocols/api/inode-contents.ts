@@ -4,15 +4,17 @@
  * A write is buffered, within `WRITE_BYTES_MAX` and the port's budget. A read is streamed, and aborted if it fails
  * halfway or if the caller's permission is revoked.
  */
+
 import type { ServerResponse } from "node:http";
 import type { Principal } from "../../access/principal.ts";
-import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { freeIfLarge } from "../../base/exclusive-memory.ts";
+import { Holding } from "../../base/ledger.ts";
 import { type InodeService, WRITE_BYTES_MAX } from "../../fs/inodes/inode-service.ts";
 import type { InodeCaller } from "../../fs/sessions/inode-caller.ts";
 import type { NodeInodes } from "../../fs/sessions/node-inodes.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { accountOf, type ClientBudget, SMALL_REQUEST_BYTES } from "../client-budget.ts";
 import type { HttpAccess } from "../http/http-access.ts";
 import { respondJson } from "../http/respond.ts";
 import { jsonOf, verified } from "./api.ts";
@@ -27,7 +29,7 @@ export interface InodeContentsOptions {
   readonly inodes: NodeInodes;
   readonly http: HttpAccess;
   readonly guard: FileGuard;
-  readonly budget: ByteBudget;
+  readonly budget: ClientBudget;
   readonly observer: Observer;
   /** Releases the memory of a part that was read and sent. */
   readonly recycle: (part: Uint8Array) => void;
@@ -51,7 +53,7 @@ export class InodeContents {
     };
     const bytesMax = REQUEST_BYTES_MAX + (name === "write" ? WRITE_BYTES_MAX : 0);
     http.authorize(response.req, "handler", `use ${path}`).then((principal) => {
-      receiveApiBody(response, { bytesMax, budget, what: "request" }, (body) => {
+      receiveApiBody(response, { bytesMax, budget, principal, what: "request" }, (body) => {
         this.#respond(name, principal, body, response).catch(fail);
       });
     }, fail);
@@ -68,11 +70,11 @@ export class InodeContents {
     http.require(principal, "handler", `${name} a file`); // http-access/rule-first
     const body = verified(receive(), response.req.headers);
     const caller = inodeCaller(guard, response.req, principal);
-    if (name === "write") await this.#write(inodes.as(caller), body, response);
+    if (name === "write") await this.#write(inodes.as(caller), principal, body, response);
     else await this.#read(caller, principal, body, response);
   }
 
-  async #write(service: InodeService, body: Uint8Array, response: ServerResponse): Promise<void> {
+  async #write(service: InodeService, principal: Principal, body: Uint8Array, response: ServerResponse): Promise<void> {
     const { json, bytes } = unframeWrite(body);
     const request = parseRequest(writeRequest, jsonOf(json), "write the file");
     const declared = request.ranges.reduce((sum, { byteCount }) => sum + byteCount, 0);
@@ -80,12 +82,12 @@ export class InodeContents {
       const why = `its ranges have ${declared} bytes, and ${bytes.length} were sent; nothing was written`;
       throw new AlthingError("REQUEST_INVALID", `Cannot write the file: ${why}`);
     }
-    const { budget } = this.#options;
-    budget.charge(body.length); // it stays in memory until it is durable
+    const held = new Holding(this.#options.budget.pending, accountOf(principal));
+    if (body.length > SMALL_REQUEST_BYTES) held.charge(body.length); // it stays in memory until it is durable
     try {
       respondJson(response, 200, `${JSON.stringify(await service.write(request, bytes))}\n`);
     } finally {
-      budget.release(body.length);
+      held.close();
     }
     freeIfLarge(body); // not after a failure, because the write may still be running
   }

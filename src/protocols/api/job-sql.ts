@@ -7,11 +7,11 @@
  *     has a new token by then, but a load or a query cannot be resumed. A revocation does end the session.
  * job-sql/own-receipt. The key of a receipt includes its user, so a user cannot withdraw another user's load.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as v from "valibot";
 import { isJobToken, isUser, type Principal } from "../../access/principal.ts";
 import { toBase64 } from "../../base/base64.ts";
-import type { ByteBudget } from "../../base/byte-budget.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
@@ -24,6 +24,7 @@ import type { JobSession, JobSessions } from "../../sql/contract/job-session.ts"
 import { isRaised, SqlError } from "../../sql/sql-error.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { S3Error } from "../aws/s3-error.ts";
+import type { ClientBudget } from "../client-budget.ts";
 import { apiFailure } from "../http/api-error.ts";
 import type { HttpAccess } from "../http/http-access.ts";
 import { respondJson } from "../http/respond.ts";
@@ -43,7 +44,7 @@ export interface JobSqlOptions {
   readonly sql: JobSessions;
   readonly service: TransactionService;
   readonly http: HttpAccess;
-  readonly budget: ByteBudget;
+  readonly budget: ClientBudget;
   readonly observer: Observer;
 }
 
@@ -170,7 +171,7 @@ export class JobSql {
       failDownload(response, error, ROWS_PATH, observer);
     };
     http.authorize(request, "handler", "read a query").then((principal) => {
-      receiveApiBody(response, { bytesMax: QUERY_BYTES_MAX, budget, what: "query" }, (bytes) => {
+      receiveApiBody(response, { bytesMax: QUERY_BYTES_MAX, budget, principal, what: "query" }, (bytes) => {
         this.#rows({ principal, signal }, () => jsonOf(verified(bytes(), request.headers)), response).catch(fail);
       });
     }, fail);

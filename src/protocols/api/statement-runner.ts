@@ -20,7 +20,7 @@ import { byteValues } from "../../database/value-codec.ts";
 import { compareEnds, type KeyRange } from "../../keyspace/key-range.ts";
 import type { IsolationLevel, TransactionStep } from "../../txn/transaction-service.ts";
 import { keyToJson, valueToJson } from "./keys-json.ts";
-import type { JsonObject } from "./route.ts";
+import type { ApiCall, JsonObject } from "./route.ts";
 import type { ApiStatement, Locking, ScanStatement } from "./transaction-requests.ts";
 
 export const RESPONSE_BYTES_MAX: number = 16 * 1024 * 1024;
@@ -57,12 +57,14 @@ export class StatementRunner {
    * that failed (txn-api/stop-at-failure), and `details.transaction` the state of the transaction: `open`, `failed`
    * (until it rolls back to a savepoint) or `over`.
    */
-  async run(list: readonly ApiStatement[]): Promise<readonly JsonObject[]> {
+  async run(list: readonly ApiStatement[], memory: ApiCall["memory"]): Promise<readonly JsonObject[]> {
     this.#responseBytes = 0;
     const results: JsonObject[] = [];
     while (results.length < list.length) {
       try {
-        results.push(...(await this.#next(list, results.length)));
+        const next = await this.#next(list, results.length);
+        memory?.reserve(this.#responseBytes);
+        results.push(...next);
       } catch (error) {
         throw isCoreError(error) ? this.#failed(error, results.length) : error;
       }

@@ -88,7 +88,7 @@ export class TransactionRoutes {
     const owner = new KeyspaceAccess(this.#access, principal);
     const name = ownedHandle(owner, handle);
     const begin = (): JsonTransaction => new JsonTransaction(owner.restrict(this.#service), isolation);
-    const transaction = this.#transactions.begin(name, begin, idleMs);
+    const transaction = this.#transactions.begin(name, begin, { account: owner.account, idleMs });
     transaction.onEnd = owner.watch(() => {
       transaction.isRevoked = true;
       if (transaction.committing === undefined) this.#transactions.rollBack(name); // a commit may already have happened
@@ -105,7 +105,7 @@ export class TransactionRoutes {
     const { statements } = parseRequest(stepRequest, input, "run the statements");
     const handle = this.#handleOf(call);
     return await this.#transactions.use(handle, async ({ runner }) => {
-      return { results: await this.#runStatements(handle, runner, statements) };
+      return { results: await this.#runStatements(handle, runner, statements, call) };
     });
   }
 
@@ -126,7 +126,7 @@ export class TransactionRoutes {
     }
     if (open?.committing !== undefined) return await open.committing;
     return await this.#transactions.use(handle, (transaction) => {
-      transaction.committing = this.#commitOpen(handle, transaction, statements);
+      transaction.committing = this.#commitOpen(handle, transaction, statements, call);
       return transaction.committing;
     });
   }
@@ -135,9 +135,10 @@ export class TransactionRoutes {
     handle: string,
     transaction: JsonTransaction,
     statements: readonly ApiStatement[],
+    call: ApiCall,
   ): Promise<JsonObject> {
     try {
-      const results = await this.#runStatements(handle, transaction.runner, statements);
+      const results = await this.#runStatements(handle, transaction.runner, statements, call);
       if (transaction.isRevoked) transaction.calls.abort(); // so that the commit fails
       try {
         await transaction.calls.commit();
@@ -174,9 +175,10 @@ export class TransactionRoutes {
     handle: string,
     runner: StatementRunner,
     statements: readonly ApiStatement[],
+    { memory }: ApiCall,
   ): Promise<readonly JsonObject[]> {
     try {
-      return await runner.run(statements);
+      return await runner.run(statements, memory);
     } catch (error) {
       if (isCoreError(error) && error.details["transaction"] === "over") this.#transactions.rollBack(handle);
       throw error;

@@ -367,7 +367,7 @@ describe("transactions of both protocols on one node", () => {
   it("open-txn/bounded: share the limit: one that ends in one protocol frees a slot in the other", async () => {
     const client = await connect(server.address);
     const once = { maxAttempts: 1 };
-    const message = expect.stringContaining("3 are open on this node, which is its limit") as string;
+    const message = expect.stringContaining("holds 3 open transactions") as string;
     const handles = [await begin(), await begin()];
     const third = await openByClient();
     expect(await post("begin")).toMatchObject({

@@ -2,8 +2,8 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, test, vi } from "vitest";
-import { ByteBudget } from "../../base/byte-budget.ts";
 import { markExclusive } from "../../base/exclusive-memory.ts";
+import { userAccount } from "../../base/ledger.ts";
 import { EtcdError } from "../../coordination/etcd-error.ts";
 import { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from "../../coordination/messages.ts";
 import { BackgroundLane } from "../../ports/background-lane.ts";
@@ -12,6 +12,7 @@ import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { ReaderLane } from "../../storage/engine/reader-lane.ts";
 import type { StreamCall, StreamHandler } from "../grpc/method.ts";
 import { OK } from "../grpc/status.ts";
+import { testBudget } from "../testing/test-budget.ts";
 import { statusOf } from "./etcd-status.ts";
 import { JsonGateway, type JsonGatewayRoute } from "./json-gateway.ts";
 
@@ -23,7 +24,8 @@ test("a large response counts as unread while it waits to be converted", async (
   const clock = new ManualClock();
   clock.afterIteration = (callback) => void turns.push(callback);
   clock.laterIteration = clock.afterIteration;
-  const unread = new ByteBudget(answer.length);
+  const charges = testBudget({ unreadBytesMax: answer.length });
+  const { unread } = charges.budget;
   const handled = Promise.withResolvers<void>();
   const handle = (_: Uint8Array, call: { reply(message: Uint8Array): void }): void => {
     call.reply(answer);
@@ -33,8 +35,7 @@ test("a large response counts as unread while it waits to be converted", async (
   const gateway = new JsonGateway({
     routes: new Map([["/kv/range", route as unknown as JsonGatewayRoute]]),
     bodyBytesMax: 1_000,
-    budget: new ByteBudget(1_000),
-    unread,
+    ...charges,
     observer: noopObserver,
     lane: new BackgroundLane(clock),
   });
@@ -44,7 +45,7 @@ test("a large response counts as unread while it waits to be converted", async (
     const { port } = server.address() as AddressInfo;
     const response = fetch(`http://127.0.0.1:${port}/v3/kv/range`, { method: "POST", body: "{}" });
     await handled.promise;
-    expect([unread.used, unread.isExhausted]).toEqual([answer.length, true]);
+    expect([unread.used, unread.isExhausted(userAccount("user"))]).toEqual([answer.length, true]);
     while (turns.length > 0) turns.shift()?.();
     expect(await (await response).json()).toMatchObject({ count: "20" });
     await expect.poll(() => unread.used, { timeout: 20_000 }).toBe(0);
@@ -67,12 +68,12 @@ test.each([
   });
   const handle = (_: Uint8Array, call: { reply(message: Uint8Array): void }): void => call.reply(answer);
   const route = { method: { type: "unary", handle }, request: RangeRequest, response: RangeResponse };
-  const unread = new ByteBudget(10_000_000);
+  const charges = testBudget({ unreadBytesMax: 10_000_000 });
+  const { unread } = charges.budget;
   const gateway = new JsonGateway({
     routes: new Map([["/kv/range", route as unknown as JsonGatewayRoute]]),
     bodyBytesMax: 1_000,
-    budget: new ByteBudget(1_000),
-    unread,
+    ...charges,
     observer: noopObserver,
     lane: new BackgroundLane(new ManualClock()),
     readers: { read } as unknown as ReaderLane, // nothing else is used
@@ -94,7 +95,8 @@ test.each([
 test("large messages of a stream are converted in slices, in their order, and count as unread until they are taken", async () => {
   const event = { kv: { key: Uint8Array.of(1), value: new Uint8Array(100_000) } };
   const messages = [20, 0, 1].map((length) => WatchResponse.encode({ events: Array.from({ length }, () => event) }));
-  const unread = new ByteBudget(1_000_000);
+  const charges = testBudget({ unreadBytesMax: 1_000_000 });
+  const { unread } = charges.budget;
   const seen: unknown[] = [];
   const open = (call: StreamCall): StreamHandler => ({
     message: () => {
@@ -115,8 +117,7 @@ test("large messages of a stream are converted in slices, in their order, and co
   const gateway = new JsonGateway({
     routes: new Map([["/watch", route as unknown as JsonGatewayRoute]]),
     bodyBytesMax: 1_000,
-    budget: new ByteBudget(1_000),
-    unread,
+    ...charges,
     observer: noopObserver,
     lane: new BackgroundLane(new ManualClock()),
   });
@@ -150,8 +151,7 @@ test.each([
   const gateway = new JsonGateway({
     routes: new Map([["/watch", route as unknown as JsonGatewayRoute]]),
     bodyBytesMax: 1_000,
-    budget: new ByteBudget(1_000),
-    unread: new ByteBudget(1_000_000),
+    ...testBudget(),
     observer: noopObserver,
     lane: new BackgroundLane(new ManualClock()),
   });

@@ -9,9 +9,9 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Client } from "../../access/authenticator.ts";
-import type { ByteBudget } from "../../base/byte-budget.ts";
 import { BytesError, concatBytes } from "../../base/bytes.ts";
 import { isExclusive } from "../../base/exclusive-memory.ts";
+import { Holding } from "../../base/ledger.ts";
 import type { Message } from "../../base/protobuf.ts";
 import type { Steps } from "../../base/slices.ts";
 import { defaultTimings } from "../../config/limits.ts";
@@ -21,10 +21,12 @@ import { RangeResponse } from "../../coordination/messages.ts";
 import type { BackgroundLane } from "../../ports/background-lane.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { ReaderJob, ReaderLane, ReadOutcome } from "../../storage/engine/reader-lane.ts";
+import type { ClientBudget } from "../client-budget.ts";
+import type { AccountFinder } from "../client-identity.ts";
 import { handlerFailure } from "../grpc/handler-failure.ts";
 import { FRAME_HEADROOM, type Method, type StreamCall, type StreamHandler, type UnaryCall } from "../grpc/method.ts";
 import { openServerStream } from "../grpc/server-stream.ts";
-import { type GrpcStatus, grpcStatus } from "../grpc/status.ts";
+import { type GrpcStatus, grpcStatus, overBudget } from "../grpc/status.ts";
 import { type StatusMapper, unchangedStatus } from "../grpc/status-mapping.ts";
 import { readBody } from "../http/request-body.ts";
 import { respondJson, respondJsonChunks, respondText } from "../http/respond.ts";
@@ -52,12 +54,9 @@ export interface JsonGatewayOptions {
   readonly bodyBytesMax: number;
   /** Its objects, arrays and commas (etcd-access/bounded-decoding). Default: as for `JsonSplitter`. */
   readonly itemsMax?: number;
-  readonly budget: ByteBudget;
-  /** Bytes of responses that all clients together have not read yet. */
-  readonly unread: ByteBudget;
-  /**
-   * While `unread` is exhausted, a client that reads nothing for this long is disconnected. Default: as in `timings`.
-   */
+  readonly budget: ClientBudget;
+  readonly findAccount: AccountFinder;
+  /** A client above its share of unread bytes that reads nothing for this long is dropped. Default: as in `timings`. */
   readonly unreadMs?: number;
   readonly observer: Observer;
   /** For the client's address in the audit log. Default: none. */
@@ -82,8 +81,6 @@ const MALFORMED_ON_STREAM = grpcCode.unknown;
 /** The prefixes of etcd 3.4. `v3beta` is an old name of `v3`. */
 const PREFIXES = ["/v3", "/v3beta"];
 
-const TOO_MANY_REQUESTS = "etcdserver: too many requests";
-
 export class JsonGateway {
   readonly #options: JsonGatewayOptions;
   readonly #open = new Set<HttpStream>();
@@ -105,15 +102,24 @@ export class JsonGateway {
       respondText(response, 405, "Method Not Allowed\n", { allow: "POST" });
       return true;
     }
+    const { account, refusal } = this.#options.findAccount(
+      httpClientOf(request, this.#options.proxies),
+      request.socket,
+    );
+    const unread = new Holding(this.#options.budget.unread, account);
+    if (refusal !== undefined) {
+      rejectUnread(new HttpUnary(route, response, this.#options, unread), response, overBudget(refusal));
+      return true;
+    }
     switch (route.method.type) {
       case "unary":
-        this.#serveUnary(route, route.method.handle, request, response);
+        this.#serveUnary(route, route.method.handle, response, unread);
         return true;
       case "server-stream":
-        this.#serveStream(route, openServerStream(route.method.open), request, response);
+        this.#serveStream(route, openServerStream(route.method.open), response, unread);
         return true;
       case "bidi":
-        this.#serveStream(route, route.method.open, request, response);
+        this.#serveStream(route, route.method.open, response, unread);
         return true;
     }
   }
@@ -131,19 +137,19 @@ export class JsonGateway {
   #serveUnary(
     route: JsonGatewayRoute,
     handle: (request: Uint8Array, call: UnaryCall) => void,
-    request: IncomingMessage,
     response: ServerResponse,
+    unread: Holding,
   ): void {
     const { bodyBytesMax, budget, observer } = this.#options;
-    readBody(request, { bytesMax: bodyBytesMax, budget }, (body) => {
-      const call = new HttpUnary(route, response, this.#options);
+    const { req: request } = response;
+    const { account } = unread;
+    readBody(request, { bytesMax: bodyBytesMax, budget, account }, (body) => {
+      const call = new HttpUnary(route, response, this.#options, unread);
       if (body.type === "aborted" || response.headersSent) return; // the request may have timed out
-      if (body.type !== "complete") {
-        const reason = body.type === "too-large" ? `the JSON request is over ${bodyBytesMax} bytes` : TOO_MANY_REQUESTS;
-        response.setHeader("connection", "close");
-        call.fail(grpcStatus(grpcCode.resourceExhausted, reason));
-        request.resume();
-        return;
+      if (body.type === "over-budget") return rejectUnread(call, response, overBudget(budget.pending.explain(account)));
+      if (body.type === "too-large") {
+        const reason = `the JSON request is over ${bodyBytesMax} bytes`;
+        return rejectUnread(call, response, grpcStatus(grpcCode.resourceExhausted, reason));
       }
       try {
         const message = requestBytes(route, () => firstValue(body.bytes, this.#options), grpcCode.invalidArgument);
@@ -158,13 +164,20 @@ export class JsonGateway {
   #serveStream(
     route: JsonGatewayRoute,
     open: (call: StreamCall) => StreamHandler,
-    request: IncomingMessage,
     response: ServerResponse,
+    unread: Holding,
   ): void {
-    const stream = new HttpStream(route, request, response, this.#options, open, () => this.#open.delete(stream));
+    const stream = new HttpStream(route, unread, response, this.#options, open, () => this.#open.delete(stream));
     this.#open.add(stream);
     stream.start();
   }
+}
+
+/** Rejects a request whose body was not read to its end. */
+function rejectUnread(call: UnaryCall, response: ServerResponse, status: GrpcStatus): void {
+  response.setHeader("connection", "close");
+  call.fail(status);
+  response.req.resume();
 }
 
 /** The first JSON value of a body. An empty body counts as an empty message. Later values are ignored. */
@@ -191,8 +204,8 @@ function requestBytes(
 const bytesOf = (buffers: readonly Uint8Array[]): number => buffers.reduce((sum, buffer) => sum + buffer.length, 0);
 
 /** Disconnects a client that does not read its response. An idle stream stays open. */
-function dropIfUnread(response: ServerResponse, options: JsonGatewayOptions, timeoutMs: number): void {
-  const { unread, unreadMs = defaultTimings.unreadMs } = options;
+function dropIfUnread(response: ServerResponse, unread: Holding, options: JsonGatewayOptions, timeoutMs: number): void {
+  const { unreadMs = defaultTimings.unreadMs } = options;
   let waitedMs = 0;
   response.setTimeout(unreadMs, () => {
     if (response.writableLength === 0) return; // the next write restarts the timer
@@ -212,22 +225,22 @@ function* whileOpen(response: ServerResponse, steps: Steps<readonly Buffer[]>): 
   return [];
 }
 
-function errorJson(status: GrpcStatus): string {
-  return JSON.stringify({ error: status.message, message: status.message, code: status.code });
+function errorJson({ code, message, detail }: GrpcStatus): string {
+  return JSON.stringify({ error: message, message, code, ...(code === grpcCode.resourceExhausted ? { detail } : {}) });
 }
 
 class HttpUnary implements UnaryCall {
   readonly timeoutMs: number | undefined = undefined;
   readonly #route: JsonGatewayRoute;
   readonly #response: ServerResponse;
-  readonly #unread: ByteBudget;
+  readonly #unread: Holding;
   readonly #options: JsonGatewayOptions;
   #hasResponded = false;
 
-  constructor(route: JsonGatewayRoute, response: ServerResponse, options: JsonGatewayOptions) {
+  constructor(route: JsonGatewayRoute, response: ServerResponse, options: JsonGatewayOptions, unread: Holding) {
     this.#route = route;
     this.#response = response;
-    this.#unread = options.unread;
+    this.#unread = unread;
     this.#options = options;
   }
 
@@ -244,8 +257,9 @@ class HttpUnary implements UnaryCall {
   admit(size: "small" | "large"): boolean {
     if (this.#hasResponded || this.#response.destroyed) return false;
     // A pipelined response has no socket while it waits behind others on its connection.
-    if (!this.#unread.isExhausted || (size === "small" && this.#response.socket !== null)) return true;
-    this.fail(grpcStatus(grpcCode.resourceExhausted, TOO_MANY_REQUESTS));
+    const { resource, account } = this.#unread;
+    if ((size === "small" && this.#response.socket !== null) || resource.admits(account)) return true;
+    this.fail(overBudget(resource.explain(account)));
     return false;
   }
 
@@ -309,7 +323,7 @@ class HttpUnary implements UnaryCall {
     const length = bytesOf(chunks);
     this.#unread.charge(length);
     this.#response.once("close", () => this.#unread.release(length));
-    dropIfUnread(this.#response, this.#options, UNREAD_MS);
+    dropIfUnread(this.#response, this.#unread, this.#options, UNREAD_MS);
     respondJsonChunks(this.#response, chunks, length);
   }
 
@@ -349,19 +363,20 @@ class HttpStream implements StreamCall {
   #outgoing: (readonly Uint8Array[])[] = [];
   /** The status that follows them. */
   #finalStatus: GrpcStatus | undefined;
-  /** The bytes that this stream has charged to `unread`: `#outgoing`, and JSON that the socket has not accepted yet. */
-  #unreadBytes = 0;
+  /** `#outgoing`, and JSON that the socket has not accepted yet. */
+  readonly #unread: Holding;
 
   constructor(
     route: JsonGatewayRoute,
-    request: IncomingMessage,
+    unread: Holding,
     response: ServerResponse,
     options: JsonGatewayOptions,
     open: (call: StreamCall) => StreamHandler,
     released: () => void,
   ) {
     this.#route = route;
-    this.#request = request;
+    this.#unread = unread;
+    this.#request = response.req;
     this.#response = response;
     this.#options = options;
     this.#splitter = new JsonSplitter(STREAM_VALUE_BYTES_MAX);
@@ -385,10 +400,10 @@ class HttpStream implements StreamCall {
       this.#process();
     });
     this.#request.on("error", () => undefined);
-    dropIfUnread(this.#response, this.#options, Number.POSITIVE_INFINITY);
+    dropIfUnread(this.#response, this.#unread, this.#options, Number.POSITIVE_INFINITY);
     this.#response.on("drain", () => this.#drain());
     this.#response.on("close", () => {
-      this.#release(this.#unreadBytes);
+      this.#unread.close();
       if (this.#ended) return;
       this.#ended = true;
       this.#released();
@@ -425,7 +440,7 @@ class HttpStream implements StreamCall {
   }
 
   hasSpace(response: "small" | "large"): boolean {
-    return !this.#options.unread.isExhausted || (response === "small" && this.#response.socket !== null);
+    return !this.#unread.isExhausted || (response === "small" && this.#response.socket !== null);
   }
 
   #send(buffers: readonly Uint8Array[]): boolean {
@@ -474,14 +489,11 @@ class HttpStream implements StreamCall {
   }
 
   #charge(bytes: number): void {
-    this.#unreadBytes += bytes;
-    this.#options.unread.charge(bytes);
+    if (!this.#response.destroyed) this.#unread.charge(bytes);
   }
 
   #release(bytes: number): void {
-    const charged = Math.min(bytes, this.#unreadBytes); // less after `close`, which has released everything
-    this.#unreadBytes -= charged;
-    this.#options.unread.release(charged);
+    this.#unread.release(Math.min(bytes, this.#unread.used)); // less after `close`, which has released everything
   }
 
   #drain(): void {

@@ -1,14 +1,15 @@
 /** The state that all calls of one gRPC server share: limits, budgets, open streams and arriving calls. */
 
 import type { ByteBudget } from "../../base/byte-budget.ts";
+import type { Account } from "../../base/ledger.ts";
 import type { BackgroundLane } from "../../ports/background-lane.ts";
 import type { Observer } from "../../ports/observer.ts";
+import type { ClientBudget } from "../client-budget.ts";
 import type { ConnectionSecurity } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
 import type { CallCounts } from "./call-counts.ts";
-import type { GrpcStatus } from "./status.ts";
+import { type GrpcStatus, overBudget } from "./status.ts";
 import type { StatusMapper } from "./status-mapping.ts";
-import type { UnreadResponses } from "./unread-responses.ts";
 
 /** A call whose request has not arrived completely. It has a timeout. */
 export interface ArrivingCall {
@@ -39,7 +40,7 @@ export interface CallEnvironment {
   /** grpc/decompress-in-turn. Not the lane of the node, whose reads would wait for anonymous clients. */
   readonly decompression: BackgroundLane;
   readonly arriving: Set<ArrivingCall>;
-  readonly unread: UnreadResponses;
+  readonly budget: ClientBudget;
   readonly openStreams: Set<OpenStream>;
   /**
    * A coarse clock for the timeout of arriving calls: it costs nothing to read, and a call needs no timer of its own.
@@ -51,6 +52,8 @@ export interface CallEnvironment {
 export interface ConnectionEnvironment {
   readonly server: CallEnvironment;
   readonly security: ConnectionSecurity;
+  /** grpc/one-account. */
+  readonly account: Account;
   /** For incomplete messages. */
   readonly budget: ByteBudget;
   /** For responses that the client has not read. Over the limit, its further calls are rejected. */
@@ -60,4 +63,9 @@ export interface ConnectionEnvironment {
 /** Whether a response may be built now. A client that has read all its responses always gets small ones. */
 export function hasSpace({ unreadResponses }: ConnectionEnvironment, response: "small" | "large"): boolean {
   return !unreadResponses.isExhausted || (unreadResponses.used === 0 && response === "small");
+}
+
+/** The status of a call that is refused because its connection, or its account, holds too much. */
+export function refusalOf({ server, account }: ConnectionEnvironment, name: "pending" | "unread"): GrpcStatus {
+  return overBudget(server.budget[name].explain(account));
 }

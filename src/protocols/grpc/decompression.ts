@@ -4,9 +4,9 @@
  *     wait, they count as incomplete messages.
  */
 import type { Steps } from "../../base/slices.ts";
-import type { ConnectionEnvironment } from "./call-environment.ts";
+import { type ConnectionEnvironment, refusalOf } from "./call-environment.ts";
 import { handlerFailure } from "./handler-failure.ts";
-import { type Decompressed, decompressMessage, type Encoding, faultStatus } from "./message.ts";
+import { type Decompressed, decompressMessage, type Encoding } from "./message.ts";
 
 /** The fixed cost of a message in the lane's units, and in the bytes of the budget. */
 const MESSAGE_UNITS = 4_096;
@@ -14,16 +14,16 @@ const MESSAGE_BYTES = 512;
 
 /** Calls `done` once, unless the call has ended by its turn. That is synchronous if the lane is free. */
 export function decompressInTurn(
-  { server, budget }: ConnectionEnvironment,
+  connection: ConnectionEnvironment,
   { path, encoding }: { readonly path: string; readonly encoding: Encoding },
   compressed: Uint8Array,
   isEnded: () => boolean,
   done: (result: Decompressed) => void,
 ): void {
+  const { server, budget } = connection;
   const { decompression: lane, messageBytesMax, observer } = server;
   const held = MESSAGE_BYTES + compressed.length;
-  if (!budget.tryAcquire(held))
-    return done({ type: "rejected", status: faultStatus({ type: "over-budget" }, messageBytesMax) });
+  if (!budget.tryAcquire(held)) return done({ type: "rejected", status: refusalOf(connection, "pending") });
   const bytes = new Uint8Array(compressed); // a view would retain all of the socket's buffer
   // oxlint-disable-next-line require-yield -- one message is one slice
   function* steps(): Steps<Decompressed | undefined> {

@@ -7,6 +7,7 @@
 import { createServer, type Server } from "node:net";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { testBudget } from "../testing/test-budget.ts";
 import { GrpcServer } from "./grpc-server.ts";
 import type { Services, StreamCall } from "./method.ts";
 import { grpcStatus, OK } from "./status.ts";
@@ -70,6 +71,8 @@ const services: Services = {
   },
 };
 
+const charges = testBudget();
+
 beforeEach(async () => {
   events = [];
   held = () => undefined;
@@ -78,7 +81,7 @@ beforeEach(async () => {
     observer: { observe: () => undefined },
     messageBytesMax: LIMIT,
     streamsPerConnectionMax: 100,
-    unfinishedBytesMax: 64_000_000,
+    ...charges,
   });
   listener = createServer({ noDelay: true, allowHalfOpen: true }, (socket) => server.take(socket));
   await new Promise<void>((resolve) => listener.listen(0, "127.0.0.1", resolve));
@@ -123,13 +126,13 @@ describe("unary calls", () => {
     const messages = sizes.flatMap((size) => [pattern(size, size + 1), pattern(size >>> 1, size + 2)]);
     const answers = await Promise.all(messages.map((message, i) => unary(i % 2 === 0 ? "Echo" : "Later", message)));
     answers.forEach((answer, i) => expect(answer.equals(messages[i] ?? Buffer.alloc(0))).toBe(true));
-    expect(server.unfinishedBytes).toBe(0);
+    expect(charges.budget.pending.used).toBe(0);
   });
 
   it("over the limit are rejected by their length, and the connection continues", async () => {
     await expect(unary("Echo", Buffer.alloc(LIMIT + 1))).rejects.toMatchObject({ code: status.RESOURCE_EXHAUSTED });
     expect(await unary("Echo", Buffer.from("x"))).toHaveLength(1);
-    expect(server.unfinishedBytes).toBe(0);
+    expect(charges.budget.pending.used).toBe(0);
   });
 
   it("all get their response, also if there are more concurrent ones than the connection has streams", async () => {

@@ -1,14 +1,18 @@
 /** The gRPC server over a real socket: the response to every kind of call, correct or not. */
 // @slow
+
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { AssertionError } from "../../base/assert.ts";
-import { ByteBudget } from "../../base/byte-budget.ts";
+import { userAccount } from "../../base/ledger.ts";
+import type { Limits } from "../../config/limits.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
+import type { ClientBudget } from "../client-budget.ts";
 import { ErrorCode, Flag, FrameType, Setting } from "../http2/frame.ts";
 import { frame, GrpcClient } from "../testing/grpc-client.ts";
 import { blockBytes, frameBytes, Http2Peer } from "../testing/http2-peer.ts";
+import { testBudget } from "../testing/test-budget.ts";
 import { GrpcServer, type GrpcServerOptions } from "./grpc-server.ts";
 import { FRAME_HEADROOM, type Service, type Services, type StreamCall, type UnaryCall } from "./method.ts";
 import { grpcStatus, OK } from "./status.ts";
@@ -114,15 +118,18 @@ let listener: Server;
 let server: GrpcServer;
 let client: GrpcClient;
 let address: string;
+let budget: ClientBudget;
 let lastSocket: Socket | undefined;
 
-async function open(options: Partial<GrpcServerOptions> = {}): Promise<void> {
+async function open(options: Partial<GrpcServerOptions> = {}, limits: Partial<Limits> = {}): Promise<void> {
+  const charges = testBudget({ pendingBytesMax: 1_000_000, ...limits });
+  ({ budget } = charges);
   server = new GrpcServer({
     services: services(seen),
     observer: { observe: (event) => seen.observed.push(event) },
     messageBytesMax: LIMIT,
     streamsPerConnectionMax: 100,
-    unfinishedBytesMax: 1_000_000,
+    ...charges,
     ...options,
   });
   listener = createServer({ noDelay: true }, (socket) => {
@@ -179,7 +186,7 @@ describe("unary calls", () => {
     const answer = await client.call("/test.Echo/Echo", { chunks });
     expect(answer.grpcStatus).toBe(0);
     expect(Buffer.compare(answer.messages[0] ?? bytes(), large)).toBe(0);
-    expect(server.unfinishedBytes).toBe(0);
+    expect(budget.pending.used).toBe(0);
   });
 
   it("respond before the client half-closes, as grpc-go does (grpc-unary/runs-once)", async () => {
@@ -220,7 +227,7 @@ describe("unary calls", () => {
         }),
       },
     };
-    await open({ services: { First }, messageBytesMax: SIZE, unfinishedBytesMax: 2 * SIZE });
+    await open({ services: { First }, messageBytesMax: SIZE }, { pendingBytesMax: 2 * SIZE });
     const large = (first: number): Uint8Array => frame(gzipSync(new Uint8Array(SIZE).fill(first)), 1);
     const call = (name: string, ...chunks: Uint8Array[]) =>
       client.call(`/First/${name}`, { headers: { "grpc-encoding": "gzip" }, chunks, timeoutMs: 20_000 });
@@ -235,7 +242,7 @@ describe("unary calls", () => {
     ]);
     // The lane's budget is renewed in the middle of an iteration.
     expect(iterations.filter((one, i) => one === iterations[i + 2])).toEqual([]);
-    expect(server.unfinishedBytes).toBe(0);
+    expect(budget.pending.used).toBe(0);
   });
 
   it("send an error in one HEADERS frame, percent-encoded", async () => {
@@ -301,7 +308,7 @@ describe("unary calls", () => {
       await open();
       const answer = await client.call(...call);
       expect(answer).toMatchObject({ httpStatus: 200, grpcStatus: code, grpcMessage: message, timedOut: false });
-      expect(server.unfinishedBytes).toBe(0);
+      expect(budget.pending.used).toBe(0);
     });
   }
 
@@ -367,24 +374,47 @@ describe("unary calls", () => {
     await open({ requestArrivalMs: 1_000 });
     const slow = client.call("/test.Echo/Echo", { chunks: [frame(bytes(1), 0, 50_000)], end: false });
     const silent = client.call("/test.Echo/Echo", { end: false });
-    await expect.poll(() => server.unfinishedBytes > 0).toBe(true);
+    await expect.poll(() => budget.pending.used > 0).toBe(true);
     expect((await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] })).grpcStatus).toBe(0);
     expect(await slow).toMatchObject({ grpcStatus: 4, timedOut: false });
     expect(await silent).toMatchObject({ grpcStatus: 4, timedOut: false });
     expect(await client.call("/test.Echo/Count", { end: false })).toMatchObject({ grpcStatus: 4, timedOut: false });
-    expect(server.unfinishedBytes).toBe(0);
+    expect(budget.pending.used).toBe(0);
   });
 
-  it("grpc/bounded-arrivals: the oldest call without a request ends, and a new call is served", async () => {
-    await open({ arrivingMax: 2, requestArrivalMs: 600_000 });
-    const silent = ["Count", "Echo", "Count", "Echo"].map((name) => client.call(`/test.Echo/${name}`, { end: false }));
-    expect(await Promise.all(silent.slice(0, 2))).toMatchObject([{ grpcStatus: 4 }, { grpcStatus: 4 }]);
-    expect((await client.call("/test.Echo/Count", { chunks: [frame(bytes(1))] })).grpcStatus).toBe(0);
-    expect(await silent[2]).toMatchObject({ grpcStatus: 4, timedOut: false });
+  it("are limited for each user over all connections, except the first ones of a connection", async () => {
+    await open({}, { streamsMax: 18 });
+    const [second, other] = [new GrpcClient(address), new GrpcClient(address)];
+    const chunks = [frame(bytes(1))];
+    for (let i = 0; i < 12; i++) void client.call("/test.Echo/Listen", { end: false });
+    await expect.poll(() => seen.streams.length).toBe(12);
+    for (let i = 0; i < 4; i++) void second.call("/test.Echo/Listen", { end: false });
+    expect(await second.call("/test.Echo/Echo", { chunks })).toMatchObject({ grpcStatus: 8 });
+    expect(await other.call("/test.Echo/Echo", { chunks })).toMatchObject({ grpcStatus: 0 });
+    for (const one of [client, second, other]) one.session.destroy();
+    await expect.poll(() => budget.streams.used).toBe(0);
+  });
+
+  it("of a user who has blocked the thread wait for its turn, in order, while those of others run", async () => {
+    await open();
+    const chunks = [frame(bytes(1)), frame(bytes(2, 2))];
+    const turn = Promise.withResolvers<void>();
+    let isOwing = true;
+    vi.spyOn(budget.time, "turn").mockImplementation((user) => (isOwing && user === "user" ? turn.promise : undefined));
+    const calls = ["Echo", "Chat"].map((name) => client.call(`/test.Echo/${name}`, { chunks }));
+    await expect.poll(() => budget.pending.used).toBe(2);
+    const other = new GrpcClient(address);
+    expect(await other.call("/test.Echo/Echo", { chunks, headers: { token: "ada" } })).toMatchObject({ grpcStatus: 0 });
+    other.close();
+    expect(seen.events).toEqual([]);
+    isOwing = false;
+    turn.resolve();
+    expect((await Promise.all(calls)).map(({ messages }) => messages.length)).toEqual([1, 2]);
+    expect([seen.events, budget.pending.used]).toEqual([["message 1", "message 2", "half-close"], 0]);
   });
 
   it("share a budget for incomplete messages, and return their part after a reset", async () => {
-    await open({ unfinishedBytesMax: 250_000 });
+    await open({}, { pendingBytesMax: 250_000 });
     const part = frame(new Uint8Array(60_000), 0, 100_000);
     const stop = new AbortController();
     const held = [1, 2, 3, 4, 5, 6].map(() =>
@@ -396,7 +426,7 @@ describe("unary calls", () => {
     const refusedCount = answers.filter((one) => one.grpcStatus === 8).length;
     expect(refusedCount).toBeGreaterThan(0);
     expect(refusedCount).toBeLessThan(6);
-    await expect.poll(() => server.unfinishedBytes).toBe(0);
+    await expect.poll(() => budget.pending.used).toBe(0);
   });
 });
 
@@ -480,8 +510,8 @@ describe("a client that does not read its responses", () => {
 
 describe("a client that never reads (grpc/reset-stalled)", () => {
   it("loses its responses when the memory for them is used up, and no more of them than necessary", async () => {
-    const unread = new ByteBudget(1_500_000);
-    await open({ unread, unreadMs: 50 });
+    await open({ unreadMs: 50 }, { unreadBytesMax: 1_500_000 });
+    const isExhausted = (): boolean => budget.unread.isExhausted(userAccount("user"));
     const lazy = new GrpcClient(address);
     const held = Array.from({ length: 2 }, () => {
       const headers = { ":method": "POST", ":path": "/test.Echo/Hold", "content-type": "application/grpc" };
@@ -494,9 +524,9 @@ describe("a client that never reads (grpc/reset-stalled)", () => {
     await expect.poll(() => seen.calls.length, { timeout: 20_000 }).toBe(2);
     seen.calls[0]?.reply(new Uint8Array(1_000_000));
     seen.calls[1]?.reply(new Uint8Array(1_200_000));
-    expect(unread.isExhausted).toBe(true);
+    expect(isExhausted()).toBe(true);
     await expect.poll(() => held[1]?.rstCode, { timeout: 20_000 }).toBe(ErrorCode.enhanceYourCalm);
-    expect([unread.isExhausted, held[0]?.closed]).toEqual([false, false]);
+    expect([isExhausted(), held[0]?.closed]).toEqual([false, false]);
     lazy.close();
   });
 });
@@ -514,10 +544,10 @@ describe("a client that does not read small responses", () => {
     ["Echo", "application/grpc"],
     ["Count", "application/grpc"],
     ["Echo", "text/plain"],
-  ])("grpc/bounded-unread: loses the oldest ones of %s with %s", async (method, type) => {
-    await open({ unreadStreamsMax: 2 });
+  ])("is charged for the streams of %s with %s", async (method, type) => {
+    await open({}, { streamsMax: 4 });
     const peer = await openPeer();
-    const ids = [1, 3, 5, 7];
+    const ids = [1, 3, 5, 7, 9, 11];
     for (const id of ids) {
       peer.send(
         frameBytes(FrameType.headers, Flag.endHeaders, id, head(`/test.Echo/${method}`, ["content-type", type])),
@@ -525,7 +555,7 @@ describe("a client that does not read small responses", () => {
       );
     }
     await peer.barrier();
-    expect(ids.filter((id) => peer.of(id, FrameType.reset).length > 0)).toEqual([1, 3]);
+    expect([budget.streams.used, budget.streams.refusals]).toEqual([4, 2]);
     expect((await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] })).grpcStatus).toBe(0);
   });
 

@@ -2,11 +2,10 @@
  * Serves gRPC on HTTP/2. The listener terminates TLS (`client-tls.ts`).
  * Source  gRPC over HTTP/2; gRPC A8/A9 (keepalive).
  *
- * grpc/limits-first. Every limit is checked before memory is used: streams of a connection, bytes of a message, bytes
- *     of incomplete messages (of a connection and of the server), and unread responses. `http2/` limits header bytes,
- *     resets and pings.
- * grpc/bounded-arrivals. A call needs no credentials until its request has arrived. So it has a timeout, and at the
- *     limit of such calls the oldest one ends early.
+ * grpc/limits-first. Every limit is checked before memory is used: open calls, bytes of a message, bytes of incomplete
+ *     messages, and unread responses, each for the connection and for its account (`connection-account.ts`). `http2/`
+ *     limits header bytes, resets and pings.
+ * grpc/bounded-arrivals. A call needs no credentials until its request has arrived, so it has a timeout.
  * grpc/keepalive. A connection that does not acknowledge a ping is closed. So is one that sends no SETTINGS. A ping
  *     waits behind the responses that are in transit, so its timeout grows with the bytes sent since the last one.
  * grpc/require-leader. A client can require a leader with the header `hasleader`. When this node has known no leader
@@ -15,9 +14,9 @@
  *     end streams, because etcd's Go client drops a watch that fails right after it was moved here from a dead leader.
  *     Watches of other clients end too, with a status that makes etcd's Go client resume them on another node. They are
  *     not rejected: a client that finds no better node would retry in a busy loop.
- * grpc/reset-stalled. Clients that do not read cannot starve other clients of response memory. While it is exhausted,
- *     streams that have not been read for `unreadMs` are reset, the largest first. gRPC clients report that as
- *     RESOURCE_EXHAUSTED.
+ * grpc/reset-stalled. Clients that do not read cannot starve the other clients of their user. While its share of
+ *     response memory is exhausted, streams that have not been read for `unreadMs` are reset, the largest first. gRPC
+ *     clients report that as RESOURCE_EXHAUSTED.
  */
 
 import type { Socket } from "node:net";
@@ -29,24 +28,25 @@ import { grpcCode } from "../../coordination/grpc-code.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { BackgroundLane } from "../../ports/background-lane.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { securityOf } from "../connection-security.ts";
+import type { ClientBudget } from "../client-budget.ts";
+import type { AccountFinder } from "../client-identity.ts";
 import { Http2Connection } from "../http2/connection.ts";
 import { ErrorCode } from "../http2/frame.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import type { Traffic } from "../request-metrics.ts";
 import type { CallCounts } from "./call-counts.ts";
 import type { CallEnvironment, ConnectionEnvironment } from "./call-environment.ts";
+import { ConnectionAccount } from "./connection-account.ts";
 import type { Services } from "./method.ts";
 import { type PreparedCall, prepareCall } from "./prepared-call.ts";
 import { statusTrailers } from "./response-headers.ts";
 import { Router } from "./route.ts";
 import { openServerStream } from "./server-stream.ts";
 import { STALLED_CHECKS, StalledStreams } from "./stalled-streams.ts";
-import { grpcStatus } from "./status.ts";
+import { grpcStatus, overBudget } from "./status.ts";
 import { type StatusMapper, unchangedStatus } from "./status-mapping.ts";
 import { StreamRpc } from "./stream-rpc.ts";
 import { UnaryRpc } from "./unary-rpc.ts";
-import { UnreadResponses } from "./unread-responses.ts";
 
 export interface GrpcServerOptions {
   readonly services: Services;
@@ -58,20 +58,14 @@ export interface GrpcServerOptions {
   /** The largest message, without its prefix. */
   readonly messageBytesMax: number;
   readonly streamsPerConnectionMax: number;
-  /** Bytes of incomplete messages, over all connections. */
-  readonly unfinishedBytesMax: number;
+  readonly budget: ClientBudget;
+  readonly findAccount: AccountFinder;
   /** A client with this many unread bytes on a connection has its calls there rejected. Default 64 MiB. */
   readonly unreadBytesMax?: number;
-  /** Unread responses of all connections; may be shared with other servers. Default: 8 times `unreadBytesMax`. */
-  readonly unread?: ByteBudget;
   /** grpc/reset-stalled. Default: that of `timings.unreadMs`. */
   readonly unreadMs?: number;
   /** A request that has not arrived after this time is rejected. Default 30 s. It may take up to a third longer. */
   readonly requestArrivalMs?: number;
-  /** grpc/bounded-arrivals. Default 20,000. */
-  readonly arrivingMax?: number;
-  /** grpc/bounded-unread. Default 50,000. */
-  readonly unreadStreamsMax?: number;
   /** http2/bounded-headers. Default 64 MiB. */
   readonly unsentHeaderBytesMax?: number;
   /** A ping is sent this often, and must be acknowledged within `keepaliveTimeoutMs`. Defaults 60 s and 20 s. */
@@ -88,8 +82,7 @@ export interface GrpcServerOptions {
 }
 
 const TICKS_PER_ARRIVAL = 3;
-const ARRIVING_MAX = 20_000;
-const UNREAD_STREAMS_MAX = 50_000;
+const UNREAD_BYTES_MAX = 64 * 1024 * 1024;
 const UNSENT_HEADER_BYTES_MAX = 64 * 1024 * 1024;
 const REFILL_MS = 1_000;
 /** grpc/keepalive: the slowest link that is allowed for, and the longest extension of the timeout. */
@@ -113,10 +106,6 @@ interface Connection {
 export class GrpcServer {
   readonly #router: Router;
   readonly #server: CallEnvironment;
-  readonly #budget: ByteBudget;
-  /** Over all connections. */
-  readonly #unreadResponses: ByteBudget;
-  readonly #unreadBytesMax: number;
   readonly #unsentHeaders: ByteBudget;
   readonly #options: GrpcServerOptions;
   readonly #connections = new Set<Connection>();
@@ -132,9 +121,6 @@ export class GrpcServer {
   constructor(options: GrpcServerOptions) {
     this.#options = options;
     this.#router = new Router(options.services);
-    this.#budget = new ByteBudget(options.unfinishedBytesMax);
-    this.#unreadBytesMax = options.unreadBytesMax ?? 64 * 1024 * 1024;
-    this.#unreadResponses = options.unread ?? new ByteBudget(8 * this.#unreadBytesMax);
     this.#unsentHeaders = new ByteBudget(options.unsentHeaderBytesMax ?? UNSENT_HEADER_BYTES_MAX);
     this.#server = {
       messageBytesMax: options.messageBytesMax,
@@ -144,7 +130,7 @@ export class GrpcServer {
       calls: options.calls,
       decompression: new BackgroundLane(new NodeClock()),
       arriving: new Set(),
-      unread: new UnreadResponses(options.unreadStreamsMax ?? UNREAD_STREAMS_MAX),
+      budget: options.budget,
       openStreams: new Set(),
       tick: 0,
     };
@@ -164,11 +150,6 @@ export class GrpcServer {
     return this.#connections.size;
   }
 
-  /** Bytes of incomplete messages. */
-  get unfinishedBytes(): number {
-    return this.#budget.used;
-  }
-
   /** Takes over a socket whose first bytes are still to be read. */
   take(socket: Socket): void {
     if (this.#closing) {
@@ -184,6 +165,7 @@ export class GrpcServer {
       prepare: (head) => prepareCall(this.#router, head),
       serve: (stream, call) => this.#serve(stream, call, environment),
       queued: (bytes) => (bytes >= 0 ? unreadResponses.charge(bytes) : unreadResponses.release(-bytes)),
+      streamClosed: () => environment.closeStream(),
       closed: () => this.#remove(connection),
     });
     const handshake = setTimeout(() => {
@@ -224,14 +206,10 @@ export class GrpcServer {
     for (const connection of [...this.#connections]) connection.http2.destroy();
   }
 
-  #environment(socket: Socket): ConnectionEnvironment {
-    const shareMax = Math.max(this.#options.messageBytesMax * 2, this.#options.unfinishedBytesMax / 4);
-    return {
-      server: this.#server,
-      security: securityOf(socket),
-      budget: new ByteBudget(shareMax, this.#budget),
-      unreadResponses: new ByteBudget(this.#unreadBytesMax, this.#unreadResponses),
-    };
+  #environment(socket: Socket): ConnectionAccount {
+    const { messageBytesMax, budget, findAccount, unreadBytesMax = UNREAD_BYTES_MAX } = this.#options;
+    const pendingBytesMax = Math.max(messageBytesMax * 2, budget.pending.spec.max / 4);
+    return new ConnectionAccount(this.#server, socket, { findAccount, pendingBytesMax, unreadBytesMax });
   }
 
   #remove(connection: Connection): void {
@@ -283,11 +261,12 @@ export class GrpcServer {
     this.#options.onLeaderless?.();
   }
 
-  #serve(stream: Http2Stream, call: PreparedCall, environment: ConnectionEnvironment): void {
-    const { arriving } = this.#server;
-    // grpc/bounded-arrivals
-    if (arriving.size >= (this.#options.arrivingMax ?? ARRIVING_MAX)) arriving.values().next().value?.expire();
-    if (call.type === "call" && call.request.needsLeader && this.#isLeaderless && !this.#hasLeader()) {
+  #serve(stream: Http2Stream, call: PreparedCall, environment: ConnectionAccount): void {
+    const refusal = environment.openStream(call.type === "call" ? call.request.credentials : undefined);
+    if (refusal !== undefined) {
+      if (call.type === "rejected") stream.reset(ErrorCode.enhanceYourCalm);
+      else stream.respond([...call.request.headers, ...statusTrailers(overBudget(refusal))], true);
+    } else if (call.type === "call" && call.request.needsLeader && this.#isLeaderless && !this.#hasLeader()) {
       // grpc/require-leader
       stream.respond([...call.request.headers, ...statusTrailers(this.#server.mapStatus(NO_LEADER))], true);
     } else serve(stream, call, environment);
@@ -317,7 +296,6 @@ function serve(stream: Http2Stream, call: PreparedCall, environment: ConnectionE
     if (call.text === undefined) return;
     stream.write(Buffer.from(call.text));
     stream.end();
-    environment.server.unread.add(stream);
     return;
   }
   const { method, request } = call;

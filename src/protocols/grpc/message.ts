@@ -5,6 +5,7 @@ import { assert, unreachable } from "../../base/assert.ts";
 import { messageOf } from "../../base/errors.ts";
 import { isError } from "../../base/realm.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
+import { type ConnectionEnvironment, refusalOf } from "./call-environment.ts";
 import type { Deframed } from "./deframer.ts";
 import { FRAME_HEADROOM } from "./method.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";
@@ -63,18 +64,18 @@ export function decompressMessage(
 /** The status of a framing error. */
 export function faultStatus(
   fault: Exclude<Deframed, { type: "message" } | { type: "incomplete" }>,
-  messageBytesMax: number,
+  connection: ConnectionEnvironment,
 ): GrpcStatus {
   switch (fault.type) {
     case "too-large":
       return grpcStatus(
         grpcCode.resourceExhausted,
-        `grpc: received message larger than max (${fault.declaredBytes} vs. ${messageBytesMax})`,
+        `grpc: received message larger than max (${fault.declaredBytes} vs. ${connection.server.messageBytesMax})`,
       );
     case "bad-flag":
       return grpcStatus(grpcCode.internal, `grpc: received unexpected payload format ${fault.flag}`);
     case "over-budget":
-      return grpcStatus(grpcCode.resourceExhausted, "etcdserver: too many requests");
+      return refusalOf(connection, "pending");
     default:
       return unreachable(fault);
   }

@@ -21,6 +21,11 @@ export function grpcStatus(code: GrpcCode, message: string): GrpcStatus {
   return { code, message };
 }
 
+/** A refusal of `base/ledger.ts`, with the text that etcd's clients know. */
+export function overBudget(detail: string): GrpcStatus {
+  return { code: grpcCode.resourceExhausted, message: "etcdserver: too many requests", detail };
+}
+
 const plain = /^[\x20-\x24\x26-\x7e]*$/;
 
 /** Status-Message: printable ASCII except `%` is sent as it is, and every other byte of the UTF-8 text as `%XX`. */

@@ -10,7 +10,13 @@ import type { Client } from "../../access/authenticator.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import { clientOf } from "../request-credentials.ts";
-import { type ArrivingCall, type ConnectionEnvironment, hasSpace, type OpenStream } from "./call-environment.ts";
+import {
+  type ArrivingCall,
+  type ConnectionEnvironment,
+  hasSpace,
+  type OpenStream,
+  refusalOf,
+} from "./call-environment.ts";
 import { decompressInTurn } from "./decompression.ts";
 import { Deframer } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
@@ -29,8 +35,8 @@ export class StreamRpc implements StreamCall, OpenStream {
   #isEnded = false;
   #isPaused = false;
   #isDelivering = false;
-  /** grpc/decompress-in-turn. Later messages wait for this one. */
-  #compressed: "waiting" | Decompressed | undefined;
+  /** A message that waits for its decompression, or for its user's turn. Later messages wait for this one. */
+  #deferred: "waiting" | Decompressed | undefined;
   #deadline: NodeJS.Timeout | undefined;
   #cancels: (() => void)[] = [];
   #arriving: ArrivingCall | undefined;
@@ -110,7 +116,6 @@ export class StreamRpc implements StreamCall, OpenStream {
     const trailers = statusTrailers(this.#connection.server.mapStatus(status));
     if (this.#stream.isRespondedTo) this.#stream.end(trailers);
     else this.#stream.respond([...this.#request.headers, ...trailers], true);
-    this.#connection.server.unread.add(this.#stream);
     this.#stream.resume(); // so that the end of the client's side is noticed
   }
 
@@ -134,7 +139,7 @@ export class StreamRpc implements StreamCall, OpenStream {
 
   #continue(): void {
     this.#deliver();
-    if (!this.#isPaused && this.#compressed === undefined) this.#stream.resume();
+    if (!this.#isPaused && this.#deferred === undefined) this.#stream.resume();
   }
 
   #receive(bytes: Uint8Array): void {
@@ -157,37 +162,52 @@ export class StreamRpc implements StreamCall, OpenStream {
         if (opened === undefined) return;
         if (opened.type === "rejected") return this.#reject(opened.status);
         this.#arrived();
-        this.#guard(() => this.#handler?.message(opened.bytes));
+        const { server, account } = this.#connection;
+        const wait = server.budget.time.turn(account);
+        if (wait !== undefined) this.#deliverAfter(wait, opened.bytes);
+        else server.budget.time.run(account, () => this.#guard(() => this.#handler?.message(opened.bytes)));
       }
     } finally {
       this.#isDelivering = false;
     }
   }
 
-  /** Undefined: the next message is incomplete, or waits for its decompression. */
+  /** thread-time/pauses. A message that waits counts as incomplete. */
+  #deliverAfter(wait: Promise<void>, message: Uint8Array): void {
+    const { budget } = this.#connection;
+    if (!budget.tryAcquire(message.length)) return this.abandon(refusalOf(this.#connection, "pending"));
+    const bytes = new Uint8Array(message);
+    this.#deferred = "waiting";
+    void wait.then(() => {
+      budget.release(bytes.length);
+      this.#deferred = { type: "bytes", bytes };
+      this.#continue();
+    });
+  }
+
+  /** Undefined: the next message is incomplete, or deferred. */
   #next(): Decompressed | undefined {
-    if (this.#compressed === undefined) {
+    if (this.#deferred === undefined) {
       const frame = this.#deframer.next();
       if (frame.type === "incomplete") return undefined;
-      if (frame.type !== "message")
-        return { type: "rejected", status: faultStatus(frame, this.#connection.server.messageBytesMax) };
+      if (frame.type !== "message") return { type: "rejected", status: faultStatus(frame, this.#connection) };
       if (!frame.compressed) return { type: "bytes", bytes: frame.bytes };
       this.#decompress(frame.bytes);
     }
-    const result = this.#compressed;
+    const result = this.#deferred;
     if (result === "waiting") {
       this.#stream.pause();
       return undefined;
     }
-    this.#compressed = undefined;
+    this.#deferred = undefined;
     return result;
   }
 
   #decompress(bytes: Uint8Array): void {
-    this.#compressed = "waiting";
+    this.#deferred = "waiting";
     const isEnded = (): boolean => this.#isEnded;
     decompressInTurn(this.#connection, this.#request, bytes, isEnded, (result) => {
-      this.#compressed = result;
+      this.#deferred = result;
       if (!this.#isDelivering) this.#continue();
     });
   }

@@ -13,7 +13,7 @@ import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { WireField } from "../http2/hpack-encoder.ts";
 import type { Http2Stream, StreamListener } from "../http2/stream.ts";
 import { clientOf, type RequestCredentials } from "../request-credentials.ts";
-import { type ArrivingCall, type ConnectionEnvironment, hasSpace } from "./call-environment.ts";
+import { type ArrivingCall, type ConnectionEnvironment, hasSpace, refusalOf } from "./call-environment.ts";
 import { decompressInTurn } from "./decompression.ts";
 import { Deframer, declaredLength } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
@@ -88,7 +88,8 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
   admit(size: "small" | "large"): boolean {
     if (this.#phase !== "handling") return false;
     if (hasSpace(this.#connection, size)) return true;
-    this.fail(grpcStatus(grpcCode.resourceExhausted, "etcdserver: too many requests"));
+    this.#connection.server.budget.unread.refusals++;
+    this.fail(refusalOf(this.#connection, "unread"));
     return false;
   }
 
@@ -103,7 +104,6 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
     this.#stream.write(frameInPlace(framed, moreBytes));
     for (const chunk of more) this.#stream.write(chunk);
     this.#stream.end(OK_TRAILERS);
-    this.#connection.server.unread.add(this.#stream);
   }
 
   fail(status: GrpcStatus): void {
@@ -135,7 +135,7 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
     if (frame.type === "incomplete") return;
     if (frame.type !== "message") {
       this.#arrived();
-      this.fail(faultStatus(frame, this.#connection.server.messageBytesMax));
+      this.fail(faultStatus(frame, this.#connection));
       return;
     }
     if (!frame.compressed) return this.#run(frame.bytes);
@@ -172,11 +172,24 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
     this.#arrived();
     this.#phase = "handling";
     if (!this.admit("small")) return;
+    const { server, account } = this.#connection;
+    const wait = server.budget.time.turn(account);
+    if (wait !== undefined) return this.#runAfter(wait, new Uint8Array(message));
     try {
-      this.#handle(message, this);
+      server.budget.time.run(account, () => this.#handle(message, this));
     } catch (error) {
-      this.fail(handlerFailure(this.#connection.server.observer, this.#request.path, error));
+      this.fail(handlerFailure(server.observer, this.#request.path, error));
     }
+  }
+
+  /** thread-time/pauses. A message that waits counts as incomplete. */
+  #runAfter(wait: Promise<void>, message: Uint8Array): void {
+    const { budget } = this.#connection;
+    if (!budget.tryAcquire(message.length)) return this.fail(refusalOf(this.#connection, "pending"));
+    void wait.then(() => {
+      budget.release(message.length);
+      if (this.#phase === "handling") this.#run(message);
+    });
   }
 
   #expireDeadline(): void {

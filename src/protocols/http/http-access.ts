@@ -7,6 +7,7 @@
  * http-access/no-presigned-urls. A presigned URL is rejected. An application may presign a key that its user chooses,
  *     such as `_althing/v1/users`, and the URL does not sign the body.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Authenticator, fileAudience } from "../../access/authenticator.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
@@ -16,6 +17,7 @@ import type { Kernels } from "../../ports/kernels.ts";
 import { joinedHeaders, principalOfKey, whenCaughtUp } from "../aws/key-authentication.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { readClaim, SignatureVerifier } from "../aws/signature.ts";
+import { chargeConnectionTo } from "../client-connections.ts";
 import { httpClientOf } from "../request-credentials.ts";
 import type { TrustedProxies } from "../trusted-proxies.ts";
 
@@ -53,12 +55,15 @@ export class HttpAccess {
 
   /**
    * Applies the rule (http-access/rule-first). `file`: the URL may have the token of a link to this path. Fails with
-   * UNAUTHENTICATED, ACCESS_DENIED, GROUP_OVERLOADED (too many failed logins), and as `Users.refresh` does.
+   * UNAUTHENTICATED, ACCESS_DENIED, GROUP_OVERLOADED (too many failed logins or connections), and as
+   * `Users.refresh` does.
    */
   async authorize(request: IncomingMessage, rule: AccessRule, operation: string, file?: string): Promise<Principal> {
     if (rule === "public") return atAddress(ANONYMOUS, httpClientOf(request, this.proxies).address);
     const identified = this.#identify(request, file);
     const principal = identified instanceof Promise ? await identified : identified;
+    const refusal = chargeConnectionTo(request.socket, principal, this.access);
+    if (refusal !== undefined) throw new AlthingError("GROUP_OVERLOADED", `Cannot ${operation}: ${refusal}`);
     const isAllowed = this.#satisfies(principal, rule);
     // A node reports its state even if it cannot catch up.
     if (isAllowed && (rule === "authenticated" || rule === MONITOR)) return principal;

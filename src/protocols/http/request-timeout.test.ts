@@ -1,10 +1,12 @@
 /** Requests over real sockets that never end, handled or not. */
+
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { expect, test } from "vitest";
-import { ByteBudget } from "../../base/byte-budget.ts";
+import { GUEST } from "../../access/principal.ts";
 import { receiveApiBody } from "../api/api-body.ts";
+import { testBudget } from "../testing/test-budget.ts";
 import { setRequestTimeout } from "./request-timeout.ts";
 
 const LIMIT_MS = 50;
@@ -39,7 +41,7 @@ test("a request that does not end gets 408, and loses the connection", async () 
 test("a body that exceeds its limit just after the 408 is ignored", async () => {
   const outcomes: unknown[] = [];
   const received = await exchange(unfinished, (response) => {
-    const limits = { bytesMax: 100, budget: new ByteBudget(1_000), what: "request" };
+    const limits = { bytesMax: 100, ...testBudget(), principal: GUEST, what: "request" };
     receiveApiBody(response, limits, () => outcomes.push("handled"));
     // With TLS, data can arrive between the end of the response and this event.
     response.prependOnceListener("finish", () => outcomes.push(response.req.emit("data", Buffer.alloc(100))));

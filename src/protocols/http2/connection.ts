@@ -66,6 +66,8 @@ export interface Http2Options<Call> {
   readonly serve: (stream: Http2Stream, call: Call) => void;
   /** The number of bytes that wait for the peer's windows has changed by `bytes`. */
   readonly queued: (bytes: number) => void;
+  /** Called once for each stream that was passed to `serve`. */
+  readonly streamClosed?: () => void;
   readonly closed: () => void;
 }
 
@@ -222,7 +224,7 @@ export class Http2Connection<Call> implements StreamTransport {
   }
 
   remove(stream: Http2Stream): void {
-    this.#streams.delete(stream.id);
+    if (this.#streams.delete(stream.id)) this.#options.streamClosed?.();
     this.#waiting.delete(stream);
     this.#closeIfDone();
   }

@@ -568,17 +568,8 @@ test("catalog queries list unusual views, and have no limit on their rows", asyn
   );
 });
 
-test("a client beyond the limit of sessions is rejected in PostgreSQL's message, and the others continue", async () => {
-  await using port = new TestPort({ sessionsMax: 1 });
-  const first = await port.login();
-  const second = await port.connect();
-  second.send(startup());
-  expect(await second.ready()).toEqual(["FATAL 53300 sorry, too many clients already", "closed"]);
-  expect(await first.run(table)).toEqual(["CREATE TABLE", "Z I"]);
-});
-
 test("clients that never log in take no session from others, and only they give way to new connections", async () => {
-  await using port = new TestPort({ sessionsMax: 1 });
+  await using port = new TestPort();
   const taken = vi.spyOn(port.pg, "take");
   const silent = await port.connect();
   silent.send(encryptionRequest);

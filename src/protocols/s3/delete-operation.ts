@@ -1,6 +1,5 @@
 /** DeleteObjects: up to 1,000 keys in one request, each with its own result. */
 
-import { ByteBudget } from "../../base/byte-budget.ts";
 import type { ObjectName } from "../../fs/objects/object-store.ts";
 import { S3Error as Failure, type S3Error, s3Errors } from "../aws/s3-error.ts";
 import { childOf, childrenOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
@@ -16,11 +15,6 @@ const XML_BYTES_MAX = 6 * 1024 * 1024;
 const CONCURRENCY = 16;
 const OBJECT_ELEMENTS = ["Key", "VersionId", "ETag", "Size", "LastModifiedTime"];
 
-/** Each key is authorized after the body is read, so anyone can send a body to a bucket that has a policy. */
-const anonymousBodies = new ByteBudget(4 * XML_BYTES_MAX);
-/** This much of each body is not charged, so four stalled bodies cannot block requests of an ordinary size. */
-const FREE_BYTES = 128 * 1024;
-
 export interface DeleteRules {
   readonly bypassGovernance: boolean;
   /** Fails with AccessDenied. Returns the checks for the deletion (pinned-bucket/object-checked). */
@@ -33,25 +27,6 @@ export interface DeleteRules {
 }
 
 export async function deleteObjects(context: S3Context, request: S3Request, rules: DeleteRules): Promise<S3Response> {
-  if (request.caller.type !== "anonymous") return await deleteListed(context, request, rules);
-  let received = 0;
-  let charged = 0;
-  const next = async (): Promise<Uint8Array | undefined> => {
-    const part = await request.body.next();
-    received += part?.length ?? 0;
-    const more = Math.max(0, received - FREE_BYTES) - charged;
-    if (!anonymousBodies.tryAcquire(more)) throw new Failure("SlowDown");
-    charged += more;
-    return part;
-  };
-  try {
-    return await deleteListed(context, { ...request, body: { next } }, rules);
-  } finally {
-    anonymousBodies.release(charged);
-  }
-}
-
-async function deleteListed(context: S3Context, request: S3Request, rules: DeleteRules): Promise<S3Response> {
   const root = await readXml(await receiveText(context.kernels, request, XML_BYTES_MAX), "Delete");
   const objects = childrenOf(root, "Object");
   if (objects.length === 0 || objects.length > KEYS_MAX) throw new Failure("MalformedXML");

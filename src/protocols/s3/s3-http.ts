@@ -5,17 +5,21 @@
  * s3-http/abort-on-failure. If reading fails partway, the connection is aborted. The client sees fewer bytes than were
  *     declared, never a complete response with a gap. If nothing has been sent yet, it receives an error response.
  */
+
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Duplex } from "node:stream";
 import { AssertionError } from "../../base/assert.ts";
 import { messageOf } from "../../base/errors.ts";
 import { joinedHeaders } from "../aws/key-authentication.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { field, plainDocument } from "../aws/xml-writer.ts";
+import type { ClientBudget } from "../client-budget.ts";
 import { securityOf } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
 import { isForwarded, TrustedProxies } from "../trusted-proxies.ts";
 import { discardBody, HttpBody } from "./http-body.ts";
+import { RequestCharges } from "./request-charges.ts";
 import { hasS3Parameter } from "./request-checks.ts";
 import type { S3Response } from "./s3-request.ts";
 import { type RawRequest, S3Service, type S3ServiceOptions } from "./s3-service.ts";
@@ -26,7 +30,11 @@ const IDLE_MS = 60_000;
 /** Paths that the port serves itself, and that are also valid bucket names. */
 const probes: ReadonlySet<string> = new Set(["/health", "/version", "/metrics", "/livez", "/readyz"]);
 
+/** DeleteObjects and CompleteMultipartUpload, whose bodies can have megabytes and are kept in memory. */
+const LARGE_DOCUMENT = /[?&](delete|uploadId)(=|&|$)/;
+
 export interface S3HttpOptions extends S3ServiceOptions {
+  readonly budget: ClientBudget;
   /** Default: none. */
   readonly proxies?: TrustedProxies;
   /** For tests of slow clients. */
@@ -39,6 +47,7 @@ export interface S3HttpOptions extends S3ServiceOptions {
 export interface S3HttpRequest extends Pick<RawRequest, "method" | "headers" | "body" | "address" | "isForeign"> {
   readonly url: string;
   readonly isEncrypted: boolean;
+  readonly socket: Duplex;
 }
 
 /** A response as it is sent. */
@@ -46,6 +55,8 @@ export interface S3HttpResponse extends S3Response {
   /** For the header `x-amz-request-id`. */
   readonly id: string;
   readonly isTimedOut: boolean;
+  /** The sender closes them when the response has been sent, or its connection has closed. */
+  readonly charges?: Pick<RequestCharges, "close">;
 }
 
 /** For the header `server`. */
@@ -94,30 +105,28 @@ export class S3Http {
   }
 
   /** Errors become responses too. Never fails, except by a failed assertion. */
-  async handle({
-    method,
-    url,
-    headers,
-    body,
-    address,
-    isEncrypted,
-    isForeign,
-  }: S3HttpRequest): Promise<S3HttpResponse> {
+  async handle(request: S3HttpRequest): Promise<S3HttpResponse> {
+    const { method, url, headers, body, address, isEncrypted, isForeign, socket } = request;
     const path = pathOf(url);
     const { traffic } = this.#options;
     const beganMs = traffic?.begin() ?? 0;
     const client = this.#proxies.clientOf(address, headers, isEncrypted);
-    const result = await this.#service.handle({
+    const charges = new RequestCharges(this.#options.budget, socket);
+    const handled = await this.#service.handle({
       method,
       path,
       query: url.slice(path.length + 1),
       headers,
-      body,
+      body: method === "POST" && LARGE_DOCUMENT.test(url) ? charges.buffered(body) : body,
+      admit: (caller) => charges.admit(caller),
       address: client.address,
       isSecure: client.isSecure,
       isForwarded: isForwarded((name) => headers[name]),
       isForeign,
     });
+    // Only listings and the results of deletions are long, and both may be repeated.
+    const document = handled instanceof S3Error || typeof handled.body !== "string" ? "" : handled.body;
+    const result = charges.respond(document.length) ?? handled;
     traffic?.end("files", beganMs, result.status >= 500);
     const id = `${this.#idPrefix}${String(this.#requests++).padStart(8, "0")}`;
     const reply = result instanceof S3Error ? errorResponse(result, path, id) : result;
@@ -127,6 +136,7 @@ export class S3Http {
       headers: reply.headers ?? {},
       id,
       isTimedOut: result instanceof S3Error && result.code === "RequestTimeout",
+      charges,
     };
   }
 
@@ -136,8 +146,9 @@ export class S3Http {
     const body = new HttpBody(request, response, idleMs);
     const headers = joinedHeaders(request.headers);
     const { remoteAddress: address = "", isEncrypted, isForeign } = securityOf(socket);
-    const result = await this.handle({ method, url, headers, body, address, isEncrypted, isForeign });
-    if (response.destroyed) return;
+    const result = await this.handle({ method, url, headers, body, address, isEncrypted, isForeign, socket });
+    if (response.destroyed) return result.charges?.close();
+    response.once("close", () => result.charges?.close());
     if (!request.complete) discardBody(request, response, result.isTimedOut || body.expectsContinue);
     try {
       await send(response, result, { isHead: method === "HEAD", idleMs });

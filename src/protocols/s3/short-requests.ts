@@ -195,11 +195,11 @@ class Connection {
   async #respond(request: ShortRequest): Promise<void> {
     this.#state = "handling";
     const { method, url, headers, body } = request;
-    const source = sourceOf(body);
     const { remoteAddress: address = "", isEncrypted, isForeign } = this.#security;
-    const result = await this.#options.handle({ method, url, headers, body: source, address, isEncrypted, isForeign });
     const socket = this.#socket;
-    if (socket.destroyed) return;
+    const client = { address, isEncrypted, isForeign, socket };
+    const result = await this.#options.handle({ method, url, headers, body: sourceOf(body), ...client });
+    if (socket.destroyed) return result.charges?.close();
     this.#state = "sending";
     this.#isHeadSent = false;
     this.#isClosing ||= !this.keepsAlive;
@@ -214,6 +214,7 @@ class Connection {
       if (this.#isHeadSent) socket.destroy();
       else if (!socket.destroyed) await this.#send(unsentFailure(result, error, url), method === "HEAD");
     }
+    result.charges?.close();
     if (socket.destroyed) return;
     this.#state = "idle";
     this.#next();

@@ -189,7 +189,7 @@ it("more connections than the process may open files do not stop it (open-files/
             .resume(),
         );
     }
-    await until("evictions", LIMIT_MS, () => log.includes("client-connections-idle") || undefined);
+    await until("evictions", LIMIT_MS, () => log.includes("client-connections-evicted") || undefined);
     await until("a write", LIMIT_MS, async () => (await kv.put("k", "v")).type === "done" || undefined);
     expect(log).not.toContain("EMFILE");
   } finally {

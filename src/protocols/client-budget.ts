@@ -1,0 +1,60 @@
+/**
+ * The resources that the protocols of the public port charge to their clients (`base/ledger.ts`).
+ * Leaves  connections to `client-connections.ts`, and SQL's resources to `sql/budget/`.
+ *
+ * client-budget/small-always-passes. A small request or response is never refused for lack of memory, and neither are
+ *     the first streams of a connection. The limit on connections bounds them. So a client can log in, and an
+ *     administrator can act, whatever other clients at the same address hold.
+ */
+import type { Principal } from "../access/principal.ts";
+import { type Account, addressAccount, type Ledger, type Resource, userAccount } from "../base/ledger.ts";
+import type { ThreadTime } from "../base/thread-time.ts";
+import type { Limits } from "../config/limits.ts";
+
+/** client-budget/small-always-passes */
+export const SMALL_REQUEST_BYTES: number = 16 * 1024;
+export const SMALL_RESPONSE_BYTES: number = 64 * 1024;
+export const FIRST_STREAMS = 4;
+
+export interface ClientBudget {
+  /** Bytes of requests that are being received, or that wait for their user's turn on the main thread. */
+  readonly pending: Resource;
+  /** Bytes of responses that clients have not read. They are charged once they are built. */
+  readonly unread: Resource;
+  /** Open gRPC calls. */
+  readonly streams: Resource;
+  readonly time: ThreadTime;
+}
+
+export function clientBudget(
+  ledger: Ledger,
+  limits: Pick<Limits, "pendingBytesMax" | "unreadBytesMax" | "streamsMax">,
+): ClientBudget {
+  return {
+    pending: ledger.resource({
+      name: "pending_request_bytes",
+      unit: "bytes of unfinished requests",
+      max: limits.pendingBytesMax,
+      setting: "limits.pendingBytesMax",
+      next: "send fewer large requests at a time",
+    }),
+    unread: ledger.resource({
+      name: "unread_response_bytes",
+      unit: "bytes of unread responses",
+      max: limits.unreadBytesMax,
+      setting: "limits.unreadBytesMax",
+      next: "read them, or request less at a time",
+    }),
+    streams: ledger.resource({
+      name: "grpc_streams",
+      unit: "open gRPC calls",
+      max: limits.streamsMax,
+      setting: "limits.streamsMax",
+      next: "retry when some have ended",
+    }),
+    time: ledger.time,
+  };
+}
+
+export const accountOf = ({ user, credential, address }: Principal): Account =>
+  credential.type === "none" ? addressAccount(address) : userAccount(user);

@@ -1,0 +1,22 @@
+/** Finds the account for a request of etcd's API, whose message arrives before its method authenticates the caller. */
+import type { Duplex } from "node:stream";
+import type { Authenticator, Client } from "../access/authenticator.ts";
+import { type Account, addressAccount } from "../base/ledger.ts";
+import { accountOf } from "./client-budget.ts";
+import { chargeConnectionTo } from "./client-connections.ts";
+
+export interface ClientAccount {
+  readonly account: Account;
+  /** Why the request must be refused: its user has too many connections. */
+  readonly refusal: string | undefined;
+}
+
+export type AccountFinder = (client: Client, socket: Duplex) => ClientAccount;
+
+export const accountFinder =
+  (authenticator: Authenticator): AccountFinder =>
+  (client, socket) => {
+    const principal = authenticator.peek(client);
+    if (principal === undefined) return { account: addressAccount(client.address), refusal: undefined };
+    return { account: accountOf(principal), refusal: chargeConnectionTo(socket, principal, authenticator.access) };
+  };

@@ -1,0 +1,47 @@
+/** What users hold of a node's resources (`base/ledger.ts`). There is no label for the user: their number is unbounded. */
+import type { Ledger, Resource } from "../base/ledger.ts";
+import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
+
+export function ledgerMetrics({ resources, time }: Ledger): readonly SampledMetric[] {
+  const all = [...resources];
+  const each = (valueOf: (resource: Resource) => number): SampledMetric["samples"] =>
+    all.map((resource) => ({ labels: { resource: resource.spec.name }, value: valueOf(resource) }));
+  return [
+    {
+      name: "althing_resource_used",
+      type: "gauge",
+      help: "What all users hold of a resource.",
+      samples: each(({ used }) => used),
+    },
+    {
+      name: "althing_resource_limit",
+      type: "gauge",
+      help: "The node's limit of a resource.",
+      samples: each(({ spec }) => spec.max).filter(({ value }) => Number.isFinite(value)),
+    },
+    {
+      name: "althing_resource_largest_holding",
+      type: "gauge",
+      help: "The most that one user or address holds of a resource.",
+      samples: each(({ holders }) => [...holders.values()].reduce((most, held) => Math.max(most, held), 0)),
+    },
+    {
+      name: "althing_resource_refusals_total",
+      type: "counter",
+      help: "Requests that exceeded the share of their user or address.",
+      samples: each(({ refusals }) => refusals),
+    },
+    {
+      name: "althing_main_thread_charged_seconds_total",
+      type: "counter",
+      help: "Time on the main thread that was charged to users.",
+      samples: [{ value: time.usedMs / 1_000 }],
+    },
+    {
+      name: "althing_main_thread_delays_total",
+      type: "counter",
+      help: "Requests that waited because their user had exceeded its share of the main thread.",
+      samples: [{ value: time.delays }],
+    },
+  ];
+}
