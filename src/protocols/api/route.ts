@@ -4,6 +4,7 @@ import type { IncomingMessage } from "node:http";
 import type { Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { AccessRule } from "../http/http-access.ts";
+import type { ResponseMemory } from "../http/response-memory.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
@@ -17,6 +18,8 @@ export interface ApiCall {
   readonly request: IncomingMessage;
   /** Aborted when the client has closed the connection. */
   readonly signal: AbortSignal;
+  /** A POST that reads much reserves its response before it commits. Absent: it has no limit. */
+  readonly memory?: Pick<ResponseMemory, "reserve">;
 }
 
 export interface ApiRoute {

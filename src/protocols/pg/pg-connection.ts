@@ -44,6 +44,7 @@ import { isLongRow } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import { ENCODED_ROW, type ResultColumn, type SqlRow } from "../../sql/values/sql-row.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
+import { chargeConnectionTo } from "../client-connections.ts";
 import { securityOf } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
 import { hasLongParameter, longParametersOf, parametersOf } from "./bind-parameters.ts";
@@ -70,8 +71,6 @@ export interface PgConnectionOptions {
   readonly random: Random;
   readonly observer: Observer;
   readonly startMs: number;
-  /** Beyond it only a few administrators are admitted. Unauthenticated clients do not count. Default: no limit. */
-  readonly sessionsMax?: number;
   /** Records the latency and errors that clients observe. */
   readonly traffic?: Traffic | undefined;
 }
@@ -79,8 +78,6 @@ export interface PgConnectionOptions {
 /** A client with more queued notifications is disconnected, and so knows that it has missed some. */
 const NOTIFICATION_BYTES_MAX = 8 * 1024 * 1024;
 const LATEST_MINOR = 2;
-/** Sessions beyond `sessionsMax` for administrators, like PostgreSQL's `superuser_reserved_connections`. */
-const RESERVED_SESSIONS = 3;
 
 type Message<T extends ClientMessage["type"]> = Extract<ClientMessage, { readonly type: T }>;
 
@@ -90,7 +87,7 @@ export class PgConnection {
   readonly #stream: ClientStream;
   readonly #socket: Duplex;
   #stopWatching: (() => void) | undefined;
-  /** The client has authenticated, and counts toward `sessionsMax`. */
+  /** The client has authenticated. */
   #isAdmitted = false;
   #isPooled = false;
   #session: SqlSession | undefined;
@@ -146,7 +143,6 @@ export class PgConnection {
       clearTimeout(timer);
       stream.end();
       this.#stopWatching?.();
-      if (this.#isAdmitted) this.#load.sessions--;
       await this.#session?.close(); // it may have been opened after the client disconnected
     }
   }
@@ -173,12 +169,8 @@ export class PgConnection {
       this.#stream.writer.negotiateVersion(Math.min(minor, LATEST_MINOR), unknown);
     const named = parameters.get("database") ?? "";
     const database = named === "" ? user : named;
-    const { isAdministrator, ...client } = await this.#authenticate(user, database, parameters.get(TOKEN_PARAMETER));
+    const client = await this.#authenticate(user, database, parameters.get(TOKEN_PARAMETER));
     authenticated(); // the rest is server-side work, and may be slow on a busy machine
-    const { sessionsMax = Number.POSITIVE_INFINITY } = this.#options;
-    if (this.#load.sessions >= sessionsMax + (isAdministrator ? RESERVED_SESSIONS : 0))
-      throw new SqlError("53300", "sorry, too many clients already");
-    this.#load.sessions++;
     this.#isAdmitted = true;
     this.#stream.writer.authentication(AUTH.ok);
     const session = await this.#options.sql.open({
@@ -206,9 +198,9 @@ export class PgConnection {
     user: string,
     database: string,
     token: string | undefined,
-  ): Promise<Pick<SqlSessionOptions, "user" | "permissions" | "requiresRole"> & { readonly isAdministrator: boolean }> {
+  ): Promise<Pick<SqlSessionOptions, "user" | "permissions" | "requiresRole">> {
     const { authenticator, kernels, random } = this.#options;
-    if (authenticator === "in-process") return { user, requiresRole: true, isAdministrator: false };
+    if (authenticator === "in-process") return { user, requiresRole: true };
     const security = securityOf(this.#socket);
     const prove = async (verifier: string): Promise<Uint8Array> => {
       const { channelBinding } = security;
@@ -218,8 +210,9 @@ export class PgConnection {
     if (signature !== undefined) this.#stream.writer.authentication(AUTH.final, signature);
     const permissions = new SessionPermissions(authenticator.access, principal, database);
     this.#stopWatching = permissions.watch((error) => void this.shutDown(error));
-    const isAdministrator = authenticator.access.isAdministrator(principal);
-    return { user: isUser(principal) ? principal.user : user, permissions, isAdministrator };
+    const detail = chargeConnectionTo(this.#socket, principal, authenticator.access);
+    if (detail !== undefined) throw new SqlError("53300", "sorry, too many clients already", { detail });
+    return { user: isUser(principal) ? principal.user : user, permissions };
   }
 
   // Messages

@@ -9,8 +9,6 @@ const RECEIVED_BYTES_MAX = MESSAGE_BYTES_MAX + 32 * 1024 * 1024;
 const SLICE_MS = 5;
 
 export class PgLoad {
-  /** Clients that have logged in. */
-  sessions = 0;
   /** The node shuts down, so each session ends with its transaction. */
   endsSessions = false;
   /** Bytes that were received and not yet processed. */

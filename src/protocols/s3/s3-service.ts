@@ -98,6 +98,8 @@ export interface RawRequest extends SignedRequest, HttpClient {
   readonly body: ByteSource;
   readonly isForwarded: boolean;
   readonly isForeign?: boolean | undefined;
+  /** Called once the caller is known. It may throw SlowDown. */
+  readonly admit?: (caller: S3Caller) => void;
 }
 
 export class S3Service {
@@ -117,6 +119,7 @@ export class S3Service {
     try {
       const known = whenCaughtUp(this.#options.authenticator.users, (isLast) => this.#authenticate(raw, isLast));
       const request = known instanceof Promise ? await known : known;
+      raw.admit?.(request.caller);
       const { origin, "sec-fetch-site": site } = raw.headers;
       const isNonBrowser = request.caller.type === "user" && origin === undefined && site === undefined;
       if (!isNonBrowser || raw.method === "OPTIONS") cors = await this.#checkOrigin(request);
