@@ -155,6 +155,14 @@ export const upgradeMutants: readonly Mutant[] = [
     why: "a slow leadership transfer aborts the transactions that began during it",
   },
   {
+    name: "parked-locks-outlive-their-handover",
+    engine: "unit",
+    invariant: "lock-handover/unpark-first",
+    test: "test/sim/lock-handover.test.ts",
+    edits: [{ file: "src/txn/tablet/parked-locks.ts", find: 'state.setRow("record", name, undefined);', replace: ";" }],
+    why: "a later leader adopts locks that were released long ago",
+  },
+  {
     name: "lock-gate-blocks-lease-renewals",
     engine: "unit",
     invariant: "lock-gate/leases-pass",

@@ -137,7 +137,7 @@ test("tablet-control/drain-locks: a tablet of 16 times the size is split in spit
     await fill(0, 170, 10_000);
     await sleep(5_000);
     expect(await tablets()).toBeGreaterThan(1);
-    expect(await commit(forgotten)).toBe("retry");
+    expect(await commit(forgotten)).toBe("committed");
   });
 });
 

@@ -4,11 +4,13 @@
  */
 import { beforeAll, describe, expect, test } from "vitest";
 import { Prng } from "../../src/base/prng.ts";
+import { ignoreOperatingError } from "../../src/group/ignore-operating-error.ts";
 import { drawNetwork } from "../../src/sim/faults/swarm.ts";
 import { defaultLink } from "../../src/sim/network/topology.ts";
+import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
-import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import {
   type ReadCommittedTally,
   readCommittedLoad,
@@ -16,16 +18,34 @@ import {
   workloadNames,
 } from "./lib/read-committed-load.ts";
 import { sumOf, testSeeds } from "./lib/seeds.ts";
+import { transferLeaders } from "./lib/tablet-stories.ts";
 
 const TRANSACTIONS_MIN = 20;
 
 beforeAll(loadParser);
 
 /** `messages`: only the network loses, duplicates and resets, and tablets may split. `resets` also permits 40001. */
-type Faults = "none" | "messages" | "resets" | "all";
+type Faults = "none" | "planned" | "messages" | "resets" | "all";
 
 const reliableNetwork = { link: defaultLink, resetChance: 0, corruptChance: 0, datagram: undefined };
 const withoutSplits = { splitBytes: 2 ** 30, splitRequestsPerSecond: 2 ** 30 };
+
+/** Splits, merges and transfers tablets in turn, whatever locks they have. */
+async function changeTablets(client: SimClient<KeyspaceNode>): Promise<void> {
+  const { random } = client;
+  await client.sleep(1_000);
+  for (let round = 0; round < 4; round++) {
+    await client.call(1, async ({ keyspace: { admin } }) => {
+      const { tablet } = random.pick(await admin.tablets());
+      await admin.split(tablet, undefined).catch(ignoreOperatingError); // it may have a single key
+    });
+    for (let node = 1; node <= client.nodes; node++) await transferLeaders(client, node);
+    await client.call(1, async ({ keyspace: { admin } }) => {
+      const lefts = (await admin.tablets()).slice(0, -1);
+      if (lefts.length > 0) await admin.merge(random.pick(lefts).tablet).catch(ignoreOperatingError);
+    });
+  }
+}
 
 async function run(seed: number, faults: Faults, workload: WorkloadName): Promise<ReadCommittedTally> {
   const hasFaults = faults === "all";
@@ -34,11 +54,13 @@ async function run(seed: number, faults: Faults, workload: WorkloadName): Promis
   const drawn = drawNetwork(new Prng(seed));
   // The transactions run one after the other on a few rows. Over the slowest links, 60 of them do not end in time.
   const link = drawn.link.delayMinMs > 1 ? { ...drawn.link, delayMinMs: 1, delayMeanMs: 2 } : drawn.link;
-  const network = faults === "none" ? reliableNetwork : { ...drawn, link };
-  const controller = faults === "none" ? withoutSplits : {};
+  const isReliable = faults === "none" || faults === "planned";
+  const network = isReliable ? reliableNetwork : { ...drawn, link };
+  const controller = isReliable ? withoutSplits : {};
   // With five nodes replicas move after the splits. Under Paxos each change of members loses the tablet's locks.
   const nodes = shape.consensus === "paxos" ? { nodes: 3 } : {};
-  const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations: [], ...nodes };
+  const operations = faults === "planned" ? changeTablets : [];
+  const calm: Partial<KeyspaceRunOptions> = hasFaults ? {} : { faults: "none", operations, ...nodes };
   const options = { ...shape, ...calm, network, tuning: { ...tuning, controller }, readsNow: seed % 3 === 2 };
   await runSimulation(
     keyspaceScenario(seed, { ...options, durationMs: 5_000, commitsMin: 60, loads: [load], clients: 7 }),
@@ -57,6 +79,13 @@ describe.each(workloadNames)("%s", (workload) => {
     "isolation/no-retry: without faults no transaction gets 40001 or 40P01",
     { usual: [2], long: 40 },
     (seed) => run(seed, "none", workload),
+    busierThan(TRANSACTIONS_MIN),
+  );
+
+  testSeeds(
+    "lock-handover/suspended: no statement fails because of a leader transfer, split or merge",
+    { usual: [workload === "posts" ? 2 : 3], long: 40 },
+    (seed) => run(seed, "planned", workload),
     busierThan(TRANSACTIONS_MIN),
   );
 

@@ -57,12 +57,12 @@ const drain = (client: Client, number: number): Promise<void> =>
 const leader = (client: Client): Promise<number | undefined> =>
   at(client, 2, async ({ keyspace }) => [...keyspace.replicas][0]?.group.leader);
 
-test("handover/last-third, handover/no-return: only a transaction that outlasts the grace period fails", async () => {
+test("handover/last-third, handover/no-return: a transaction that outlasts the grace period commits too", async () => {
   await story({ durationMs: 40_000 }, async (client) => {
     await splitAndGather(client, [], 1);
     const draining = client.sleep(500).then(() => drain(client, 1));
     const outcomes = await Promise.all([overlap(client, 3_000, 32_000), hold(client, "long", 20_000), draining]);
-    expect(outcomes).toEqual([["committed"], "retry", undefined]);
+    expect(outcomes).toEqual([["committed"], "committed", undefined]);
     await hold(client, "last", 0);
     await client.sleep(3_000);
     expect(await leader(client)).not.toBe(1);

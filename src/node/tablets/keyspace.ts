@@ -12,6 +12,7 @@ import { type GroupId, META_GROUP, type NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { type ClusterSettings, defaultSettings } from "../../config/cluster-settings.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { type AlarmKind, RowAlarm } from "../../coordination/member-alarms.ts";
@@ -92,6 +93,7 @@ export interface KeyspaceOptions extends KeyspaceTuning {
   readonly engines: EngineOpener;
   readonly directory: Directory;
   readonly settings: ClusterSettings;
+  readonly features: FeatureGates;
   readonly timestamps: Timestamps;
   readonly oracle: Pick<TimestampOracle, "takeUnproved">;
   readonly meta: MetaGroup;
@@ -232,6 +234,7 @@ export class Keyspace {
       calls: tabletCalls,
       readers: () => engine.readers,
       txn: tabletTxnLimits,
+      features: options.features,
       placement: new LeaderPlacement({ nodeId, clock, meta, workMax: controller.oracleWorkPerSecond }),
       isShuttingDown: () => this.#isShuttingDown,
       followerSnapshots,

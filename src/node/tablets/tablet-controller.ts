@@ -18,10 +18,10 @@
  * tablet-control/split-complete. A split is complete in the directory only when the new tablet has a leader that has
  *     committed an entry. Then a majority of its members have its keys on their own disks. Until then the keys may be
  *     only in the logs of the old tablet, so that tablet is neither merged nor moved.
- * tablet-control/drain-locks. Row locks are lost with a leader, and when their keys move to another tablet; their
- *     transactions fail. So a leadership transfer, and a split or merge that the cluster has planned, waits until no
- *     such locks are held (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split until
- *     the tablet has 16 times its size (ADR 51).
+ * tablet-control/drain-locks. A leadership transfer, and a split or merge that the cluster has planned, waits until no
+ *     row locks would move (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split
+ *     until the tablet has 16 times its size (ADR 51). The remaining locks move through the log
+ *     (`txn/tablet/lock-handover.ts`), or are lost if the cluster version is below 3.
  * tablet-control/live-successor. A tablet accepts no write during a leadership transfer. So the leadership moves to its
  *     preferred node only if that node has just agreed, and follows the log. So it does between two voters: a successor
  *     that is about to be rebuilt would only return the leadership (replicas/demoted-first).
@@ -339,7 +339,7 @@ export class TabletController {
 
   async #transferLeader(to: NodeId): Promise<void> {
     const { replica, server } = this.#options;
-    await server.lockGate.closeDuring(() => replica.group.transferOwnLeadership(to));
+    await server.transferring(() => replica.group.transferOwnLeadership(to));
   }
 
   // Splitting

@@ -3,10 +3,9 @@
  * Leaves  waiting for row locks to `lock-drain.ts`; the choice of the successor to the group.
  *
  * handover/locks-first. Row locks are in the leader's memory, and belong to transactions of any node. A tablet moves
- *     when it has none, or else at the deadline, which aborts their holders with a retryable error.
+ *     when it has none, or else at the deadline, and then takes them along (`txn/tablet/lock-handover.ts`).
  * handover/last-third. In the last third of the grace period, only transactions that already hold a lock on this node
- *     get new ones, and the others wait for the next leader. So overlapping transactions cannot keep a tablet locked,
- *     and one that outlasts the deadline takes no short ones with it.
+ *     get new ones, and the others wait for the next leader. So overlapping transactions cannot keep a tablet locked.
  * handover/no-return. No leadership is moved to a node that has declined it because it shuts down.
  */
 import type { NodeId } from "../../base/ids.ts";
@@ -50,7 +49,7 @@ export async function handOverTablets({ tablets, calls, clock }: HandoverOptions
       }
       await sleep(clock, POLL_MS);
     }
-    const wasAttempted = await server.lockGate.closeDuring(() => replica.group.handOver({ except }));
+    const wasAttempted = await server.transferring(() => replica.group.handOver({ except }));
     if (leftMs() <= 0 || (!wasAttempted && replica.group.isLeader)) staying.add(tablet);
   };
   const isMovable = (tablet: TabletService): boolean =>

@@ -6,6 +6,7 @@
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
@@ -55,6 +56,7 @@ export interface SharedTabletServices {
   readonly followerSnapshots: FollowerSnapshots;
   readonly readers: () => ReaderPool | undefined;
   readonly txn: TxnLimits;
+  readonly features: FeatureGates;
   readonly limits: TabletControllerLimits;
 }
 
@@ -74,11 +76,11 @@ export class TabletService {
   #isClosed = false;
 
   constructor(replica: TabletReplica, shared: SharedTabletServices) {
-    const { ports, timestamps, link, recoveries, txn } = shared;
+    const { ports, timestamps, link, recoveries, txn, features } = shared;
     this.replica = replica;
     this.#shared = shared;
     this.load = new TabletLoad(ports.clock);
-    this.server = new TabletServer({ ...ports, ...replica, timestamps, link, recoveries, limits: txn });
+    this.server = new TabletServer({ ...ports, ...replica, timestamps, link, recoveries, features, limits: txn });
     this.#closedTimestamp = new ClosedTimestamp({ ...replica, link, kernels: ports.kernels, limits: txn });
     const { load, server } = this;
     this.#controller = new TabletController({ ...shared, replica, server, load });

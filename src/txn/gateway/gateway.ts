@@ -58,6 +58,7 @@ import { pagesNow } from "./range-batch.ts";
 import { readNow } from "./read-now.ts";
 import { readOnce } from "./read-once.ts";
 import { defaultTransactionOptions, Transaction, type TransactionOptions } from "./transaction.ts";
+import { retryUnlock } from "./unlock-retry.ts";
 
 /** The gateway's interface to the timestamp oracle. On a node: `coordination/timestamps/timestamps.ts`. */
 export interface TimestampSource {
@@ -425,6 +426,9 @@ export class Gateway implements TransactionService {
       const cancel = this.#options.link.send(key, request, timeoutMs, (response) => {
         this.#mayWait.delete(request);
         this.#routing.observe({ key, request }, response);
+        // The transaction itself repeats a partial unlock, unless its keys have moved.
+        if (request.type === "unlock" && (request.partial === undefined || response.type === "wrong-tablet"))
+          retryUnlock(request, response, { ...this.#options, timeoutMs, isClosed: () => this.#isClosed });
         transaction.onResponse(id, response);
       });
       return () => {

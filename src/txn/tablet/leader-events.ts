@@ -38,6 +38,8 @@ export type LeaderEvent =
   | { readonly type: "tick"; readonly nowMs: number }
   /** The response to this request is no longer needed. */
   | { readonly type: "cancel"; readonly id: number }
+  /** `isSuspended` has become true. */
+  | { readonly type: "suspend" }
   /** This replica no longer leads. */
   | { readonly type: "stop" };
 

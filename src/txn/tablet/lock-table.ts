@@ -1,7 +1,7 @@
 /**
  * Row locks of one tablet, in the memory of its leader: holders and wait queues.
  * Owns    lock strengths, first come first served, upgrades, and two kinds of holding. A *hint* is a lock that a
- *         statement took; it is lost with the leader. A *pin* stands for a write in flight or an intent.
+ *         statement took; it is lost if the leader fails. A *pin* stands for a write in flight or an intent.
  * Leaves  whether a lock still counts at the commit to `validation.ts`: prepare checks it, so safety does not depend on
  *         hints.
  * Source  Gray, Lorie, Putzolu & Traiger 1976 (the granted group and the queue of a lock; conversions before new
@@ -78,6 +78,14 @@ export interface WaitEdge {
   readonly isQueued: boolean;
   readonly name: string;
   readonly sinceMs: number;
+}
+
+/** A hint, as it passes to another lock table. */
+export interface HeldLock {
+  readonly transaction: TransactionId;
+  readonly rank: StrengthRank;
+  readonly grant: number;
+  readonly epoch: LockEpoch;
 }
 
 /** -1: not held. */
@@ -329,6 +337,12 @@ export class LockTable {
     return this.#locks.get(name)?.waiters.find((waiter) => waiter.transaction === transaction)?.id;
   }
 
+  /** The ids of all waiting requests, from the end of each queue to its head. */
+  lastWaitersFirst(): readonly number[] {
+    const locks = new Set([...this.#waiters.values()].map(({ lock }) => lock));
+    return [...locks].flatMap(({ waiters }) => waiters.map(({ id }) => id).reverse());
+  }
+
   waitingOf(transaction: TransactionId): readonly LockRequest[] {
     return [...this.#waiters.values()].filter((waiter) => waiter.transaction === transaction);
   }
@@ -424,6 +438,24 @@ export class LockTable {
       edges.push({ transaction, name, sinceMs: waiter.sinceMs, holders, isQueued });
     }
     return edges;
+  }
+
+  /** The hints of each key that has some. */
+  *hints(): Iterable<readonly [name: string, hints: readonly HeldLock[]]> {
+    for (const { name, holders } of this.#locks.values()) {
+      const hints = [...holders].flatMap(([transaction, { hint, grant, epoch }]) =>
+        hint < 0 ? [] : { transaction, rank: hint, grant, epoch },
+      );
+      if (hints.length > 0) yield [name, hints];
+    }
+  }
+
+  /** Continues a hint of `hints` under its number. No lock of the key may have been granted in between. */
+  adopt(name: string, { transaction, rank, grant, epoch }: HeldLock): void {
+    const lock = this.#lock(name);
+    this.#hold(lock, transaction, rank, epoch);
+    this.#holder(lock, transaction).grant = grant;
+    this.raiseGrants(grant);
   }
 
   /** Forgets keys that this tablet no longer holds. Returns the requests that waited for them. */

@@ -41,6 +41,7 @@ import { type Checksums, portableChecksums } from "../runs/run-rows.ts";
 import type { Decision, RequestOf, TransactionId } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import type { RightMerge } from "./merge-records.ts";
+import { applyHandover } from "./parked-locks.ts";
 import type { OnePhaseCommit, Prepare, StoredWrite, TabletCommand, TabletResult } from "./tablet-command.ts";
 import { raiseHorizon, SEALED, TabletMerge } from "./tablet-merge.ts";
 import {
@@ -136,6 +137,9 @@ export class Participant {
         return this.#collect(command.horizon, command.forget);
       case "scrub":
         return { type: "done" };
+      case "park":
+      case "unpark":
+        return applyHandover(this.#state, command, term);
       case "split":
         return this.#splitAt(command);
     }

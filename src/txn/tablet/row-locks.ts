@@ -9,9 +9,9 @@
  * row-lock/intent-holds-key. A write in flight or an intent holds its key like a lock. The lock table checks for it
  *     whenever a lock on that key is requested. So a new leader misses no intent.
  * row-lock/one-response. Every request gets one response, also when the leader stops or the tablet loses the key.
- * row-lock/lost-lock. A lock is lost with its leader, when its gateway is unresponsive, and when its key moves to
- *     another tablet. A transaction that relied on it cannot commit, except at SERIALIZABLE, which validates its
- *     reads anyway, if the lock guards no other keys (held-locks/guard-key).
+ * row-lock/lost-lock. A lock is lost when its leader fails, and when its gateway is unresponsive. A planned change
+ *     keeps it (`lock-handover.ts`). A transaction that relied on a lost lock cannot commit, except at SERIALIZABLE,
+ *     which validates its reads anyway, if the lock guards no other keys (held-locks/guard-key).
  * row-lock/arbiter. A request with `isArbiter` for a key that has a value is a soft edge (deadlock/soft-edge). It waits
  *     because the holder may delete the key, but the holder may also have only locked it. In a cycle it is rejected
  *     with `exists`.
@@ -42,7 +42,7 @@ import type {
 } from "../tablet-protocol.ts";
 import { TOO_MANY_LOCKS, type TxnLimits } from "../txn-limits.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
-import { type KeyFilter, LockTable, type RunHolders, type WaitEdge } from "./lock-table.ts";
+import { type HeldLock, type KeyFilter, LockTable, type RunHolders, type WaitEdge } from "./lock-table.ts";
 import { valueOf } from "./stored-value.ts";
 import { TransactionHeartbeats } from "./transaction-heartbeats.ts";
 import { intentOn, intentStrength } from "./transaction-records.ts";
@@ -351,16 +351,25 @@ export class RowLocks {
     this.#heartbeats.forgetExpired(nowMs - HEARTBEAT_RETENTION * lockTtlMs);
   }
 
-  // Shutdown and loss of keys
+  // Handover, shutdown and loss of keys
+
+  held(): ReturnType<LockTable["hints"]> {
+    return this.#table.hints();
+  }
+
+  adopt(name: string, lock: HeldLock, nowMs: number): void {
+    this.#table.adopt(name, lock);
+    this.#heartbeats.heartbeat(lock.transaction, nowMs);
+  }
 
   /** These keys are not served here any more: their locks are dropped, and waiting requests get the response `why`. */
   forget(isRemoved: (name: string) => boolean, why: TabletResponse): void {
     for (const id of this.#table.forget(isRemoved)) if (this.#waiting.delete(id)) this.#port.respond(id, why);
   }
 
-  /** row-lock/one-response */
+  /** row-lock/one-response. The last request goes first, so that no cancellation grants a later one. */
   stop(why: TabletResponse): void {
-    for (const id of this.#waiting.keys()) {
+    for (const id of this.#table.lastWaitersFirst()) {
       this.#table.cancel(id);
       this.#port.respond(id, why);
     }

@@ -19,6 +19,7 @@ import {
   putKeys,
   putOptional,
   putRejection,
+  readCount,
   readKeys,
   readOptional,
   readRejection,
@@ -61,6 +62,8 @@ const commandTags = [
   "scrub",
   "prepare-run",
   "mark-prepared",
+  "park",
+  "unpark",
 ] as const;
 
 export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
@@ -113,6 +116,13 @@ export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
       break;
     case "scrub":
       out.u32(command.check);
+      break;
+    case "park":
+      out.varint(command.term).varint(command.rows.length);
+      for (const [key, bytes] of command.rows) out.bytes(key).bytes(bytes);
+      break;
+    case "unpark":
+      out.varint(command.term);
       break;
     case "collect":
       out.u53(command.horizon).u53(command.forget);
@@ -196,6 +206,13 @@ function readCommand(input: ByteReader): TabletCommand {
       return { type, range: decodeRange(input), horizon: readTimestamp(input) };
     case "scrub":
       return { type, check: input.u32() };
+    case "park": {
+      const leaderTerm = term(input.varint());
+      const rows = Array.from({ length: readCount(input, 2) }, () => [input.bytes(), input.bytes()] as const);
+      return { type, term: leaderTerm, rows };
+    }
+    case "unpark":
+      return { type, term: term(input.varint()) };
     case "collect":
       return { type, horizon: readTimestamp(input), forget: readTimestamp(input) };
     case "split":
@@ -268,11 +285,11 @@ function decodeWork(input: ByteReader): Work<StoredWrite> {
   const lockCount = input.varint();
   const locks: readonly LockedKey[] = lockCount === 0 ? NO_LOCKS : decodeLocks(input, lockCount);
   const absent = readKeys(input);
-  const readCount = input.varint();
-  if (readCount === 0) return { writes, locks, absent, reads: NO_READS, snapshot: TIMESTAMP_ZERO };
+  const rangeCount = input.varint();
+  if (rangeCount === 0) return { writes, locks, absent, reads: NO_READS, snapshot: TIMESTAMP_ZERO };
   const snapshot = readTimestamp(input);
   const reads: KeyRange[] = [];
-  for (let left = readCount; left > 0; left--) reads.push(decodeRange(input));
+  for (let left = rangeCount; left > 0; left--) reads.push(decodeRange(input));
   return { writes, locks, absent, reads, snapshot };
 }
 

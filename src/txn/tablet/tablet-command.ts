@@ -105,7 +105,15 @@ export type RightMergeCommand =
 
 export type MergeCommand = LeftMergeCommand | RightMergeCommand;
 
+/** The row locks of a leader, during a planned change (`lock-handover.ts`). */
+export type HandoverCommand =
+  /** Stores what the leader knows of these keys (`parked-locks.ts`). */
+  | { readonly type: "park"; readonly term: Term; readonly rows: readonly (readonly [key: Uint8Array, Uint8Array])[] }
+  /** Deletes all parked rows. */
+  | { readonly type: "unpark"; readonly term: Term };
+
 export type TabletCommand<W = StoredWrite> =
+  | HandoverCommand
   | OnePhaseCommit<W>
   | Prepare<W>
   | RunCommand

@@ -80,7 +80,7 @@ import {
   recordReads,
 } from "./leader-reads.ts";
 import { DONE, FORBIDDEN, responseFor, SEALED, STOPPED, UNKNOWN, YES } from "./leader-responses.ts";
-import type { KeyFilter, WaitEdge } from "./lock-table.ts";
+import type { HeldLock, KeyFilter, WaitEdge } from "./lock-table.ts";
 import { type RightMerge, rightMergeOf } from "./merge-records.ts";
 import { requestError } from "./request-check.ts";
 import { RowLocks } from "./row-locks.ts";
@@ -105,6 +105,8 @@ export interface TabletLeaderOptions {
   readonly kernels?: Checksums;
   /** Those of the earlier leaders of this term. */
   readonly tickets?: TicketCounters;
+  /** lock-handover/suspended. Absent: it never is. */
+  readonly handover?: { readonly isSuspended: boolean };
 }
 
 /** Requests that may wait for writes of other transactions. */
@@ -122,6 +124,7 @@ const NOTHING: readonly LeaderEffect[] = [];
 const NO_CHANGE: TabletResponse = { type: "changed", keys: [] };
 const BUSY: TabletResponse = { type: "unavailable", why: "too many requests wait in this tablet" };
 const BEING_WRITTEN: TabletResponse = { type: "unavailable", why: "a transaction is committing the key" };
+const SUSPENDED: TabletResponse = { type: "unavailable", why: "the tablet is being split, merged or moved" };
 const TOO_EARLY: TabletResponse = { type: "unavailable", why: STILL_READABLE };
 const YIELDING: TabletResponse = { type: "unavailable", why: "a commit that was overtaken by reads has priority" };
 
@@ -133,6 +136,7 @@ export class TabletLeader {
   readonly #locks: RowLocks;
   readonly #runs: LeaderRuns;
   readonly #tickets: TicketCounters;
+  readonly #handover: { readonly isSuspended: boolean };
   readonly #timestampCache: TimestampCache;
   readonly #inFlight = new InFlightWrites();
   readonly #conflicts: WriteConflicts;
@@ -153,6 +157,7 @@ export class TabletLeader {
   constructor(options: TabletLeaderOptions) {
     const { state, term, low, limits, latin1, kernels = portableChecksums, tickets = new TicketCounters() } = options;
     this.#tickets = tickets;
+    this.#handover = options.handover ?? { isSuspended: false };
     this.#runs = new LeaderRuns(state, kernels, limits.runTtlMs);
     this.#state = state;
     this.#term = term;
@@ -195,6 +200,18 @@ export class TabletLeader {
     return this.#locks.transactions(from, isIgnored);
   }
 
+  get isProposing(): boolean {
+    return this.#pending.size > 0;
+  }
+
+  heldLocks(): ReturnType<RowLocks["held"]> {
+    return this.#locks.held();
+  }
+
+  adoptLock(name: string, lock: HeldLock, nowMs: number): void {
+    this.#locks.adopt(name, lock, nowMs);
+  }
+
   /** Returns the wait-for edges of transactions that have waited for a lock since `sinceMs` or longer. */
   lockWaits(sinceMs: number): readonly WaitEdge[] {
     return this.#locks.edges(sinceMs);
@@ -226,6 +243,9 @@ export class TabletLeader {
         this.#locks.cancel(event.id);
         this.#watches.remove(event.id);
         break;
+      case "suspend":
+        this.#locks.stop(SUSPENDED);
+        break;
       case "stop":
         this.#stop();
         break;
@@ -240,6 +260,7 @@ export class TabletLeader {
     const error = requestError(request, this.#limits);
     if (error !== undefined) return this.#respond(id, { type: "unavailable", why: `malformed: ${error}` });
     if (this.#phase !== "open") return this.#reject(id, request, this.#closedResponse());
+    if (this.#handover.isSuspended && changesLocks(request)) return this.#respond(id, SUSPENDED);
     if (!this.#priority.admits(request, nowMs)) return this.#reject(id, request, YIELDING);
     switch (request.type) {
       case "read":
@@ -260,7 +281,7 @@ export class TabletLeader {
         return this.#respond(id, this.#locks.tryLocks(request, nowMs));
       case "unlock":
         this.#locks.unlock(request.transaction, request.keys, request.partial);
-        return this.#respond(id, DONE);
+        return this.#respond(id, containsKeys(this.#state.range, request.keys) ? DONE : this.#wrongTablet());
       case "overtake":
         this.#locks.overtake(request.transaction, request.key);
         return this.#respond(id, DONE);
@@ -311,9 +332,13 @@ export class TabletLeader {
     else this.#respond(id, found);
   }
 
+  get #isGranting(): boolean {
+    return this.#phase === "open" && !this.#handover.isSuspended;
+  }
+
   /** Grants a free lock synchronously. undefined: the caller must send a request. */
   lockNow(request: LockingRequest, nowMs: number): TabletResponse | undefined {
-    if (this.#phase !== "open" || requestError(request, this.#limits) !== undefined) return undefined;
+    if (!this.#isGranting || requestError(request, this.#limits) !== undefined) return undefined;
     if (request.type === "locked-read") return this.#locks.lockAndRead(request, nowMs);
     if (request.type === "try-locks") return this.#locks.tryLocks(request, nowMs);
     return containsKey(this.#state.range, request.key) ? this.#locks.requestNow(request, nowMs) : undefined;
@@ -321,9 +346,7 @@ export class TabletLeader {
 
   /** Draws tickets synchronously. undefined: the caller must send a request. */
   drawNow(request: DrawRequest): TabletResponse | undefined {
-    return this.#phase === "open" && requestError(request, this.#limits) === undefined
-      ? this.#draw(request)
-      : undefined;
+    return this.#isGranting && requestError(request, this.#limits) === undefined ? this.#draw(request) : undefined;
   }
 
   #draw(request: DrawRequest): TabletResponse {
@@ -412,6 +435,8 @@ export class TabletLeader {
     const verdict = validate(state, { transaction, attempt, at, work });
     const exists = verdict?.type === "yes" && !(request.type === "stage" && lacksRecord(state, request));
     if (exists) return this.#respond(id, YES);
+    // Only now, because an earlier delivery of the request may have been accepted.
+    if (this.#handover.isSuspended && verdict?.type !== "forgotten") return this.#reject(id, request, SUSPENDED);
     if (verdict?.type === "no") return this.#rejectOrWait(id, request, verdict.rejection);
     if (verdict !== undefined && verdict.type !== "yes") return this.#reject(id, request, responseFor(verdict));
     if (verdict === undefined) {
@@ -540,6 +565,8 @@ export class TabletLeader {
       case "forbid":
       case "collect":
       case "scrub":
+      case "park":
+      case "unpark":
       case "clear-range":
         return;
     }
@@ -591,7 +618,7 @@ export class TabletLeader {
     if (phase === this.#phase) return;
     this.#phase = phase;
     if (phase === "open") return;
-    // tablet-leader/sealed: locks are dropped, as with a lost leader. Entries in flight are rejected when applied.
+    // tablet-leader/sealed: locks are dropped, and were parked before. Entries in flight are rejected when applied.
     const closed = this.#closedResponse();
     this.#locks.forget(() => true, closed);
     this.#endWatches(closed);
@@ -684,6 +711,27 @@ export class TabletLeader {
 
 const isCommit = (request: WaitingRequest): request is CommitRequest =>
   request.type === "one-phase-commit" || request.type === "prepare" || request.type === "stage";
+
+/** lock-handover/suspended. A release waits too, or the next leader would adopt the lock. `#commit` checks itself. */
+function changesLocks(request: TabletRequest): boolean {
+  switch (request.type) {
+    case "lock":
+    case "try-locks":
+    case "locked-read":
+    case "unlock":
+    case "overtake":
+    case "draw":
+    case "flush":
+    case "prepare-run":
+    case "decide":
+    case "resolve-run":
+      return true;
+    case "resolve":
+      return request.keys.length > 0;
+    default:
+      return false;
+  }
+}
 
 const isEnd = ({ type }: TabletRequest): boolean => type === "decide" || type === "resolve" || type === "resolve-run";
 

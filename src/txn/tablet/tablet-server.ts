@@ -36,6 +36,7 @@ import type { GroupId, NodeId, Term } from "../../base/ids.ts";
 import { cachedLatin1 } from "../../base/latin1-cache.ts";
 import { ROW_UNITS } from "../../base/slices.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { CallOptions, GroupHandle, TermConfirmation } from "../../group/handle.ts";
 import type { Outcome, RejectReason } from "../../group/outcome.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
@@ -63,6 +64,7 @@ import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events
 import { type FreshTimestamps, LeaderLifecycle } from "./leader-lifecycle.ts";
 import { STOPPED, UNKNOWN } from "./leader-responses.ts";
 import { LockGate } from "./lock-gate.ts";
+import { LockHandover } from "./lock-handover.ts";
 import type { KeyFilter } from "./lock-table.ts";
 import { type PendingRequest, PendingRequests } from "./pending-requests.ts";
 import { StuckTransactions } from "./stuck-transactions.ts";
@@ -85,6 +87,8 @@ export interface TabletServerOptions {
   readonly kernels: Kernels;
   readonly observer: Observer;
   readonly limits?: TxnLimits;
+  /** Absent: every feature is active. */
+  readonly features?: FeatureGates;
   /** Shared by all tablets of the node. Default: this tablet has its own. */
   readonly recoveries?: RecoveryDriver;
   /** Gets the errors of reads. Returns true if the replica is damaged and will be rebuilt. Otherwise they propagate. */
@@ -92,7 +96,7 @@ export interface TabletServerOptions {
 }
 
 /** Commands that no leader has to evaluate: they may be applied in any term. */
-export type FreeCommand = Exclude<TabletCommand<Write>, { readonly type: "one-phase-commit" | "prepare" | "flush" }>;
+export type FreeCommand = Exclude<TabletCommand<Write>, { readonly term: Term }>;
 
 export interface TabletStatus {
   readonly leader: NodeId | undefined;
@@ -133,6 +137,7 @@ export class TabletServer {
   readonly #options: TabletServerOptions;
   readonly #limits: TxnLimits;
   readonly #lifecycle: LeaderLifecycle;
+  readonly #handover: LockHandover;
   readonly #stuck: StuckTransactions;
   readonly #recoveries: RecoveryDriver;
   readonly #stopListening: () => void;
@@ -164,15 +169,27 @@ export class TabletServer {
     this.#stuck = new StuckTransactions({ machine, suspect: (suspicion) => this.#recoveries.suspect(suspicion) });
     const convert = (bytes: Uint8Array): string => kernels.latin1(bytes);
     const latin1 = (key: Uint8Array): string => cachedLatin1(key, convert);
+    const handover = new LockHandover({
+      state: machine.state,
+      group,
+      clock,
+      features: options.features,
+      leader: () => this.#lifecycle.leader,
+      tickets: (term) => this.#ticketsOf(term),
+      suspend: () => {
+        const { leader } = this.#lifecycle;
+        if (leader !== undefined) this.#step(leader, { type: "suspend" });
+      },
+    });
+    this.#handover = handover;
     this.#lifecycle = new LeaderLifecycle(
       {
         group,
         timestamps,
         clock,
         create: (term, low) => {
-          if (this.#tickets?.term !== term) this.#tickets = { term, counters: new TicketCounters() };
-          const tickets = this.#tickets.counters;
-          return new TabletLeader({ state: machine.state, term, low, limits, latin1, kernels, tickets });
+          const tickets = this.#ticketsOf(term);
+          return new TabletLeader({ state: machine.state, term, low, limits, latin1, kernels, tickets, handover });
         },
       },
       {
@@ -326,7 +343,14 @@ export class TabletServer {
   async propose(command: FreeCommand, options?: CallOptions): Promise<Outcome<TabletResult>> {
     const { group } = this.#options;
     if (!group.isReadyLeader) return { type: "rejected", reason: "no-leader", leader: group.leader };
-    return await group.propose(encodeCommand(command), { ...options, urgent: !addsData(command) });
+    const propose = (): Promise<Outcome<TabletResult>> =>
+      group.propose(encodeCommand(command), { ...options, urgent: !addsData(command) });
+    return await (command.type === "split" || command.type === "seal" ? this.#handover.during(propose) : propose());
+  }
+
+  /** Runs a planned transfer of the leadership. The next leader adopts the row locks (`lock-handover.ts`). */
+  transferring<T>(transfer: () => Promise<T>): Promise<T> {
+    return this.lockGate.closeDuring(() => this.#handover.during(transfer));
   }
 
   status(): TabletStatus {
@@ -364,6 +388,7 @@ export class TabletServer {
     this.#stopListening();
     this.#tick?.timer.cancel();
     this.#lifecycle.close();
+    this.#handover.close();
     this.#rejectQueue(CLOSED);
     this.#options.machine.listener = undefined;
     if (this.#options.recoveries === undefined) this.#recoveries.close();
@@ -477,10 +502,24 @@ export class TabletServer {
     const calls = [...this.#queue];
     this.#tickWithin(this.#hasRuns ? LOCK_TICK_MS : IDLE_MS, nowMs); // rearmed until the leader is stopped
     this.#queue.clear();
+    this.#adopt(leader);
     for (const call of calls) {
       this.#calls.stopWaiting(call.id);
       this.#evaluate(leader, call, nowMs);
     }
+  }
+
+  #adopt(leader: TabletLeader): void {
+    try {
+      if (this.#handover.adopt(leader)) this.#tickWithin(LOCK_TICK_MS, this.#options.clock.monotonicMs());
+    } catch (error) {
+      this.#contain(error);
+    }
+  }
+
+  #ticketsOf(term: Term): TicketCounters {
+    if (this.#tickets?.term !== term) this.#tickets = { term, counters: new TicketCounters() };
+    return this.#tickets.counters;
   }
 
   #step(leader: TabletLeader, event: LeaderEvent): void {
@@ -549,6 +588,7 @@ export class TabletServer {
     const { leader } = this.#lifecycle;
     const isOurs = !("term" in command) || command.term === leader?.term; // tablet-server/own-proposals
     if (leader !== undefined && isOurs) this.#step(leader, { type: "applied", command, result });
+    if (leader !== undefined && (command.type === "commit-merge" || command.type === "unseal")) this.#adopt(leader);
     if (command.type === "split" && result.type === "done") this.#tickets?.counters.forgetFrom(keyName(command.at));
     if (command.type !== "prepare" && command.type !== "commit-merge") return;
     if (this.#term === undefined || this.#stuck.dueMs !== undefined) return;

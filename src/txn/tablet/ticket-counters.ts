@@ -6,7 +6,8 @@
  * Source  Reed & Kanodia 1979 (sequencers); reserving ahead as in the timestamp oracle of Peng & Dabek 2010.
  *
  * tickets/one-leader. A version has tickets only if this leader has seen the key before that version was written. So no
- *     other leader has drawn any, and a counter that was lost never starts again.
+ *     other leader has drawn any, and a counter that was lost never starts again. A planned change hands the
+ *     counters to the next leader (`lock-handover.ts`).
  * tickets/last-draw. Only the last draw of a version can return its unused tickets, and only once. So the tickets in
  *     use increase in the order of the draws.
  *
@@ -25,6 +26,9 @@ interface Counter {
   /** Counts the draws and returns of this version. */
   draws: number;
 }
+
+/** A counter whose version has tickets. */
+export type TicketCounter = Readonly<Counter & { next: number }>;
 
 /** Nothing reports a key that is no longer used, so the counter with the oldest version is forgotten. */
 const COUNTERS_MAX = 50_000;
@@ -47,6 +51,16 @@ export class TicketCounters {
     counter.next += count;
     if (count > 0) counter.draws++;
     return { type: "tickets", value, first, receipt: { version, draw: counter.draws } };
+  }
+
+  /** For the next leader, which continues them (lock-handover/suspended). */
+  *all(): Iterable<readonly [name: string, counter: TicketCounter]> {
+    for (const [name, { next, ...counter }] of this.#counters)
+      if (next !== undefined) yield [name, { ...counter, next }];
+  }
+
+  adopt(name: string, counter: TicketCounter): void {
+    this.#counters.set(name, { ...counter });
   }
 
   /** tickets/one-leader: the keys from `from` on belong to another tablet now. */

@@ -8,7 +8,7 @@
  * - `intent`, stored under its key: a write that is prepared and not resolved.
  * - `record`, stored under the transaction's id at its anchor: STAGING, PREPARED, COMMITTED or ABORTED. An ABORTED
  *   record may exist for a transaction that never prepared here: recovery writes it as a tombstone. The tablet's
- *   metadata is under `HEAD_ROW`; merges are in `merge-records.ts`.
+ *   metadata is under `HEAD_ROW`; merges are in `merge-records.ts`, and locks in transit in `parked-locks.ts`.
  * - `rejection`, stored under the transaction's id: attempts up to this one are never prepared here.
  */
 
@@ -21,6 +21,7 @@ import { RUN_ATTEMPT } from "../runs/run-records.ts";
 import type { Attempt, Decision, RecordState, TransactionId } from "../tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId, transactionOfRow, transactionRow } from "../transaction-id.ts";
 import { putKeys, putPrepared, readPrepared } from "../wire-parts.ts";
+import { parkedKeyOf } from "./parked-locks.ts";
 import { type StoredValue, strengthOf } from "./stored-value.ts";
 
 export interface Intent {
@@ -171,7 +172,8 @@ export function setMetadata(state: TabletState, { epoch, forgotten, read }: Tabl
 export function mergeRows(state: TabletState, rows: readonly MergedRow[]): void {
   for (const { space, key, bytes } of rows) {
     const transaction = transactionOfRow(key);
-    if (transaction === undefined) {
+    if (parkedKeyOf(key) !== undefined) state.setRow(space, key, bytes);
+    else if (transaction === undefined) {
       if (space === "record" && equalBytes(key, HEAD_ROW)) mergeMetadata(state, decodeMetadata(bytes));
     } else if (space === "record") {
       if (state.row("record", key) === undefined) state.setRow("record", key, bytes);
@@ -212,6 +214,8 @@ const isNeeded = ({ state }: TransactionRecord, before: Timestamp): boolean =>
 export function sideOf(child: KeyRange): TabletSplit["side"] {
   return (space, name, bytes) => {
     if (space === "rejection" || equalBytes(name, HEAD_ROW)) return "both";
+    const parked = parkedKeyOf(name);
+    if (parked !== undefined) return containsKey(child, parked) ? "child" : "parent";
     if (transactionOfRow(name) === undefined) return "parent"; // unfinished merges stay with the left half
     return containsKey(child, decodeRecord(bytes).anchor) ? "child" : "parent";
   };

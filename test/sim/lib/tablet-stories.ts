@@ -37,6 +37,14 @@ export async function lead(client: SimClient<KeyspaceNode>, tablet: GroupId | un
   }
 }
 
+/** Transfers all tablets that a node leads as their controllers would, but without waiting for their locks. */
+export async function transferLeaders(client: SimClient<KeyspaceNode>, from: number): Promise<void> {
+  await client.call(from, async ({ keyspace }) => {
+    const led = keyspace.services.filter(({ replica }) => replica.group.isReadyLeader);
+    await Promise.all(led.map(({ server, replica }) => server.transferring(() => replica.group.handOver())));
+  });
+}
+
 /**
  * A node cannot reach the leader of a tablet. Meanwhile another tablet is split off it, comes to that node through its own
  * leader, and is merged away again. When the node catches up, it finds the split in the log of the first one.

@@ -1,0 +1,66 @@
+/**
+ * The row locks and ticket counters of a leader while they pass to the next one (`lock-handover.ts`). They are rows
+ * next to the transaction records, one for each key, so a split or a merge moves them with their keys.
+ * Owns    the encoding of these rows, and what the commands `park` and `unpark` do on every replica.
+ */
+import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
+import type { Term } from "../../base/ids.ts";
+import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
+import type { TabletState } from "../../keyspace/tablet-state.ts";
+import { rankOf } from "../lock-strength.ts";
+import { decodeTransactionId, encodeTransactionId } from "../transaction-id.ts";
+import { readFlag, readStrength, readTimestamp } from "../wire-parts.ts";
+import type { HeldLock } from "./lock-table.ts";
+import type { HandoverCommand, TabletResult } from "./tablet-command.ts";
+import type { TicketCounter } from "./ticket-counters.ts";
+
+/** What a leader knows of one key. */
+export interface ParkedKey {
+  readonly locks: readonly HeldLock[];
+  readonly counter: TicketCounter | undefined;
+}
+
+/** After the rows of merges (`merge-records.ts`). */
+const PREFIX = Uint8Array.of(4);
+const ROWS: KeyRange = { from: PREFIX, to: Uint8Array.of(5) };
+
+/** The key of a parked row. undefined: the row is of another kind. */
+export const parkedKeyOf = (name: Uint8Array): Uint8Array | undefined =>
+  name[0] === PREFIX[0] ? name.subarray(1) : undefined;
+
+export function encodeParked({ locks, counter }: ParkedKey): Uint8Array {
+  const out = new ByteWriter(32 * (locks.length + 1)).varint(locks.length);
+  for (const { transaction, rank, grant, epoch } of locks) {
+    encodeTransactionId(out, transaction);
+    out.u8(rank).u53(grant).varint(epoch);
+  }
+  out.u8(counter === undefined ? 0 : 1);
+  if (counter !== undefined) out.u53(counter.version).varint(counter.next).varint(counter.draws);
+  return out.finish();
+}
+
+function decodeParked(bytes: Uint8Array): ParkedKey {
+  const input = new ByteReader(bytes);
+  const locks: HeldLock[] = [];
+  for (let left = input.varint(); left > 0; left--) {
+    const transaction = decodeTransactionId(input);
+    locks.push({ transaction, rank: rankOf(readStrength(input)), grant: input.u53(), epoch: input.varint() });
+  }
+  if (!readFlag(input)) return { locks, counter: undefined };
+  return { locks, counter: { version: readTimestamp(input), next: input.varint(), draws: input.varint() } };
+}
+
+export function* parkedKeys(state: TabletState): Iterable<readonly [key: Uint8Array, parked: ParkedKey]> {
+  for (const [name, bytes] of state.rows("record", ROWS)) yield [name.subarray(1), decodeParked(bytes)];
+}
+
+/** `term` is the term of the log entry. */
+export function applyHandover(state: TabletState, command: HandoverCommand, term: Term): TabletResult {
+  if (command.term !== term) return { type: "stale-term" }; // participant/same-term
+  if (command.type === "unpark")
+    for (const [name] of [...state.rows("record", ROWS)]) state.setRow("record", name, undefined);
+  else
+    for (const [key, bytes] of command.rows)
+      if (containsKey(state.range, key)) state.setRow("record", concatBytes([PREFIX, key]), bytes);
+  return { type: "done" };
+}
