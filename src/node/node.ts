@@ -11,6 +11,7 @@ import type { Users } from "../access/users.ts";
 import { type AlthingError, hasCode } from "../base/errors.ts";
 import { type Incarnation, isReplacement, META_GROUP, type NodeId, nodeId as nodeIdOf } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
+import type { FeatureGates } from "../config/cluster-version.ts";
 import type { AutoCompaction, NodeConfig } from "../config/node-config.ts";
 import type { Configuration, Member } from "../consensus/contract/configuration.ts";
 import { META_VOTERS_MAX } from "../consensus/contract/learners.ts";
@@ -225,6 +226,7 @@ export class AlthingNode {
       }),
     );
     scope.own(new RemovalRecorder({ runtime, group, directory }));
+    let gates: FeatureGates | undefined; // tablets already run while the rest of the node is opened
     let files: NodeFiles | undefined;
     let replication: Replication | undefined;
     let readiness: Readiness | undefined;
@@ -234,7 +236,8 @@ export class AlthingNode {
       const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
       const parts = { runtime, engines, directory, settings, timestamps, oracle, meta: group, alarmed, ...tuning };
       const whyNeeded = async (node: NodeId): Promise<string | undefined> => await files?.whyNeeded(node);
-      const opened = scope.own(await Keyspace.open({ ...parts, whyNeeded }));
+      const features: FeatureGates = { isActive: (feature) => gates?.isActive(feature) === true };
+      const opened = scope.own(await Keyspace.open({ ...parts, whyNeeded, features }));
       keyspace = opened;
       for (const kind of opened.alarms) coordination.alarms.add(kind);
       runtime.space.hosted = memberSpace(ports.clock, {
@@ -268,6 +271,7 @@ export class AlthingNode {
       scope.own(new PeerCalls({ peers, clock: ports.clock, nodeId, callTimeoutMs, members: () => group.members }));
     const build = { version: tuning.packageVersion ?? "unknown", commit: COMMIT, clusterVersions: floor.supported };
     const version = scope.own(new ClusterVersion({ ports, build, floor, directory, calls, peers, meta: group }));
+    gates = version;
     if (config.acceptor !== true) {
       const isAnnounced = (): boolean => version.isActive("safe-defaults");
       coordination.alarms.announceFullStore(isAnnounced);
