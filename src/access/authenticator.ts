@@ -31,6 +31,7 @@ import {
   type Credential,
   GUEST,
   isUser,
+  JOB_AUDIENCE,
   NODE,
   type Principal,
   UNRESTRICTED_GUEST,
@@ -344,6 +345,8 @@ export class Authenticator {
       const principal = this.#ofToken(token);
       if (principal === undefined) return undefined;
       const isHere = principal.audience === audience || principal.audience === (audience ?? this.instance);
+      if (audience === undefined && principal.audience?.startsWith(JOB_AUDIENCE) === true)
+        return { ...principal, address };
       return isHere ? atAddress(principal, address) : undefined; // authenticate/audience
     }
     if (certificate === undefined) return undefined;

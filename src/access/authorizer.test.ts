@@ -201,6 +201,18 @@ describe("Authenticator", () => {
     expect(identify(Date.now() + 1_000)().user).toBe("heir");
   });
 
+  test("job-grants/end-with-job: a job's token ends with the job, and so do its streams", () => {
+    const { access, authenticator } = memoryAccess();
+    const token = access.issueToken(NODE, { ttlMs: 600_000, audience: access.openJob("j"), isLocal: true });
+    const identify = () => authenticator.identifyNow(clientWith({ token }), "http");
+    let isRevoked = false;
+    access.watchAll(identify(), () => (isRevoked = true));
+    expect(() => access.issueToken(identify(), { ttlMs: 1_000 })).toThrow("outlive the job");
+    access.closeJob("j");
+    expect(isRevoked).toBe(true);
+    expect(identify).toThrow("has expired or was revoked");
+  });
+
   test("a client certificate is its common name's user until it expires", async () => {
     const { authenticator, addUser } = memoryAccess();
     await addUser("anna");

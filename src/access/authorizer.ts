@@ -25,6 +25,7 @@ import {
   ANY,
   GUEST,
   isUser,
+  JOB_AUDIENCE,
   type Permission,
   type Principal,
   type Resource,
@@ -86,6 +87,7 @@ export class Authorizer implements AccessControl {
   readonly #options: AuthorizerOptions;
   readonly #compiled = new Map<string, CompiledUser>();
   readonly #subscriptions = new Set<Subscription>();
+  readonly #jobAudiences = new Set<string>();
   readonly #unsubscribe: (() => void) | undefined;
   #guests = { version: -1, areAdmitted: true };
 
@@ -242,7 +244,19 @@ export class Authorizer implements AccessControl {
     const expiresAtMs = Math.min(this.#clock.wallMs() + ttlMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY);
     const restrictions = permissions === undefined ? principal.restrictions : [...principal.restrictions, permissions];
     // access/tokens-only-narrow
+    if (principal.audience?.startsWith(JOB_AUDIENCE) === true)
+      throw this.denial(principal, "issue a token", "it would outlive the job"); // job-grants/end-with-job
     return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions, audience }, isLocal);
+  }
+
+  /** Returns the audience of a job's tokens, which are valid until `closeJob`. */
+  openJob(job: string): string {
+    this.#jobAudiences.add(JOB_AUDIENCE + job);
+    return JOB_AUDIENCE + job;
+  }
+
+  closeJob(job: string): void {
+    if (this.#jobAudiences.delete(JOB_AUDIENCE + job)) this.#notify();
   }
 
   /** For the session that has just set its user's password to `verifier`. Unchanged if the password is another one. */
@@ -293,7 +307,8 @@ export class Authorizer implements AccessControl {
   }
 
   /** access/current-permissions. Undefined: the credential is not valid. */
-  #grantsOf({ user, credential, expiresAtMs, tokenKey }: Principal): Grants | undefined {
+  #grantsOf({ user, credential, expiresAtMs, tokenKey, audience }: Principal): Grants | undefined {
+    if (audience?.startsWith(JOB_AUDIENCE) === true && !this.#jobAudiences.has(audience)) return undefined;
     if (tokenKey !== undefined && tokenKey !== this.#options.signer.version) return undefined; // token/current-key
     if (expiresAtMs !== undefined && expiresAtMs <= this.#clock.wallMs()) return undefined;
     if (credential.type === "none") return undefined;

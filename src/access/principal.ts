@@ -162,6 +162,9 @@ export function atAddress(principal: Principal, address: string): Principal {
 /** False for the built-in principals. */
 export const isUser = ({ user }: Principal): boolean => !user.startsWith("(");
 
+/** The audience of a job's token is this and the job's id. */
+export const JOB_AUDIENCE = "job ";
+
 /** Only a job's token is both narrowed and signed with a node's local key. */
 export const isJobToken = ({ tokenKey, restrictions }: Principal): boolean =>
   tokenKey === undefined && restrictions.length > 0 && restrictions !== GUEST.restrictions;

@@ -4,6 +4,7 @@
  *
  * job-grants/current. The node is asked once per `CHECK_MS`, so a job fails soon after a revocation. Its token loses
  *     the revoked permission immediately.
+ * job-grants/end-with-job. The tokens of a job are invalid as soon as its worker has seen it end, or has exited.
  */
 import { renameSync, writeFileSync } from "node:fs";
 import { AlthingError } from "../../base/errors.ts";
@@ -25,19 +26,24 @@ interface Entry {
   checking: Promise<void> | undefined;
 }
 
+export interface GrantingNode {
+  /** Resolves with undefined if the node cannot decide now. */
+  grant(header: JobHeader): Promise<Grant | undefined>;
+  revoke(job: string): void;
+}
+
 const CHECK_MS = 500;
 /** Far below the lifetime of a token. Nodes cache the tokens that they have verified. */
 const REPLACE_MS = 60_000;
 
 export class JobGrants {
   readonly #url: string;
-  readonly #request: (header: JobHeader) => Promise<Grant | undefined>;
+  readonly #node: GrantingNode;
   readonly #entries = new Map<string, Entry>();
 
-  /** `request` resolves with undefined if the node cannot decide now. */
-  constructor(url: string, request: (header: JobHeader) => Promise<Grant | undefined>) {
+  constructor(url: string, node: GrantingNode) {
     this.#url = url;
-    this.#request = request;
+    this.#node = node;
     setInterval(() => {
       for (const entry of this.#entries.values()) void this.#check(entry);
     }, CHECK_MS).unref();
@@ -50,6 +56,7 @@ export class JobGrants {
       if (ids.has(id)) continue;
       storages.close();
       this.#entries.delete(id);
+      this.#node.revoke(id); // job-grants/end-with-job
     }
     const denials = new Map<string, string>();
     for (const header of jobs) {
@@ -90,7 +97,7 @@ export class JobGrants {
 
   /** job-grants/current */
   #check(entry: Entry): Promise<void> {
-    entry.checking ??= this.#request(entry.header).then((grant) => {
+    entry.checking ??= this.#node.grant(entry.header).then((grant) => {
       entry.checking = undefined;
       if (grant === undefined) return;
       if ("denial" in grant) entry.denial = grant.denial;

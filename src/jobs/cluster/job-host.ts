@@ -62,6 +62,8 @@ export interface WorkerStart
 
 export type WorkerRequest =
   | { readonly type: "grant"; readonly header: JobHeader }
+  /** job-grants/end-with-job */
+  | { readonly type: "revoke"; readonly job: string }
   /** job-sockets/one-per-job */
   | { readonly type: "listen" }
   | { readonly type: "release"; readonly socket: string };
@@ -90,6 +92,8 @@ export class JobHost {
   readonly #clock = new NodeClock();
   readonly #pause = new PollPause();
   readonly #stop = new AbortController();
+  /** The jobs whose tokens are valid. */
+  readonly #granted = new Set<string>();
   #worker: ChildProcess | undefined;
   #ended: Promise<void> = Promise.resolve();
 
@@ -172,6 +176,7 @@ export class JobHost {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#ended = promise;
     const end = (): void => {
+      for (const job of this.#granted) this.#revoke(job);
       void sockets.close().then(resolve, resolve);
       // If it has failed, an immediate restart would fail again.
       void sleep(this.#clock, worker.exitCode === 0 ? 0 : RESTART_MS).then(() => {
@@ -196,6 +201,9 @@ export class JobHost {
     switch (request.type) {
       case "grant":
         return { grant: await this.#grant(request.header, confinement) };
+      case "revoke":
+        this.#revoke(request.job);
+        return {};
       case "release":
         sockets.release(request.socket);
         return {};
@@ -209,15 +217,21 @@ export class JobHost {
     }
   }
 
+  #revoke(job: string): void {
+    if (this.#granted.delete(job)) this.#options.access.closeJob(job);
+  }
+
   /** job-access/within-submitter */
   async #grant(header: JobHeader, confinement: Confinement): Promise<Grant | undefined> {
     const { access } = this.#options;
+    this.#granted.add(header.id);
+    const audience = access.openJob(header.id); // before any wait, so that a later revocation is final
     try {
       const submitter = access.resume(fromBase64(header.delegation ?? ""));
       const denial = await denialOf(access, submitter, header, { confinement, operation: "continue the job" });
       if (denial !== undefined) return { denial: denial.message };
       const issue = (permissions: readonly Permission[]): string =>
-        access.issueToken(submitter, { ttlMs: TASK_TOKEN_MS, permissions, isLocal: true });
+        access.issueToken(submitter, { ttlMs: TASK_TOKEN_MS, permissions, audience, isLocal: true });
       return { token: issue(taskPermissions(header)), masterToken: issue(masterPermissions(header)) };
     } catch (error) {
       // job-rows/invalid-row: the header must not end the node.

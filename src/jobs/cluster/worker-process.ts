@@ -5,6 +5,7 @@
  * job-process/exits-with-node. When the node exits, for any reason, all processes with user code exit soon after.
  */
 import { mkdirSync, mkdtempSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
@@ -34,6 +35,8 @@ import { programPath } from "./submitted-job.ts";
 async function work(start: WorkerStart): Promise<void> {
   const { node, slots, workerSocket, token, runsDirectory, confinement } = start;
   if (confinement.type === "bubblewrap") closeInheritedFiles(); // sandbox/no-inherited-files
+  // Executors inherit it, so a kernel that is out of memory kills one of them before the node.
+  await writeFile("/proc/self/oom_score_adj", "1000").catch(() => undefined);
   const access = { urls: [`unix:${workerSocket}`], credentials: { token } };
   const clock = new NodeClock({ keepsAlive: true });
   const random = new NodeRandom();
@@ -41,7 +44,10 @@ async function work(start: WorkerStart): Promise<void> {
   if (!process.connected) process.exit(); // the node is closing, and `disconnect` was emitted without a listener
   const storages = new Storages(access);
   const ask = hostRequests();
-  const grants = new JobGrants(`unix:${workerSocket}`, async (header) => (await ask({ type: "grant", header })).grant);
+  const grants = new JobGrants(`unix:${workerSocket}`, {
+    grant: async (header) => (await ask({ type: "grant", header })).grant,
+    revoke: (job) => void ask({ type: "revoke", job }),
+  });
   const warn = (text: string): void => void process.stderr.write(`${text}\n`); // the node logs each line
   const jobStore = new JobStore(db, warn);
   const s3Of = async (job: string): Promise<S3Access | undefined> => {
