@@ -7,7 +7,7 @@
  *     could still write to the directory that the worker removes.
  */
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Duplex, Readable } from "node:stream";
 import { text } from "node:stream/consumers";
@@ -17,6 +17,7 @@ import { withPipes } from "../host/child-pipes.ts";
 import { type SandboxOptions, sandboxCommand } from "../host/job-sandbox.ts";
 import { CHANNEL_FD, CONFINED_FLAG, onReports, sendCommand } from "./confined-channel.ts";
 import type { ExecutorCommand, ExecutorReport } from "./executor-messages.ts";
+import type { Processes } from "./executor-usage.ts";
 import { adoptRuns } from "./stored-runs.ts";
 
 export interface ExecutorSandbox extends Omit<SandboxOptions, "temporary"> {
@@ -73,9 +74,11 @@ export class ConfinedChild {
     if (this.#channel.writable) sendCommand(this.#channel, command);
   }
 
-  /** The file with the executor's memory usage. It is process 2 of the sandbox. */
-  async statmPath(): Promise<string> {
-    return join("/proc", String(await this.#init), "root", "proc/2/statm");
+  /** The executor is process 2 of the sandbox. */
+  async processes(): Promise<Processes> {
+    const proc = join("/proc", String(await this.#init), "root", "proc");
+    // Until bubblewrap has changed its root, that is the machine's own `/proc`.
+    return { proc, pid: 2, isSandbox: statSync(proc).dev !== statSync("/proc").dev };
   }
 
   /** executor/dead-before-cleanup. Call it after bubblewrap has exited. Init exits after all other processes. */

@@ -52,7 +52,7 @@ export class ExecutorPool implements Executors {
   constructor(options: PoolOptions) {
     this.#options = options;
     this.#watch = setInterval(() => {
-      for (const executor of this.#executors.values()) void executor.checkMemory();
+      for (const executor of this.#executors.values()) void executor.checkUsage();
     }, WATCH_MS);
   }
 
@@ -113,7 +113,8 @@ export class ExecutorPool implements Executors {
     const directory = join(this.#options.directory, name);
     const exit = Promise.withResolvers<void>();
     const executor = new ExecutorProcess(
-      { directory, heapMb, sandbox, compileCache },
+      // The writes of a task stop at the whole reserve, with a better message (task-disk/reserve).
+      { directory, heapMb, sandbox, compileCache, reserveBytes: (runStorage?.reserveBytes ?? 0) / 2 },
       {
         onLine,
         onReport: (report) => this.#onReport(name, report),

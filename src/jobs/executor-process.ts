@@ -6,7 +6,6 @@
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { mkdirSync } from "node:fs";
-import { readFile } from "node:fs/promises";
 import type { Readable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { messageOf } from "../base/errors.ts";
@@ -15,6 +14,7 @@ import { siblingModule } from "../host/sibling-module.ts";
 import { childEnvironment } from "./child-environment.ts";
 import { ConfinedChild, type ExecutorSandbox } from "./confined-child.ts";
 import type { ExecutorCommand, ExecutorReport } from "./executor-messages.ts";
+import { excessOf } from "./executor-usage.ts";
 
 export interface ExecutorHandlers {
   readonly onReport: (report: ExecutorReport) => void;
@@ -27,6 +27,8 @@ export interface ExecutorOptions {
   /** Its working directory, which is created. */
   readonly directory: string;
   readonly heapMb: number;
+  /** It is killed if its disk has less free space. Default 0. */
+  readonly reserveBytes?: number;
   /** Undefined: the process is not confined. */
   readonly sandbox: ExecutorSandbox | undefined;
   /** The directory for compiled code. Default: the one that all processes of this user share. */
@@ -41,7 +43,6 @@ const LINES_MAX = 200;
 const LINE_CHARACTERS = 10_000;
 /** How long to wait for the pipes to drain after a process exits. */
 const LAST_LINES_MS = 1_000;
-const PAGE_BYTES = 4096;
 /** The young generation in MiB. With Node.js's initial 1 MiB, a map would collect garbage every 200 KB of input. */
 const YOUNG_MB = 16;
 
@@ -49,7 +50,7 @@ export class ExecutorProcess {
   /** Undefined: it could not be started. */
   #child: ChildProcess | undefined;
   #confined: ConfinedChild | undefined;
-  readonly #heapMb: number;
+  readonly #options: ExecutorOptions;
   #lastLine = "";
   #lines = 0;
   /** Why we killed it. */
@@ -57,7 +58,7 @@ export class ExecutorProcess {
 
   /** Never throws: `onExit` also reports a failure to start. */
   constructor(options: ExecutorOptions, handlers: ExecutorHandlers) {
-    this.#heapMb = options.heapMb;
+    this.#options = options;
     try {
       this.#start(options, handlers);
     } catch (error) {
@@ -137,16 +138,15 @@ export class ExecutorProcess {
     this.#killGroup();
   }
 
-  /** Buffers do not count toward the Node.js heap limit. Only Linux reports a process's memory usage. */
-  async checkMemory(): Promise<void> {
+  /** executor/bounded-usage */
+  async checkUsage(): Promise<void> {
     const pid = this.#child?.pid;
     if (pid === undefined || process.platform !== "linux") return;
+    const { heapMb, directory, reserveBytes = 0 } = this.#options;
     try {
-      const path = (await this.#confined?.statmPath()) ?? `/proc/${pid}/statm`;
-      const pages = Number((await readFile(path, "utf8")).split(" ")[1]);
-      const limitMb = 2 * this.#heapMb + 256;
-      if (pages * PAGE_BYTES > limitMb * 2 ** 20)
-        this.kill(`It needs more than ${limitMb} MiB of memory, with its buffers`);
+      const processes = (await this.#confined?.processes()) ?? { proc: "/proc", pid, isSandbox: false };
+      const excess = await excessOf(processes, { heapMb, directory, reserveBytes });
+      if (excess !== undefined) this.kill(excess);
     } catch {
       // It has just exited, and `onExit` reports that.
     }

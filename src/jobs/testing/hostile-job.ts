@@ -104,6 +104,11 @@ const attacks: Readonly<Record<string, (params: Params) => void>> = {
   },
   garbage: () => send("null"),
   grow: () => Reflect.set(globalThis, "retained", Buffer.alloc(400 * 2 ** 20, 1)),
+  /** Each of the programs stays below the limit. */
+  spread() {
+    const script = "globalThis.retained = Buffer.alloc(150 * 2 ** 20, 1); setTimeout(() => {}, 60_000)";
+    for (let i = 0; i < 3; i++) spawn(process.execPath, ["-e", script], { stdio: "ignore" });
+  },
   /** Leaves its process group, and keeps swapping a directory for a link to the node's data. */
   linger({ data = "" }) {
     const script = 'while :; do mkdir d; : >d/canary; mv d e; ln -s "$1" d; rm -r d e; sleep 0.05; done';

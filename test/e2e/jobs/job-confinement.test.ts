@@ -116,6 +116,7 @@ whenInstalled((await probeConfinement()).type === "bubblewrap", "confined jobs n
     ["stored-runs/regular-files", "link", "run-0 is not a regular file"],
     ["executor/untrusted-reports", "garbage", "It sent an invalid report"],
     ["its memory limit", "grow", "It needs more than 384 MiB of memory"],
+    ["executor/bounded-usage", "spread", "It needs more than 384 MiB of memory"],
   ])("%s fails the job, and not the worker", async (_, attack, reason) => {
     await expect(run(attack, { memoryMb: 64 })).rejects.toThrow(reason);
     expect(cluster.node(1).process.logTail()).not.toContain("job-worker-failed");
