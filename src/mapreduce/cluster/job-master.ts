@@ -104,6 +104,8 @@ export class JobMaster implements Executors {
   #stopped: string[] = [];
   #assigned: (readonly [string, RunningTask, TaskCommand])[] = [];
   #isFlushing = false;
+  /** job-worker/three-crashes: no crash of an earlier master counts any more. */
+  #hasProgressed: boolean;
   /** One write at a time, or the retry of an executor's command could replace its next one. */
   #writing = Promise.resolve();
   /** Why reports can no longer be collected, or commands written. */
@@ -117,11 +119,16 @@ export class JobMaster implements Executors {
     const storages = { at: (type: StorageLocation["type"]) => ports.storages.at(type, claimed.header.id) };
     this.#ports = { ...ports, storages };
     this.#claimed = claimed;
+    this.#hasProgressed = claimed.crashes === 0;
     this.#hold = new InputHold(storages);
   }
 
   get header(): JobHeader {
     return this.#claimed.header;
+  }
+
+  get mastership(): ClaimedJob["mastership"] {
+    return this.#claimed.mastership;
   }
 
   /** Resolves when the job has ended or has another master. Fails if it cannot continue, as after an invalid row. */
@@ -272,6 +279,9 @@ export class JobMaster implements Executors {
       const write = async (): Promise<void> => {
         await this.#retry(() => this.#ports.workStore.append(mastership, stage, count, added));
         count += added.length;
+        if (this.#hasProgressed || !added.some(({ type }) => type === "winner")) return;
+        await this.#retry(() => this.#ports.workStore.changeState(mastership, { crashes: 0 }));
+        this.#hasProgressed = true;
       };
       last = last.then(write, write);
       return last;

@@ -83,6 +83,8 @@ export interface JobState {
   readonly owner: string;
   /** Incremented for each new master. */
   readonly epoch: number;
+  /** The masters that have died since a task last finished. Absent: none. */
+  readonly crashes?: number | undefined;
   readonly reason: string | null;
   /** The counters of the last stage. */
   readonly counters: Counters;

@@ -17,6 +17,8 @@
  *     `UNSERVED_LEASES` without an executor on any node.
  * job-worker/map-output-cleanup. Map output on this node's disk is removed when its stage or job has ended, also by the
  *     next worker after a restart.
+ * job-worker/three-crashes. A job may be what ends its nodes. It fails once three of its masters have died without a
+ *     task finishing in between. A master that shuts down does not count.
  * job-worker/log-once. Each printed line appears in the job's log once: a failed write is retried with the same key.
  * job-worker/failure-isolation. A job with invalid rows or a failing master fails. The worker and other jobs continue.
  *
@@ -78,6 +80,7 @@ const LINES_MAX = 1_000;
 /** Lines per row. They must fit even if each character takes six, as control characters do in JSON. */
 const ROW_LINES = 100;
 const REASON_CHARACTERS = 4_000;
+const CRASHES_MAX = 3;
 const PURGE_MS = 60_000;
 /** job-worker/staging-cleanup */
 const LAST_JOBS = 20;
@@ -167,7 +170,9 @@ export class JobWorker {
     const session = this.#session;
     if (session !== undefined) await this.#print().catch(() => undefined);
     this.close();
+    const led = [...this.#masters.values()].map(({ mastership }) => mastership);
     this.#drop();
+    await Promise.allSettled(led.map((master) => workStore.changeState(master, { owner: "" })));
     await session?.end();
   }
 
@@ -359,6 +364,11 @@ export class JobWorker {
     const { workStore } = this.#ports;
     const claimed = await workStore.claim(this.#id, job, from);
     if (claimed === undefined || this.#stop.signal.aborted) return;
+    if (claimed.crashes >= CRASHES_MAX) {
+      this.#uncleaned.set(job, claimed.header);
+      const next = "check the logs of those nodes, and submit it again";
+      return await this.#abort(job, `${CRASHES_MAX} nodes or workers in a row have ended while they led it; ${next}`);
+    }
     const slots = (): number => this.#slots;
     const { timings } = this.#settings;
     const onAssigned = (): void => this.wake();

@@ -147,6 +147,7 @@ const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
     status: v.picklist(["running", "done", "failed", "cancelled"]),
     owner: text,
     epoch: count,
+    crashes: v.optional(count),
     reason: v.nullable(text),
     counters,
     endedMs: v.nullable(number),

@@ -70,6 +70,8 @@ export interface Mastership {
 export interface ClaimedJob {
   readonly header: JobHeader;
   readonly mastership: Mastership;
+  /** As in `JobState`. */
+  readonly crashes: number;
   /** One for each stage that has started. */
   readonly plans: readonly PlannedStage[];
   readonly logs: readonly (readonly JobEntry[])[];
@@ -286,7 +288,8 @@ export class WorkStore implements SessionStore {
       if (state.owner === worker) return { job, worker, epoch: state.epoch }; // a retried claim
       if (state.owner !== from) return undefined;
       const epoch = state.epoch + 1;
-      tx.put(key("state", job), pack({ ...state, owner: worker, epoch }));
+      const crashes = (state.crashes ?? 0) + (from === "" ? 0 : 1);
+      tx.put(key("state", job), pack({ ...state, owner: worker, epoch, crashes }));
       return { job, worker, epoch };
     });
     if (mastership === undefined) return undefined;
@@ -294,7 +297,21 @@ export class WorkStore implements SessionStore {
       Promise.all([viewOf(snapshot, job), rowsOfJob(snapshot, "plan", job), rowsOfJob(snapshot, "log", job)]),
     );
     if (view === undefined) throw unknownJob(job);
-    return { header: view.header, mastership, plans: plansIn(plans), logs: logsIn(logs) };
+    return {
+      header: view.header,
+      mastership,
+      crashes: view.state.crashes ?? 0,
+      plans: plansIn(plans),
+      logs: logsIn(logs),
+    };
+  }
+
+  /** job-worker/three-crashes. Without an `owner`, the next claim counts no crash. */
+  async changeState(master: Mastership, change: { readonly owner: "" } | { readonly crashes: 0 }): Promise<void> {
+    await this.asMaster(master, async (tx) => {
+      const row = key("state", master.job);
+      tx.put(row, pack({ ...stateIn(await tx.get(row)), ...change }));
+    });
   }
 
   /** A plan is valid only once its last chunk is written: a master may die between two transactions. */
