@@ -98,6 +98,11 @@ test("row-output/validate-first a record does not take the row of another one", 
   expect(rows.seen).toEqual([]);
 });
 
+test("row-output/unique-keys a duplicate in a much later transaction fails the job", async () => {
+  const stored = new Rows().store([...large, '{"key":7,"value":"other"}\n'], pointed);
+  await expect(stored).rejects.toThrow('two records have the key ["n",7]');
+});
+
 test("row-output/atomic rows appear in one transaction, or are rejected", async () => {
   const rows = new Rows();
   for (const texts of [large, [linesOf(49_001)]]) await expect(rows.store(texts)).rejects.toThrow("--pointer");

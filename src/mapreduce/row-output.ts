@@ -2,8 +2,9 @@
  * Writes a job's output as rows of the transactional keyspace. The last stage writes JSON lines to files, as for
  * `jsonlOutput()`, and when all files are complete they are converted to rows.
  *
- * row-output/validate-first. No row is written until every record is known to fit in one. Duplicate keys are rejected
- *     if they are adjacent or fit in one transaction.
+ * row-output/validate-first. No row is written until every record is known to fit in one.
+ * row-output/unique-keys. A record never replaces the row of another one. A duplicate key fails the job before anything
+ *     is written if both are in one transaction, and otherwise when the second one finds the row.
  * row-output/receipt. Each transaction reads the job's receipt, a row that records its progress. So a master can resume
  *     where another one died, and no job writes among rows that are not its own.
  * row-output/atomic. The rows appear in one transaction. Larger outputs are rejected, unless the job has a pointer: a
@@ -108,11 +109,20 @@ async function putBatch(tx: DatabaseTransaction<string>, target: RowTarget, batc
       `Cannot write keyspace:${prefix}: it has rows by now, and a job replaces nothing`,
     );
   const plain = tx.withValues(jsonValues, "application");
+  if (receipt === WRITING) await checkNew(plain, prefix, batch);
   for (const [key, value] of batch.rows) plain.put(key, value);
   // It was JSON
   if (batch.isLast && pointer !== undefined) plain.put(keyPrefix(pointer), keyPrefix(prefix) as JsonCompatible);
   if (batch.isLast || receipt !== WRITING) tx.put(receiptOf(target), batch.isLast ? DONE : WRITING);
   return batch.isLast;
+}
+
+/** row-output/unique-keys. A retry, or the next master, finds all rows of the batch with the same values. */
+async function checkNew(tx: DatabaseTransaction<JsonCompatible>, prefix: string, { rows }: Batch): Promise<void> {
+  const found = await tx.getMany(rows.map(([key]) => key));
+  const first = found.findIndex((value) => value !== undefined);
+  if (first === -1 || rows.every(([, value], i) => JSON.stringify(value) === JSON.stringify(found[i]))) return;
+  throw duplicateKey(prefix, JSON.stringify(rows[first]?.[0]));
 }
 
 /** row-output/cleanup, after `storeRows` failed. Resolves with the reason, or undefined if all rows exist after all. */

@@ -14,7 +14,7 @@ import { MARKED_BYTES } from "../kernel/key-table.ts";
 import { textWords } from "../kernel/text-words.ts";
 import { inputPaths } from "../paths.ts";
 import { Slice } from "../slice.ts";
-import type { Format, ReadOptions } from "./format.ts";
+import { type Format, hasHeaderRow, type ReadOptions } from "./format.ts";
 
 const NEWLINE = 10;
 const RETURN = 13;
@@ -51,7 +51,8 @@ export function byteCsv(paths: string | readonly string[] = [], options: ByteCsv
     hasByteRecords: true,
     reusesRecord: true,
     headBytes: HEAD_BYTES,
-    open: (range, sink, read) => new ByteCsvReader(range, sink, read, { header, separator }),
+    open: (range, sink, read) =>
+      new ByteCsvReader(range, sink, read, { header: hasHeaderRow(read.path, options), separator }),
   };
   return { format, paths: inputPaths("byteCsv", paths) };
 }

@@ -5,6 +5,7 @@ import { CSV_HEAD_BYTES, CsvReader } from "../../formats/text/csv-reader.ts";
 import { RowStarts } from "../../formats/text/quoted-rows.ts";
 import type { Input } from "../job.ts";
 import { inputPaths } from "../paths.ts";
+import { hasHeaderRow } from "./format.ts";
 import { encoded, type HiveOptions, type TextOptions, withPartitions } from "./text-options.ts";
 
 export interface CsvOptions extends TextOptions, HiveOptions {
@@ -38,7 +39,7 @@ export function csv(paths: string | readonly string[] = [], options: CsvOptions 
     open: (range, sink, read) =>
       new CsvReader(range, withPartitions(sink, read.path, options), {
         ...read,
-        header,
+        header: hasHeaderRow(read.path, options),
         separator,
         quotedNewlines,
         encoding,

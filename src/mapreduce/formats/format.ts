@@ -5,6 +5,7 @@
  * job-input/each-record-once. However a file is split, each record is delivered exactly once.
  */
 import type { Column } from "../../formats/columns.ts";
+import { FormatError } from "../../formats/format-error.ts";
 import type { FileSource } from "../../formats/parquet/parquet.ts";
 import type { Range, RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
 
@@ -66,3 +67,12 @@ export interface ReadOptions {
 
 /** A table's rows are always terminated, so they are limited only by V8's maximum string length. */
 export const TABLE_RECORD_BYTES_MAX: number = 500 * 1024 * 1024;
+
+/** The option `header` for a CSV file. Its default would drop the first row of a file that `csvOutput()` has written. */
+export function hasHeaderRow(path: string, { header }: { readonly header?: boolean }): boolean {
+  if (header !== undefined || !/(?:^|[/\\])part-\d{5}\.csv(?:\.\w+)?$/.test(path)) return header ?? true;
+  throw new FormatError(
+    `Cannot read ${path}: it is named like a file of \`csvOutput()\`, which has no header; ` +
+      "pass `{ header: false }`, or `{ header: true }` if its first row does name the columns",
+  );
+}

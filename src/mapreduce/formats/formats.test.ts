@@ -341,3 +341,12 @@ test("job-input/line-ownership a split within a long line is read no further tha
   expect([reader.push(new Uint8Array(20)), reader.push(new Uint8Array(1))]).toEqual([true, false]);
   reader.end();
 });
+
+test.each([csv, byteCsv])("a file of csvOutput() is read only with the option header", (format) => {
+  const sink = { record: () => undefined, bad: () => undefined };
+  const options = { path: "out/part-00000.csv", head: utf8("a,1\n"), recordBytesMax: 100 };
+  const open = (given: object) => () => format([], given).format.open({ start: 0, end: 4 }, sink, options);
+  expect(open({})).toThrow("which has no header");
+  expect(open({ header: false })).not.toThrow();
+  expect(open({ header: true })).not.toThrow();
+});
