@@ -245,6 +245,8 @@ export interface PlainTransaction {
    * stronger than `key-share` count only if it locks their keys again (lock-order/spare-locks).
    */
   abandonLocks?(position: number): void;
+  /** The caller's last attempt has ended. Releases the abandoned locks that it has not taken again. */
+  releaseSpareLocks?(): void;
   /**
    * At any time, once per lease: replaces what the transaction has under its lease by ordinary locks and reads.
    * Resolves with false if a lock was not granted, or the commit has begun: then it may still rely on the lease.
@@ -426,6 +428,8 @@ export type Statement = ByteLimit &
         /** SKIP LOCKED: a row that another transaction has locked is `busy`, and does not fail the statement. */
         readonly skipsLocked: boolean;
         readonly isLatest?: boolean;
+        /** With `key-share`: a row is `changed` only by a write of strength `update`, such as a deletion. */
+        readonly ignoresWeakWrites?: boolean;
         /** One more key, which is locked `key-share` before the others. Its state comes last. */
         readonly shared?: Uint8Array | undefined;
       }

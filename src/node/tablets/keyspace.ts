@@ -542,6 +542,7 @@ export class Keyspace {
       },
       lockPosition: () => begun?.lockPosition?.() ?? 0,
       abandonLocks: (position) => begun?.abandonLocks?.(position),
+      releaseSpareLocks: () => begun?.releaseSpareLocks?.(),
     };
   }
 

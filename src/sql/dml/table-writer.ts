@@ -350,6 +350,13 @@ export class TableWriter {
     return this.#changesKeys(before, after) ? "update" : "no-key-update";
   }
 
+  /** True if every change of a key moves the row. */
+  get hasOnlyRowKey(): boolean {
+    const keys = this.#keyPositions;
+    if (this.partitions !== undefined) return false; // a partition may have keys of its own
+    return keys.length > 0 && this.referablePositions.every((position) => keys.includes(position));
+  }
+
   /** True if `update` would change nothing but the stored row, and record no check. */
   changesOnlyRow(before: SqlRow, after: SqlRow): boolean {
     return (

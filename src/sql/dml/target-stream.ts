@@ -12,6 +12,9 @@
  * target-stream/moved-row. If another transaction has changed the primary key of a target row, the statement locks its
  *     remaining rows and restarts. A deleted row is only skipped. To tell them apart, a change of a primary key also
  *     deletes a marker key. That key never has a value, so garbage collection removes the marker.
+ * target-stream/deleted-row. A row that was deleted is skipped even if a new row has its key. Without other unique
+ *     keys, only a deletion or a move writes a row with the strength `update`. With them, so does a change of such a
+ *     key, which must not be skipped: the statement then rechecks the new row, as if it had begun later.
  * target-stream/same-partner. It also restarts if a column on which it joins has changed in a row. A recheck
  *     could match the new value with a row of the old snapshot, although both never existed at the same time.
  *
@@ -326,7 +329,8 @@ export class TargetStream {
   async #evaluateAgain(keys: readonly Uint8Array[]): Promise<void> {
     const execution = { ...this.#execution, reads: withNewestChunks(this.#execution) };
     const values = await execution.statement.getNewest(keys);
-    const newest = keys.flatMap((key, i): StoredRow[] => (values[i] === undefined ? [] : [[key, values[i]]]));
+    const existing = keys.flatMap((key, i): StoredRow[] => (values[i] === undefined ? [] : [[key, values[i]]]));
+    const newest = await this.#withoutNewRows(existing);
     if (newest.length === 0) return;
     const source = (this.#recheck ??= this.#plan.targets.planRecheck(execution.environment))(newest, execution);
     try {
@@ -341,6 +345,13 @@ export class TargetStream {
     } finally {
       await source.close();
     }
+  }
+
+  /** target-stream/deleted-row */
+  async #withoutNewRows(rows: readonly StoredRow[]): Promise<readonly StoredRow[]> {
+    if (rows.length === 0 || !this.#plan.writer.hasOnlyRowKey) return rows;
+    const isNew = await this.#execution.statement.hasStrongWrites(rows.map(([key]) => key));
+    return rows.filter((_, i) => isNew[i] !== true);
   }
 
   async #apply(changes: Iterable<RowChange>, isWritten: boolean): Promise<void> {

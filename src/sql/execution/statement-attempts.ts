@@ -31,6 +31,8 @@ export class StatementAttempts {
   readonly #fetches = cursorFetches();
   readonly #portals = portalsCreated();
   #failed: Attempts | undefined;
+  /** The block of the last attempt that failed. */
+  #restarted: TransactionBlock | undefined;
 
   /** Create it before the first attempt, and call `end` after the last. */
   constructor(session: SessionContext, statement: Node, block: TransactionBlock) {
@@ -54,6 +56,7 @@ export class StatementAttempts {
     this.#session.closePortals(this.#portals);
     if (this.#hasUsedCursor()) throw usedCursor(error); // routines/fetched-once
     if (!(this.#failed ??= new Attempts()).allowsAnother(error, catalog)) throw afterWrites(error);
+    this.#restarted = block;
     this.#session.runner.notices.discard(this.#noticeMark);
     this.#session.advisoryLocks.undoAttempt();
     this.#restoreSequenceValues();
@@ -67,6 +70,7 @@ export class StatementAttempts {
   }
 
   end(): void {
+    this.#restarted?.transaction.releaseSpareLocks();
     this.#session.runner.notices.release(this.#noticeMark);
     this.#session.advisoryLocks.endStatement();
   }

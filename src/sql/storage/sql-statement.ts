@@ -300,6 +300,13 @@ export class SqlStatement implements StatementWrites {
     return result.then(statesOf, wait === "nowait" ? throwNotObtained : undefined);
   }
 
+  /** For rows that the statement has locked: whether a write of strength `update` has followed its snapshot. */
+  async hasStrongWrites(keys: readonly Uint8Array[]): Promise<readonly boolean[]> {
+    const [at, { isLatest, lockMs: waitMs }] = [await this.timestamp(), this.#context];
+    const step = { type: "lock-rows", keys, strength: "key-share", waitMs, at, skipsLocked: false, isLatest } as const;
+    return statesOf(await this.#context.run({ ...step, ignoresWeakWrites: true })).map((state) => state === "changed");
+  }
+
   /** The statement has left no writes, and will be retried as a new one (lock-order/spare-locks). */
   abandon(): void {
     if (this.#lockPosition !== undefined) this.#context.locks.abandonLocks(this.#lockPosition);

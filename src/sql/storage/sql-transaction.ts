@@ -270,6 +270,11 @@ export class SqlTransaction {
     if (this.#level === "read-committed") this.#begun?.abandonLocks?.(position);
   }
 
+  /** lock-order/spare-locks: a statement that was restarted has ended. */
+  releaseSpareLocks(): void {
+    this.#begun?.releaseSpareLocks?.();
+  }
+
   /** Returns the number of the new savepoint. Later savepoints have higher numbers. */
   async savepoint(): Promise<number> {
     if (this.#carrier !== undefined) await this.#carrier; // a rollback to this savepoint must not hide its failure

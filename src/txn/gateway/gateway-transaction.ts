@@ -201,6 +201,10 @@ export class GatewayTransaction implements PlainTransaction {
     this.#machine?.abandonLocks(position);
   }
 
+  releaseSpareLocks(): void {
+    if (this.#machine !== undefined) this.#runEffects(this.#machine.releaseSpareLocks());
+  }
+
   transferLocks(): Promise<boolean> {
     const machine = this.#machine;
     if (this.#closedBecause !== undefined || this.#transferred !== undefined) return Promise.resolve(false);

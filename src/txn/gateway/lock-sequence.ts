@@ -8,7 +8,8 @@
  *     order.
  * lock-order/spare-locks. That includes the locks of its earlier attempts. When a SQL statement restarts, they become
  *     spare: the gateway forgets them, and the tablets keep them, so that the rows do not change again. The new attempt
- *     reclaims those that it needs. The others are released before the transaction waits for a lock, and at its end.
+ *     reclaims those that it needs. The others are released before the transaction waits for a lock, and when the
+ *     statement ends.
  * lock-order/on-conflict. ON CONFLICT holds none of a row's unique keys while it waits for another one, and stops at
  *     the first key that has a value. Its wait for such a key never aborts a transaction (row-lock/arbiter).
  *

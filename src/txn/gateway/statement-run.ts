@@ -87,7 +87,7 @@ export class StatementRun {
   #rejectedAtMs = Number.NEGATIVE_INFINITY;
   /** `lock-rows`: the states other than `locked`, by key name. */
   #rowStates: Map<string, RowLockState> | undefined;
-  /** Above READ COMMITTED: keys under `key-share` that were written after the snapshot. */
+  /** Above READ COMMITTED, or with `ignoresWeakWrites`: keys under `key-share` that were written after the snapshot. */
   #toValidate: Uint8Array[] | undefined;
   /** The transaction's lock position before this statement. */
   readonly #lockPosition: number;
@@ -120,6 +120,10 @@ export class StatementRun {
 
   get #unlocksIfFound(): boolean {
     return this.#statement.type === "read" && this.#statement.unlocksIfFound === true;
+  }
+
+  get #ignoresWeakWrites(): boolean {
+    return this.#statement.type === "lock-rows" && this.#statement.ignoresWeakWrites === true;
   }
 
   get #isIfFree(): boolean {
@@ -240,7 +244,8 @@ export class StatementRun {
     const { locks } = this.#state;
     if (!locks.covers(key, strength)) return false;
     const isChanged = this.#mayRestart && locks.hasSeenAfter(key, this.#snapshot);
-    if (isChanged) (this.#rowStates ??= new Map()).set(keyName(key), "changed");
+    if (isChanged && this.#ignoresWeakWrites) (this.#toValidate ??= []).push(key);
+    else if (isChanged) (this.#rowStates ??= new Map()).set(keyName(key), "changed");
     return true;
   }
 
@@ -310,7 +315,7 @@ export class StatementRun {
     if (strength !== "key-share" && usesLockedValues && isRetained && this.#statement.type !== "lock-rows")
       this.#storeValue(key, value);
     const isTooOld = seen > snapshot && snapshot !== TIMESTAMP_ZERO;
-    if (isTooOld && !wasLost && strength === "key-share" && !this.#mayRestart) {
+    if (isTooOld && !wasLost && strength === "key-share" && (!this.#mayRestart || this.#ignoresWeakWrites)) {
       (this.#toValidate ??= []).push(key);
       return;
     }
@@ -370,6 +375,12 @@ export class StatementRun {
     this.#toValidate = undefined;
     this.#stage = { type: "validating", call };
     return call.send();
+  }
+
+  /** A tablet validates keys in their order, and reports only the first that has changed. */
+  #foundStrongWrite(key: Uint8Array, validated: readonly Uint8Array[]): void {
+    (this.#rowStates ??= new Map()).set(keyName(key), "changed");
+    for (const other of validated) if (compareBytes(other, key) > 0) (this.#toValidate ??= []).push(other);
   }
 
   #readLocked(statement: LockedRead): readonly StatementEffect[] {
@@ -569,8 +580,10 @@ export class StatementRun {
         return NOTHING;
       }
       case "validating": {
-        const { response: final, sends } = stage.call.onResponse(id, response, nowMs);
-        if (final !== undefined && final.type !== "yes") return fail({ type: "retry", why: "changed" });
+        const { response: final, keys, sends } = stage.call.onResponse(id, response, nowMs);
+        if (this.#ignoresWeakWrites && final?.type === "no" && final.rejection.type === "changed")
+          this.#foundStrongWrite(final.rejection.key, keys);
+        else if (final !== undefined && final.type !== "yes") return fail({ type: "retry", why: "changed" });
         return stage.call.isDone ? this.#locked() : sends;
       }
       case "reading": {

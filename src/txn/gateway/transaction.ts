@@ -147,6 +147,7 @@ export class Transaction implements OwnLocks {
   #heartbeatAtMs: number | undefined;
   #outcome: TransactionOutcome | undefined;
   #transfer: LockTransfer | undefined;
+  #releasesSpare = false;
   /** The time of the last event that had one. */
   #nowMs = 0;
   /** Set while a transaction that has its outcome resolves its runs. After this time recovery does. */
@@ -248,6 +249,12 @@ export class Transaction implements OwnLocks {
     const saved = this.#state.savepoints.at(-1)?.locks ?? 0;
     if (this.#phase.type === "open" || this.#phase.type === "running")
       this.#state.abandonLocks(Math.max(position, saved));
+  }
+
+  /** lock-order/spare-locks. A running statement may be requesting one of them, so they go when it is done. */
+  releaseSpareLocks(): readonly TransactionEffect[] {
+    this.#releasesSpare = this.#phase.type === "running";
+    return this.#phase.type === "open" ? this.#state.releaseSpareLocks() : NOTHING;
   }
 
   /** Releases the savepoint and all later ones. Changes made since are kept. */
@@ -356,6 +363,7 @@ export class Transaction implements OwnLocks {
     for (const effect of effects) {
       if (effect.type === "done") {
         this.#phase = OPEN;
+        if (this.#releasesSpare) all.push(...this.releaseSpareLocks());
         if (next === undefined) all.push({ type: "result", id: run.id, result: effect.result });
         else
           for (const each of next === "commit" ? this.#commit(this.#nowMs) : this.#start(run.id, next)) all.push(each);
