@@ -208,6 +208,7 @@ export function rejectingWrites(
     ...(inner.cancel && { cancel: () => inner.cancel?.() }),
     lockPosition: () => inner.lockPosition?.() ?? 0,
     abandonLocks: (position) => inner.abandonLocks?.(position),
+    releaseSpareLocks: () => inner.releaseSpareLocks?.(),
   };
 }
 
