@@ -343,3 +343,19 @@ describe("backup-collection/small-documents", () => {
     await expect(collection.manifest(idOf(3))).rejects.toThrow("declares 1048576 bytes");
   });
 });
+
+test("backup-target/bounded-reads: an endless list of files, and a huge list of contents, are rejected", async () => {
+  const target = new MemoryTarget();
+  const collection = await BackupCollection.create({ target, codec: nodeCodec, key: undefined }, OWNER);
+  await add(collection, 1, []);
+  const name = contentsName(idOf(1));
+  const forged = utf8(`{"rows":[${"{},".repeat(3_000_000)}{}]}`);
+  await target.put(name, ...(await new FileFrames(nodeCodec, name, undefined).encode(forged, 0)));
+  await expect(collection.chainFor({})).rejects.toThrow("it has too many entries");
+
+  const file = { name: `backups/${"x".repeat(100_000)}`, bytes: 1 };
+  vi.spyOn(target, "list").mockImplementation(async function* () {
+    for (;;) yield file;
+  });
+  await expect(collection.list()).rejects.toThrow("it has too many files");
+});

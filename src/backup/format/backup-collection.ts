@@ -21,6 +21,7 @@ import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { checkReadableVersion } from "../../config/cluster-version.ts";
 import { DATA_FORMAT } from "../../node/data-directory.ts";
 import { BackupChain, OpenBackup } from "./backup-chain.ts";
+import { boundedList, LIST_BYTES_MAX } from "./bounded-list.ts";
 import type { TargetAccess } from "./data-file.ts";
 import { damaged, FileFrames, keyIdOf } from "./frames.ts";
 import {
@@ -51,6 +52,10 @@ export interface BackupListing {
 const CONCURRENT_READS = 16;
 /** backup-collection/small-documents. They have a few hundred bytes. */
 const DOCUMENT_BYTES_MAX = 64 * 1024;
+/** backup-target/bounded-reads. A value of three bytes takes many more on the heap. A file needs about ten. */
+const VALUES_MAX = 6_000_000;
+/** 1 for the bytes that can begin a value in JSON. */
+const WEIGHTS = Uint8Array.from({ length: 256 }, (_, byte) => Number("{[,".includes(String.fromCharCode(byte))));
 
 /** A timestamp as a time in UTC, for messages. */
 export const timeText = (at: number): string => new Date(Math.floor(at / 1_000)).toISOString();
@@ -123,7 +128,8 @@ export class BackupCollection {
 
   async #readAll(): Promise<BackupListing> {
     const found: { readonly id: string }[] = [];
-    for await (const { name } of this.access.target.list(MANIFESTS)) found.push({ id: name.slice(MANIFESTS.length) });
+    for await (const { name } of boundedList(this.access.target, MANIFESTS))
+      found.push({ id: name.slice(MANIFESTS.length) });
     return await listingOf(found, ({ id }) => this.manifest(id));
   }
 
@@ -232,7 +238,7 @@ export class BackupCollection {
     const { target } = this.access;
     const folder = dataFolder(manifest.id);
     const stored = new Map<string, number>();
-    for await (const { name, bytes } of target.list(folder)) stored.set(name, bytes);
+    for await (const { name, bytes } of boundedList(target, folder)) stored.set(name, bytes);
     for (const { name, bytes } of [...contents.rows, ...contents.blobs, ...contents.meta]) {
       if (stored.get(`${folder}${name}`) !== bytes) {
         const message = `Cannot complete the backup: ${folder}${name} was written, but is missing from ${target.url}`;
@@ -257,7 +263,7 @@ export class BackupCollection {
     await target.delete(manifestName(id)); // backup/manifest-last
     await target.delete(contentsName(id)); // backup/late-manifest
     const names: string[] = [];
-    for await (const { name } of target.list(dataFolder(id))) {
+    for await (const { name } of boundedList(target, dataFolder(id))) {
       if (name.startsWith(`${dataFolder(id)}meta-`)) names.unshift(name);
       else names.push(name);
     }
@@ -283,7 +289,8 @@ export class BackupCollection {
     const { target, codec, key } = this.access;
     const name = contentsName(id);
     const frame = await target.get(name);
-    return frame && parse(contentsSchema, await new FileFrames(codec, name, key).decode(frame, 0), name);
+    const frames = new FileFrames(codec, name, key);
+    return frame && parse(contentsSchema, await frames.decode(frame, 0, LIST_BYTES_MAX), name);
   }
 
   async #write(name: string, document: Manifest | Contents): Promise<void> {
@@ -327,8 +334,11 @@ async function listingOf<Item extends { readonly id: string }>(
 }
 
 function parse<T>(schema: v.GenericSchema<unknown, T>, bytes: Uint8Array, name: string): T {
+  let values = 0;
+  for (let i = 0; i < bytes.length; i++) values += WEIGHTS[bytes[i] ?? 0] ?? 0;
+  if (values > VALUES_MAX) throw damaged(`the backup file ${name}`, "it has too many entries");
   try {
-    return v.parse(schema, JSON.parse(fromUtf8(bytes)));
+    return v.parse(schema, JSON.parse(fromUtf8(bytes)), { abortEarly: true });
   } catch (cause) {
     throw damaged(`the backup file ${name}`, "its content is invalid", cause);
   }

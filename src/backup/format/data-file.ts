@@ -41,6 +41,8 @@ export interface VersionSpan {
   readonly to: VersionPosition | undefined;
 }
 
+/** backup-target/bounded-reads. A file of 32 MiB has fewer, unless its blobs have only a few bytes each. */
+const FRAMES_MAX = 2 ** 21;
 /** Consecutive frames are fetched with one request, up to this size. */
 const READ_BYTES = 4 * 1024 * 1024;
 
@@ -106,6 +108,7 @@ export class DataFileReader {
     const input = new ByteReader(await this.#frames.decode(await this.#read(at, indexBytes), at));
     const entries: FrameEntry[] = [];
     for (let offset = 0; input.remaining > 0; ) {
+      if (entries.length >= FRAMES_MAX) throw damaged(`the backup file ${this.#path}`, "it has too many frames");
       const length = input.varint();
       entries.push({ offset, length, label: input.bytes() });
       offset += length;

@@ -5,7 +5,8 @@
  * backup-target/outside-data. No backup is started in the data directory of a node, or in one of its `blobDirs`. It
  *     would be deleted with that directory, as when the node is removed or its disk is replaced.
  * backup-target/bounded-reads. Others may write to a target, so no size in it is trusted: one read, and the content of
- *     one frame, have at most `READ_BYTES_MAX`. Node.js aborts the process at a read of 2 GiB.
+ *     one frame, have at most `READ_BYTES_MAX`. Node.js aborts the process at a read of 2 GiB. Lists of
+ *     files and of frames have limits too, so that they fit into the heap.
  */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { S3Access } from "../../client/s3-client.ts";
