@@ -14,6 +14,7 @@ import { BACKUP, MONITOR, OPERATE } from "../protocols/http/http-access.ts";
 import { canonicalUrl } from "./format/node-backends.ts";
 import { type BackupRequest, DAY_MS } from "./jobs/backup-jobs.ts";
 import type { JobSecrets } from "./jobs/job-rows.ts";
+import { scheduleOwner } from "./jobs/schedule-owners.ts";
 import type { NodeBackups } from "./node-backups.ts";
 
 export interface TargetInput extends JobSecrets {
@@ -101,7 +102,8 @@ export function backupRoutes(backups: NodeBackups, access: Authorizer): readonly
       return await audited(call, "schedule.create", input.name, async () => {
         await jobs.checkCron(input.cron);
         await backups.prepareTarget(target, secrets);
-        return await jobs.putSchedule({ ...input, target }, secrets, replace);
+        const owner = scheduleOwner(access, call.principal);
+        return await jobs.putSchedule({ ...input, target, ...(owner && { owner }) }, secrets, replace);
       });
     }),
     post("schedules/{}/delete", async (call) => {

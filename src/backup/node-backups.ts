@@ -19,6 +19,7 @@ import { HistoryHolds } from "./jobs/history-holds.ts";
 import { BackupRows, type JobSecrets } from "./jobs/job-rows.ts";
 import { isTransient, type JobKind, jobErrorOf } from "./jobs/job-run.ts";
 import { JobRunner } from "./jobs/job-runner.ts";
+import { ownerProblem } from "./jobs/schedule-owners.ts";
 
 export interface NodeBackupsOptions {
   readonly node: AlthingNode;
@@ -90,6 +91,7 @@ export class NodeBackups {
     this.jobs = new BackupJobs({
       ...{ ports, time, rows, hasKeyspace },
       isDiskFull: () => keyspace.service.isFull?.() === true,
+      ownerProblem: (owner, target) => ownerProblem(node.access, owner, target),
       calendar: async () => (await load()).calendar,
       isSameDirectory: async (a, b) => await (await load()).isSameDirectory(a, b),
       wakeRunner: () => {

@@ -12,6 +12,7 @@ import { DAY_MS } from "../../src/backup/jobs/backup-jobs.ts";
 import { HEARTBEAT_MS, HistoryHolds } from "../../src/backup/jobs/history-holds.ts";
 import { BackupRows, jobKey } from "../../src/backup/jobs/job-rows.ts";
 import type { JobView } from "../../src/backup/jobs/job-views.ts";
+import { scheduleOwner } from "../../src/backup/jobs/schedule-owners.ts";
 import { NodeBackups } from "../../src/backup/node-backups.ts";
 import { MemoryTarget, syncCodec, type TargetFault } from "../../src/backup/testing/memory-target.ts";
 import { verifyChain } from "../../src/backup/verify-backup.ts";
@@ -48,6 +49,7 @@ import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import type { Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { testSeeds } from "./lib/seeds.ts";
+import { lead } from "./lib/tablet-stories.ts";
 import { openSession, rowsOf as query } from "./lib/sql-load.ts";
 
 beforeAll(loadParser);
@@ -391,6 +393,74 @@ test("a schedule keeps whole chains, and releases its history when it keeps fail
     { type: "clock-jump", node, atMs: 23_000 + 12_000 * node, byMs: -DAY_MS } as const,
   ]);
   await world.run(2, { ...calm, clock, faults, loads: [story], durationMs: 105_000 });
+});
+
+test("backup-schedule/owner-permitted: the schedule of a deleted user pauses until it is adopted", async () => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    const adopt = (name: string, replace: boolean) =>
+      world.call(client, async (backups, { node }) => {
+        await node.users?.create({ name, isAdmin: true, permissions: [] });
+        const owner = scheduleOwner(node.access, node.access.principalOf(name));
+        await backups.prepareTarget(TARGET, SECRETS);
+        await backups.jobs.putSchedule(
+          { name: "mine", target: TARGET, cron: "*/3 * * * * *", owner },
+          SECRETS,
+          replace,
+        );
+      });
+    const count = async (): Promise<number> => (await (await world.open()).list()).manifests.length;
+    await adopt("temp", false);
+    await client.sleep(4_000);
+    await world.call(client, async (_, { node }) => {
+      await node.users?.create({ name: "boss", isAdmin: true, permissions: [] });
+      await node.users?.remove("temp");
+      await node.users?.create({ name: "temp", isAdmin: true, permissions: [] });
+    });
+    await client.sleep(2_000);
+    const before = await count();
+    await client.sleep(7_000);
+    expect([before > 0, await count()]).toEqual([true, before]);
+    const [paused] = await world.call(client, ({ jobs }) => jobs.schedules());
+    expect(paused?.error?.message).toBe("Cannot start the backup: the schedule's owner temp was deleted");
+    await adopt("heir", true);
+    await client.sleep(3_000);
+    expect(await count()).toBeGreaterThan(before);
+  });
+  await world.run(2, { ...calm, clock, loads: [story], durationMs: 20_000 });
+});
+
+test("backup-job/parked: three lost nodes end a job and pause its schedule, and handovers do not", async () => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    const startMs = client.nowMs;
+    await world.call(client, (backups) => backups.prepareTarget(TARGET, SECRETS));
+    world.fault = (operation) => {
+      if (operation === "put") throw new AlthingError("TIMEOUT", "Cannot write: no response");
+    };
+    const schedule = { name: "often", target: TARGET, cron: "*/2 * * * * *" };
+    await world.call(client, ({ jobs }) => jobs.putSchedule(schedule, SECRETS, false));
+    for (const leader of [1, 2, 3, 1, 2]) {
+      await lead(client, undefined, leader);
+      await client.sleep(2_000);
+    }
+    const states = async () => (await world.call(client, ({ jobs }) => jobs.list())).map(({ state }) => state);
+    await client.sleep(startMs + 29_000 - client.nowMs); // after the second crash
+    expect(await states()).toEqual(["running"]);
+    await client.sleep(10_000);
+    world.fault = () => undefined;
+    await client.sleep(5_000);
+    expect(await states()).toEqual(["failed"]);
+    const [parked] = await world.call(client, ({ jobs }) => jobs.schedules());
+    expect(parked?.error?.message).toContain("has stopped 3 times");
+    await world.call(client, ({ jobs }) => jobs.putSchedule(schedule, SECRETS, true));
+    await client.sleep(5_000);
+    expect(await states()).toContain("succeeded");
+  });
+  const faults = [16_000, 23_000, 30_000].flatMap((atMs) =>
+    [1, 2, 3].map((node) => ({ type: "crash", node, atMs, mode: "process", downMs: 100 }) as const),
+  );
+  await world.run(2, { ...calm, clock, faults, loads: [story], durationMs: 55_000 });
 });
 
 test("backup-collection/one-cluster-one-key: a schedule leaves a target alone that another cluster has taken", async () => {

@@ -27,7 +27,9 @@ import {
   scheduleKey,
   scheduleSchema,
 } from "./job-rows.ts";
-import { type JobView, jobViewSchema, type ScheduleView, scheduleViewSchema } from "./job-views.ts";
+import { PARKED } from "./job-run.ts";
+import { type JobError, type JobView, jobViewSchema, type ScheduleView, scheduleViewSchema } from "./job-views.ts";
+import type { ScheduleOwner } from "./schedule-owners.ts";
 
 export interface BackupRequest {
   /** `auto`: an increment if the chain can be continued and its full backup is younger than `fullEveryMs`. */
@@ -41,7 +43,8 @@ export interface BackupRequest {
 
 /** An omitted setting keeps its value if the schedule exists, and otherwise has its default. */
 export type ScheduleRequest = Pick<ScheduleView, "name" | "target" | "cron"> &
-  Partial<Pick<ScheduleView, "fullEveryMs" | "retainMs" | "keepHistoryMs">>;
+  Partial<Pick<ScheduleView, "fullEveryMs" | "retainMs" | "keepHistoryMs">> &
+  Pick<ScheduleRow, "owner">;
 
 export interface BackupJobsOptions {
   readonly ports: Pick<Ports, "random">;
@@ -51,6 +54,8 @@ export interface BackupJobsOptions {
   /** False: there are no rows, and reading them would create the keyspace. */
   readonly hasKeyspace: () => boolean;
   readonly isDiskFull: () => boolean;
+  /** backup-schedule/owner-permitted */
+  readonly ownerProblem: (owner: ScheduleOwner, target: string) => JobError | undefined;
   readonly isSameDirectory: (a: string, b: string) => Promise<boolean>;
   /** Asks the leader of the meta group to read the rows. */
   readonly wakeRunner: () => void;
@@ -172,7 +177,8 @@ export class BackupJobs {
       if (old === undefined && all.length >= SCHEDULES_MAX)
         throw new AlthingError("REQUEST_INVALID", `Cannot create the schedule ${name}: the limit is ${SCHEDULES_MAX}`);
       const first = { ...SCHEDULE_DEFAULTS, createdAtMs: nowMs, lastSuccessAtMs: null, failures: 0, error: null };
-      const created: ScheduleRow = { ...first, ...old, ...settings, nextAtMs: nowMs, startedAtMs: null };
+      const { owner: _owner, isParked: _isParked, ...kept } = old ?? {};
+      const created: ScheduleRow = { ...first, ...kept, ...settings, nextAtMs: nowMs, startedAtMs: null };
       tx.put(scheduleKey(name), created);
       return created;
     });
@@ -200,6 +206,12 @@ export class BackupJobs {
       if (schedule === undefined || dueAtMs(schedule, nowMs) > nowMs) return false;
       const { cron, target, sealed, fullEveryMs, retainMs } = schedule;
       const nextAtMs = calendar.next(cron, "UTC", nowMs) ?? NEVER_MS;
+      const { owner, isParked = false, failures } = schedule;
+      const error = isParked ? PARKED : owner && this.#options.ownerProblem(owner, target);
+      if (error !== undefined) {
+        tx.put(scheduleKey(name), { ...schedule, nextAtMs, startedAtMs: nowMs, failures: failures + 1, error });
+        return false;
+      }
       const afterNextMs = calendar.next(cron, "UTC", nextAtMs) ?? nowMs;
       const keepHistoryMs = schedule.keepHistoryMs ?? Math.max(DAY_MS, afterNextMs - nowMs + HOUR_MS);
       const request: BackupRequest = { mode: "auto", fullEveryMs, retainMs, keepHistoryMs };
@@ -231,7 +243,7 @@ export class BackupJobs {
     if (jobs.some(({ id }) => id === row.id)) return undefined; // a retry
     // A full disk admits the rows of jobs only so that running ones can end.
     if (this.#options.isDiskFull()) {
-      const message = `Cannot start the ${row.kind}: the disk of a node is full; nothing was changed`;
+      const message = `Cannot start the ${row.kind}: too few nodes have disk space; nothing was changed`;
       throw backupError("DISK_FULL", message, "find the node with `althing status`, and free space on it");
     }
     for (const job of jobs) if (isActive(job) && (await isSame(job.target, row.target))) return job;

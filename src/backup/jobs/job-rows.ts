@@ -22,6 +22,7 @@ import { type Tuple, tupleRange } from "../../keyspace/tuple.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { backupError, type TargetSpec } from "../format/target.ts";
 import { type JobView, jobViewSchema, type ScheduleView, type Schema, scheduleViewSchema } from "./job-views.ts";
+import type { ScheduleOwner } from "./schedule-owners.ts";
 
 const SPACE = "althing backup";
 export const BACKUP_ROWS: KeyRange = tupleRange([SPACE]);
@@ -34,6 +35,8 @@ export const holdKey = (id: string): Tuple => [SPACE, "hold", id];
 export interface JobRow extends JobView {
   /** backup-job/fenced. Rises whenever a node takes over the job. */
   readonly attempt: number;
+  /** backup-job/parked. The attempts since the last checkpoint whose node has not reported that it still runs. */
+  readonly openAttempts?: readonly number[] | undefined;
   readonly isCancellable: boolean;
   readonly request: unknown;
   readonly sealed: string;
@@ -42,6 +45,10 @@ export interface JobRow extends JobView {
 export interface ScheduleRow extends ScheduleView {
   /** When its last backup started. Null: none has since it was created or changed. */
   readonly startedAtMs: number | null;
+  /** Absent: no user has created it. */
+  readonly owner?: ScheduleOwner | undefined;
+  /** backup-job/parked. It starts no backup until it is replaced. */
+  readonly isParked?: boolean | undefined;
   readonly sealed: string;
 }
 
@@ -63,11 +70,17 @@ export interface JobSecrets {
 
 export const jobSchema: Schema<JobRow> = v.intersect([
   jobViewSchema,
-  v.object({ attempt: v.number(), isCancellable: v.boolean(), request: v.unknown(), sealed: v.string() }),
+  v.object({
+    ...{ attempt: v.number(), openAttempts: v.optional(v.array(v.number())) },
+    ...{ isCancellable: v.boolean(), request: v.unknown(), sealed: v.string() },
+  }),
 ]);
 export const scheduleSchema: Schema<ScheduleRow> = v.intersect([
   scheduleViewSchema,
-  v.object({ startedAtMs: v.nullable(v.number()), sealed: v.string() }),
+  v.object({
+    ...{ startedAtMs: v.nullable(v.number()), sealed: v.string() },
+    ...{ owner: v.optional(v.object({ user: v.string(), id: v.string() })), isParked: v.optional(v.boolean()) },
+  }),
 ]);
 const holdSchema: Schema<HoldRow> = v.object({
   id: v.string(),

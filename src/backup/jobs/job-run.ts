@@ -7,6 +7,11 @@
  *     comes further than all its attempts on this node. An attempt may need long to reach that point again, so its time
  *     up to its last progress report does not count. Delays always count, so a job that never comes further fails.
  *     The limit is not stored, so it also restarts when a leader takes the job over.
+ * backup-job/parked. A job that ends its node would end each next leader too. So an attempt is recorded before it
+ *     begins, and is struck out at a checkpoint, or when its node outlives it. After three open attempts the job fails,
+ *     and its schedule pauses. After three more, it ends without a cleanup.
+ * backup-job/untrusted-input. A job reads what others may have written to its target, so a failed assertion in it
+ *     fails the job and not the node.
  * backup-job/stops-cleanly. The decision to stop is stored before anything is removed, so a job never resumes on
  *     checkpoints whose files are gone.
  * backup-job/true-outcome. A job succeeds if it has published its work, even if a later step or attempt has failed. If
@@ -17,8 +22,10 @@ import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { retryIdempotent } from "../../database/retry-idempotent.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
+import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { Retries } from "../../ports/retry.ts";
+import { backupError } from "../format/target.ts";
 import type { ClusterTime } from "./cluster-time.ts";
 import {
   type BackupRows,
@@ -75,6 +82,13 @@ type JobEnd = Pick<JobView, "state" | "result" | "error">;
 type Transaction = DatabaseTransaction<JsonCompatible>;
 
 const BACKOFF = { initialDelayMs: 200, maxDelayMs: 10_000 };
+/** backup-job/parked */
+const ATTEMPTS_MAX = 3;
+export const PARKED: JobError = {
+  code: "JOB_FAILED",
+  message: `Cannot continue the job: the node that ran it has stopped ${ATTEMPTS_MAX} times, so the job may be the cause`,
+  next: "check the logs of those nodes, and start it again; resume a schedule with `althing backup schedule create --replace`",
+};
 const DELETED_PER_TRANSACTION = 1_000;
 /** The rate of a shorter time gives no useful estimate. */
 const ETA_AFTER_MS = 1_000;
@@ -114,21 +128,21 @@ export class JobRun {
   /** Resolves with the final state, or undefined if the job was abandoned. Fails as transactions do. */
   async run(): Promise<JobView["state"] | undefined> {
     const kind = await this.#options.kind();
+    const lostAttempts = (this.#row.openAttempts?.length ?? 1) - 1;
     let end: JobEnd;
     try {
       if (this.#row.state !== "running") throw stopped();
+      if (lostAttempts >= ATTEMPTS_MAX) throw backupError("JOB_FAILED", PARKED.message, PARKED.next ?? "");
       end = { state: "succeeded", result: await this.#retrying(kind), error: null };
     } catch (error) {
-      // backup-job/stops-cleanly
-      const stop = (): Promise<JobRow> =>
-        this.#update((it) => (it.state === "running" ? { ...it, state: "stopping", error: jobErrorOf(error) } : it));
-      if (error instanceof AssertionError) {
-        // The cause may be in the backup. Then every node that resumed the job would stop too.
-        await stop().catch(() => undefined);
-        throw error;
-      }
+      this.#reportBug(error);
       if (this.#abandoned.signal.aborted) return undefined;
-      end = await this.#cleanUp(kind, await stop());
+      // backup-job/stops-cleanly
+      const row = await this.#update((it) =>
+        it.state === "running" ? { ...it, state: "stopping", error: jobErrorOf(error) } : it,
+      );
+      const isHopeless = lostAttempts >= 2 * ATTEMPTS_MAX;
+      end = isHopeless ? { state: "failed", result: null, error: PARKED } : await this.#cleanUp(kind, row);
     }
     await this.#finish(end);
     return end.state;
@@ -151,8 +165,29 @@ export class JobRun {
   }
 
   abandon(): void {
+    if (this.#abandoned.signal.aborted) return;
     this.#abandoned.abort();
     this.#stopped.abort();
+    this.#closeAttempt();
+  }
+
+  /** backup-job/parked. Not fenced, because the next attempt may have begun. If it fails, this one still counts. */
+  #closeAttempt(): void {
+    const { id, attempt } = this.#row;
+    this.#options.rows.db
+      .transaction(async (tx) => {
+        const row = rowOf(jobSchema, await tx.get(jobKey(id)));
+        if (row === undefined || !isActive(row)) return;
+        tx.put(jobKey(id), { ...row, openAttempts: (row.openAttempts ?? []).filter((one) => one !== attempt) });
+      })
+      .catch(ignoreOperatingError);
+  }
+
+  /** backup-job/untrusted-input */
+  #reportBug(error: unknown): void {
+    if (!(error instanceof AssertionError)) return;
+    const event = { type: "backup-job-invalid", level: "error", job: this.#row.id } as const;
+    this.#options.ports.observer.observe({ ...event, why: error.message });
   }
 
   /** backup-job/resumable */
@@ -187,7 +222,8 @@ export class JobRun {
       const result = await kind.cleanUp(this.#job(this.#abandoned.signal));
       if (result !== undefined) return { state: "succeeded", result, error: null };
     } catch (failure) {
-      if (failure instanceof AssertionError || this.#abandoned.signal.aborted) throw failure;
+      this.#reportBug(failure);
+      if (this.#abandoned.signal.aborted) throw stopped();
       const event = { type: "backup-cleanup-failed", level: "warn", job: this.#row.id } as const;
       this.#options.ports.observer.observe({ ...event, why: messageOf(failure) });
       if (error !== null && !isCancellable) return { state: "failed", result: null, error: unknownOutcome(error) };
@@ -204,7 +240,8 @@ export class JobRun {
       if (schedule !== undefined && end.state !== "canceled") {
         const outcome =
           end.error === null ? { lastSuccessAtMs: createdAtMs, failures: 0 } : { failures: schedule.failures + 1 };
-        tx.put(scheduleKey(schedule.name), { ...schedule, ...outcome, error: end.error });
+        const parked = end.error?.message === PARKED.message && { isParked: true };
+        tx.put(scheduleKey(schedule.name), { ...schedule, ...outcome, ...parked, error: end.error });
       }
       return { ...row, ...end, finishedAtMs, progress: null, sealed: "" };
     });
@@ -244,7 +281,11 @@ export class JobRun {
         return found;
       },
       checkpoint: async (name, value) => {
-        await transaction((tx) => tx.put([...stepsKey(id), name], value));
+        await write((row, tx) => {
+          tx.put([...stepsKey(id), name], value);
+          // backup-job/parked
+          return (row.openAttempts?.length ?? 0) > 1 ? { ...row, openAttempts: [row.attempt] } : row;
+        });
         this.#failing = undefined;
         this.#error = null;
       },

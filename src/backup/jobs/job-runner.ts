@@ -144,13 +144,15 @@ export class JobRunner {
       if (found === undefined || !isActive(found) || !this.#isLeader) return undefined;
       // Deadlines are in the cluster's time, which may differ from the clock of the node that created the job.
       const createdAtMs = found.attempt === 0 ? time.nowMs() : found.createdAtMs;
-      const taken = { ...found, createdAtMs, attempt: found.attempt + 1 };
+      const attempt = found.attempt + 1;
+      const taken = { ...found, createdAtMs, attempt, openAttempts: [...(found.openAttempts ?? []), attempt] };
       tx.put(jobKey(id), taken);
       return taken;
     });
-    if (row === undefined || !this.#isLeader) return;
+    if (row === undefined) return;
     const kind = async (): Promise<JobKind> => (await kindOf(row.kind)) ?? unknownKind;
     const run = new JobRun({ ports, time, rows, retryMs, kind }, row);
+    if (!this.#isLeader) return run.abandon();
     this.#runs.set(id, run);
     void this.#follow(row, run);
   }
@@ -162,6 +164,7 @@ export class JobRunner {
       if (state !== undefined) this.ended.set(`${kind} ${state}`, (this.ended.get(`${kind} ${state}`) ?? 0) + 1);
     } catch (error) {
       this.#task.reportError(error, { job: id }); // its end could not be stored, so it is taken over again
+      run.abandon();
       delayMs = ACTIVE_MS;
     }
     if (this.#runs.get(id) === run) this.#runs.delete(id);
