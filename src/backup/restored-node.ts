@@ -51,6 +51,7 @@ import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { openNodePorts } from "../host/node-ports.ts";
 import { type Identity, markJoined, openDataDirectory, storeKey } from "../node/data-directory.ts";
 import { SlotPlacement } from "../node/files/blob-placement.ts";
+import { holdChanges } from "../node/restore-hold.ts";
 import { currentPaths } from "../node/retained-state.ts";
 import { noopObserver } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
@@ -60,6 +61,7 @@ import { firstCheckpointMeta } from "./first-checkpoint-meta.ts";
 import type { KeyspaceRows, KeyspaceSize } from "./keyspace-rows.ts";
 import { fillBlobs, type SavedBlobs } from "./restored-blobs.ts";
 import { changeAll, clearDirectory, declareTablets, fillTablets } from "./restored-keyspace.ts";
+import { RestoredSagas } from "./restored-sagas.ts";
 import { RestoredSubscribers, type StoppedSubscribers } from "./restored-subscribers.ts";
 
 /** The subdirectory in which `node/` stores the files of the meta group. */
@@ -116,6 +118,8 @@ export interface NewClusterPlan {
   readonly keepRevisions?: boolean;
   /** restore/no-webhooks. Default false. */
   readonly omitsWebhooks?: boolean;
+  /** restore-hold/until-released. Default false. */
+  readonly isHeld?: boolean;
   /** Ids up to this one were used in the old cluster. New members get higher ones. */
   readonly usedIds?: number;
   /** Removed nodes in addition to those that `content` knows of (restore/keeps-removed). */
@@ -236,18 +240,20 @@ async function restoreState(
   changeAll(store, point, keys.changes);
   if (content.rows !== undefined && keyspace !== undefined && keyspace.keys > 0) {
     const { cuts } = keyspace;
+    const sagas = new RestoredSagas(Math.floor(wallUs / 1_000), plan.isHeld === true);
     await fillTablets(ports, {
       nodeId: member.id,
       engines,
       tablets: declareTablets(store, point, { configuration: start.configuration, cuts }),
       start,
-      rows: subscribers.rowsOf(content.rows),
+      rows: sagas.rowsOf(subscribers.rowsOf(content.rows)),
       at: timestamp(Math.max(1, store.timestampBound)), // restore/kept-state: the new cluster begins above it
       onProgress: (keys) => {
         plan.signal?.throwIfAborted();
         plan.onProgress?.(member, keys);
       },
     });
+    changeAll(store, point, holdChanges(sagas.marked, plan.isHeld === true));
     if (content.blobs !== undefined) {
       const placement = new SlotPlacement(store.directory, () => []);
       await fillBlobs(ports, {

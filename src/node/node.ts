@@ -42,6 +42,7 @@ import { Readiness } from "./readiness.ts";
 import { RemovalRecorder } from "./removal-recorder.ts";
 import { Replication } from "./replication/replication.ts";
 import { sampleResources } from "./resource-sampler.ts";
+import { releaseRestoreHold } from "./restore-hold.ts";
 import {
   completeMove,
   currentPaths,
@@ -261,6 +262,7 @@ export class AlthingNode {
       replication = surveyor;
       if (isReplacement(runtime.identity.incarnation))
         scope.own(deleteRetainedState(runtime.taskPorts, engines, () => hasAllLeaders(group, directory, surveyor)));
+      scope.own(releaseRestoreHold({ ports, directory, settings, database }));
       readiness = scope.own(readinessOf(runtime, group, opened, files));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
     }

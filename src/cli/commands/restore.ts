@@ -14,6 +14,7 @@ import { timestamp } from "../../base/timestamp.ts";
 import { type ConsensusEngine, nodeDefaults, PAXOS_ID_MAX } from "../../config/node-config.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
 import { hasErrno } from "../../host/system-error.ts";
+import { RELEASE_COMMAND, RESTORE_HOLD_NOTE } from "../../node/restore-hold.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import { initialMembersOf, parseInitialCluster, parseNodeConfig } from "../../server/config/node-config.ts";
@@ -184,6 +185,7 @@ async function writeDataDirectories(
       oldSecret,
       keepRevisions,
       omitsWebhooks: true,
+      isHeld: true,
       members: target.members.map((member) => ({ ...member, directory: path.join(staging.path, member.dir) })),
       onProgress: (member, keys, bytes) => output.progress(progressText(member, { keys, bytes }, summary)),
       signal,
@@ -208,6 +210,7 @@ async function writeDataDirectories(
       output.note(`${which} not work in the new cluster: ${reason}. All users and passwords were restored`);
     }
     for (const note of subscriberNotes(subscribers)) output.note(note);
+    if ((summary.keyspace?.keys ?? 0) > 0) output.note(`${RESTORE_HOLD_NOTE} ${hint(RELEASE_COMMAND)}`);
     if (target.local !== undefined) await writeProfile(staging.path, profileOf(target.local));
     await staging.finish({ isLocalCluster: target.local !== undefined });
   } catch (error) {

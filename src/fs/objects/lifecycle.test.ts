@@ -145,6 +145,20 @@ test("lifecycle/majority-time: a node whose clock is ahead deletes nothing early
   await world.until(store.close());
 });
 
+test("restore-hold/until-released: no rule is applied during the hold", async () => {
+  const world = await worldWith([rule({ expireAfterDays: 1 })], "never");
+  await world.until(world.put("a", "the text"));
+  let isHeld = true;
+  const store = world.open({ tuning, isHeld: () => isHeld });
+  store.beginLifecycle();
+  await pass(world, 365 * 24);
+  expect(await keysIn(world)).toEqual(["a"]);
+  isHeld = false;
+  await pass(world, 0);
+  expect(await keysIn(world)).toEqual([]);
+  await world.until(store.close());
+});
+
 test("lifecycle/only-if-unchanged: an object that is put while a rule removes the old one stays", async () => {
   const world = await worldWith([rule({ expireAfterDays: 1 })], "never");
   const keys = Array.from({ length: 12 }, (_, i) => `old/${i + 10}`);

@@ -59,6 +59,8 @@ export interface LifecycleOptions {
   readonly garbage: Garbage;
   readonly trash: TrashStore;
   readonly timeBounds: () => Promise<TimeBounds | undefined>;
+  /** restore-hold/until-released */
+  readonly isHeld?: (() => boolean) | undefined;
   readonly random: Random;
   readonly observer: Observer;
   readonly tasks?: TaskRegistry | undefined;
@@ -148,6 +150,7 @@ export class Lifecycle {
     } catch (error) {
       if (!(await this.#continuesAfter(error))) return;
     }
+    if (this.#options.isHeld?.() === true) return;
     const nowMs = (await timeBounds())?.earliestMs; // lifecycle/majority-time
     if (nowMs === undefined)
       throw new AlthingError(
