@@ -13,6 +13,7 @@ export interface SettingValues {
   readonly "gc.history": number;
   readonly "replication.dead_node_timeout": number;
   readonly "replication.factor": 1 | 3 | 5;
+  readonly "restore.hold": "off" | "on";
   readonly "s3.presigned_urls_v2": "off" | "on";
   /** −1: off. */
   readonly "scrub.interval": number;
@@ -46,6 +47,11 @@ export const clusterSettings: { readonly [Name in SettingName]: Setting<SettingV
     default: 3,
     values: [1, 3, 5],
     description: "the number of copies of each tablet and blob",
+  }),
+  "restore.hold": choiceSetting({
+    default: "off",
+    values: ["off", "on"],
+    description: "whether lifecycle rules and the deadlines of restored sagas wait; a restore turns it on",
   }),
   "s3.presigned_urls_v2": choiceSetting({
     default: "off",

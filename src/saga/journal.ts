@@ -301,6 +301,8 @@ export interface Journal {
   purge(purge: Purge, limit: number): Promise<boolean>;
   /** Reads the clock of the journal's database, in milliseconds since 1970. Absent: it has none. */
   now?(): Promise<number>;
+  /** The time of a restore whose hold is not released yet (`journals/restore-mark.ts`), or 0. */
+  restoredMs?(): Promise<number>;
   /** The whole journal of a run, in order. */
   entries(run: string): Promise<readonly string[]>;
   /** One page of the updates that a run has published, in order. Empty if there is no such run. */

@@ -95,6 +95,8 @@ export interface ObjectStoreOptions {
   readonly timeBounds: () => Promise<TimeBounds | undefined>;
   /** Whether the disk of any node is full. Default: never. */
   readonly isDiskFull?: (() => boolean) | undefined;
+  /** Whether lifecycle rules and the expiry of the trash must wait. Default: never. */
+  readonly isHeld?: (() => boolean) | undefined;
   readonly tuning?: ObjectStoreTuning;
 }
 
@@ -275,6 +277,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       uploads: this.#uploads,
       garbage: this.#garbage,
       trash: this.trash,
+      isHeld: options.isHeld,
       timeBounds: options.timeBounds,
       random,
       observer,

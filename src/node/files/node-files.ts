@@ -8,6 +8,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
+import { storedSetting } from "../../coordination/replicated-settings.ts";
 import type { Database } from "../../database/database.ts";
 import { forLongReads } from "../../database/long-reads.ts";
 import { jsonValues } from "../../database/value-codec.ts";
@@ -184,6 +185,7 @@ export class NodeFiles implements BlobExport {
       requireSessions: requireSession,
       timeBounds: options.timeBounds,
       isDiskFull: options.isDiskFull,
+      isHeld: () => storedSetting(directory, "restore.hold") === "on",
       tuning: options.tuning,
     });
     objects.beginLifecycle();

@@ -59,6 +59,7 @@ export class Retention {
   /** Deletes the runs that have expired. Fails as `Journal.purge`. */
   async purge(isStopped: () => boolean): Promise<void> {
     const { retentionMs, sagas, timings = workerTimings } = this.#settings;
+    if (((await this.#ports.journal.restoredMs?.()) ?? 0) > 0) return; // restore-hold/until-released
     const nowMs = await this.readTime();
     const recheckMs = storedTime(nowMs + Math.max(timings.purgeMs, Math.min(retentionMs, RECHECK_MS_MAX)));
     const awaits = this.#awaitedSteps();

@@ -139,6 +139,8 @@ export class Worker implements RunHost {
   #hasWork = false;
   /** The last poll found no remaining work and no other worker to monitor. */
   #isAlone = false;
+  /** As in `RunHost`. Undefined before the first poll, and so before the first claim. */
+  restoredMs: number | undefined;
   /** Runs whose inbox still has to be read. */
   readonly #signaled = new Set<string>();
   /** saga-worker/stale-inbox: the reads in flight, with the messages to omit. */
@@ -430,6 +432,7 @@ export class Worker implements RunHost {
     this.#reportIfFull();
     this.#host.queues.poll();
     const { journal } = this.#ports;
+    if (journal.restoredMs !== undefined && this.restoredMs !== 0) this.restoredMs = await journal.restoredMs();
     // First, so that the poll finds the runs that this resumes
     if (!this.#suspensions.isDone) await this.#suspensions.checkOwn();
     const served = this.#hasCapacity ? this.#served : [];

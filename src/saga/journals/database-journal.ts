@@ -89,6 +89,7 @@ import {
   released,
 } from "./journal-rules.ts";
 import { type PurgePass, purgeRuns, trimEntries } from "./old-rows.ts";
+import { RESTORE_MARK } from "./restore-mark.ts";
 import { readEntries, readHistories, type Unread } from "./run-histories.ts";
 import { findOwned, listEnded, listedIn, OwnedRuns } from "./run-lists.ts";
 import {
@@ -574,6 +575,11 @@ export class DatabaseJournal implements Journal {
 
   async trim(run: string, before: number): Promise<void> {
     await trimEntries(this.#db, run, before);
+  }
+
+  async restoredMs(): Promise<number> {
+    const restoredMs = Number(await this.#db.get(key(RESTORE_MARK)));
+    return Number.isFinite(restoredMs) ? restoredMs : 0;
   }
 
   async now(): Promise<number> {

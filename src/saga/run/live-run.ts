@@ -70,6 +70,8 @@ export interface RunHost extends AttemptHost {
   /** The size limit of an input or result, in characters. */
   readonly payloadMax: number;
   readonly children: ChildRuns;
+  /** restore-hold/until-released. The deadlines of the runs that were created before this wall time wait. */
+  readonly restoredMs?: number | undefined;
   /** Accepts the change synchronously, and calls `written` when it is durable. */
   append(run: LiveRun, change: RunChange): void;
   once(
@@ -116,6 +118,8 @@ interface PendingCall {
 const STALL_MS = 1_000;
 const STALL_MS_WHILE_BUSY = 15_000;
 const PROGRAM_EVENTS: ReadonlySet<RunEvent["type"]> = new Set(["call", "restart", "returned", "failed"]);
+/** How often a deadline that a restore holds is checked again. */
+const HELD_DEADLINE_MS = 60_000;
 
 export class LiveRun implements ProgramHost {
   readonly run: string;
@@ -275,7 +279,11 @@ export class LiveRun implements ProgramHost {
         type: "abort",
         message: `the saga has a deadline of ${deadlineMs} ms, and it has passed`,
       };
-      this.#timer(leftMs, () => this.dispatch({ type: "cancel", failure }));
+      const expire = (): void => {
+        if (createdMs < (this.#host.restoredMs ?? 0)) this.#timer(HELD_DEADLINE_MS, expire);
+        else this.dispatch({ type: "cancel", failure });
+      };
+      this.#timer(leftMs, expire);
     }
     const { attempts } = this.#host.services;
     // The code that starts a run may itself be a step of another run, or of this one before its checkpoint.
