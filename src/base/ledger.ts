@@ -58,7 +58,15 @@ export interface ResourceSpec {
   readonly anonymousMax?: number;
 }
 
-export class Resource {
+/** What the metrics show of a resource. */
+export interface Usage {
+  readonly spec: Pick<ResourceSpec, "name" | "max">;
+  readonly used: number;
+  readonly holders: ReadonlyMap<Account, number>;
+  readonly refusals: number;
+}
+
+export class Resource implements Usage {
   readonly spec: ResourceSpec;
   /** The number of charges that did not fit. */
   refusals = 0;
@@ -216,18 +224,19 @@ export class Holding {
 export class Ledger {
   readonly time: ThreadTime;
   readonly #resources = new Map<string, Resource>();
+  readonly #added: Usage[] = [];
 
   constructor(clock: ThreadClock) {
     this.time = new ThreadTime(clock);
   }
 
-  get resources(): Iterable<Resource> {
-    return this.#resources.values();
+  get resources(): readonly Usage[] {
+    return [...this.#resources.values(), ...this.#added];
   }
 
   /** Lists a resource that its owner has created, for the metrics. */
-  add(resource: Resource): void {
-    this.#resources.set(resource.spec.name, resource);
+  add(resource: Usage): void {
+    this.#added.push(resource);
   }
 
   /** The resource with the name in `spec`. The first call creates it. */

@@ -12,6 +12,11 @@ export interface Limits {
    * blocks all later writes.
    */
   readonly deletedKeysMax: number;
+  /**
+   * Memory for etcd's keys, their revisions and leases (`coordination/index-quota.ts`). At the limit the node raises
+   * NOSPACE. 0: a quarter of the JavaScript heap limit.
+   */
+  readonly etcdIndexBytesMax: number;
   /** The size of one key and of one value of the keyspace. The engine allows keys of at most 3,400 bytes. */
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
@@ -86,6 +91,7 @@ export const defaultLimits: Limits = {
   requestBytesMax: 1_572_864,
   txnOperationsMax: 128,
   deletedKeysMax: 1_000_000,
+  etcdIndexBytesMax: 0,
   keyBytesMax: 3_400,
   valueBytesMax: 1024 * 1024,
   transactionBytesMax: 16 * 1024 * 1024,

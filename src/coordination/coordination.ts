@@ -2,6 +2,7 @@
  * etcd's services on one replicated group. Each node has one instance, and any node can serve any call. A call fails
  * with an `EtcdError`, which has etcd's code and message, or with an `AlthingError` where etcd has no such error.
  */
+
 import { BytesError } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -15,6 +16,7 @@ import { AutoCompaction, type AutoCompactionMode } from "./auto-compaction.ts";
 import { ClusterService, type RemovalGuard } from "./cluster-service.ts";
 import { ElectionService } from "./election-service.ts";
 import { EtcdError } from "./etcd-error.ts";
+import type { IndexQuota } from "./index-quota.ts";
 import { KvService } from "./kv-service.ts";
 import { decodeLeaderCall, encodeLeaderReply } from "./leader-call.ts";
 import { LeaseService } from "./lease-service.ts";
@@ -47,7 +49,10 @@ export interface CoordinationOptions {
   readonly store: Store;
   readonly ports: Pick<Ports, "clock" | "random" | "observer" | "tasks"> & { readonly kernels: Kernels };
   readonly clusterId: bigint;
-  readonly limits: Pick<Limits, "requestBytesMax" | "txnOperationsMax" | "deletedKeysMax" | "watchQueueBytesMax">;
+  readonly limits: Pick<
+    Limits,
+    "requestBytesMax" | "txnOperationsMax" | "deletedKeysMax" | "watchQueueBytesMax" | "etcdIndexBytesMax"
+  >;
   readonly electionMs: number;
   readonly callTimeoutMs: number;
   /** `lease`: the leader serves reads under its lease. Safe only with suitable timings. Default `linearizable`. */
@@ -57,10 +62,11 @@ export interface CoordinationOptions {
   readonly leaseCheckpointMs?: number;
   /** The interval of progress notifications for idle watchers that requested them. Default ten minutes, as in etcd. */
   readonly watchProgressMs?: number;
-  /** The maximum number of watchers on this node. Default 200,000. */
+  /** The maximum number of watchers on this node. Default 225,000, of which one user gets 200,000. */
   readonly watchersMax?: number;
   /** For tests: see `WatchHubOptions`. */
   readonly smallChangesMax?: number;
+  readonly eventsMax?: number;
   readonly removalGuard?: RemovalGuard;
   /** Whether this node has a connection to another one. Default: true. */
   readonly isConnected?: (node: NodeId) => boolean;
@@ -77,6 +83,7 @@ export class Coordination {
   readonly cluster: ClusterService;
   readonly maintenance: MaintenanceService;
   readonly alarms: MemberAlarms;
+  readonly quota: IndexQuota;
   /** Timestamps for transactions. They are not part of etcd's protocol. */
   readonly timestamps: TimestampRequests;
   /** The cluster's own records, such as where the tablets are. They are not part of etcd's protocol either. */
@@ -107,8 +114,10 @@ export class Coordination {
       observer,
       clusterId: options.clusterId,
       requestBytesMax: limits.requestBytesMax,
+      indexBytesMax: limits.etcdIndexBytesMax,
       readLevel,
     });
+    this.quota = replicated.quota;
     this.kv = new KvService(replicated, {
       txnOperationsMax: limits.txnOperationsMax,
       deletedKeysMax: limits.deletedKeysMax,
@@ -132,8 +141,9 @@ export class Coordination {
       header: (revision) => replicated.header(revision),
       progressIntervalMs: options.watchProgressMs ?? 600_000,
       fragmentBytes: limits.requestBytesMax,
-      watchersMax: options.watchersMax ?? 200_000,
+      watchersMax: options.watchersMax ?? 225_000,
       smallChangesMax: options.smallChangesMax,
+      eventsMax: options.eventsMax,
       queueBytesMax: limits.watchQueueBytesMax,
       rejection: () => (handle.status().removedAsOf === undefined ? undefined : removed()),
     });

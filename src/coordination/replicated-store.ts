@@ -2,6 +2,7 @@
  * The replicated store as the services use it: proposals through the log, reads of this node's replica, and response
  * headers. The outcomes of the group become etcd's errors here.
  */
+
 import { assert } from "../base/assert.ts";
 import { isCoreError } from "../base/errors.ts";
 import type { Steps } from "../base/slices.ts";
@@ -13,6 +14,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Random } from "../ports/random.ts";
 import { EtcdError, type EtcdErrorCode } from "./etcd-error.ts";
+import { IndexQuota } from "./index-quota.ts";
 import { AlarmType, type ResponseHeader } from "./messages.ts";
 import { REPLACED, type Store, type StoreQuery, type StoreQueryResult } from "./store/store.ts";
 import type { StoreResult } from "./store/store-result.ts";
@@ -30,6 +32,8 @@ export interface ReplicatedStoreOptions {
   readonly clusterId: bigint;
   /** Larger commands are rejected. */
   readonly requestBytesMax: number;
+  /** See `IndexQuota`. Default 0. */
+  readonly indexBytesMax?: number;
   /** How fresh the data is for reads that are not `serializable`. */
   readonly readLevel: Extract<ReadLevel, "linearizable" | "lease">;
 }
@@ -41,6 +45,7 @@ export class ReplicatedStore {
   readonly clock: Clock;
   readonly random: Random;
   readonly observer: Observer;
+  readonly quota: IndexQuota;
   readonly #clusterId: bigint;
   readonly #requestBytesMax: number;
   readonly #readLevel: ReadLevel;
@@ -51,6 +56,7 @@ export class ReplicatedStore {
     this.clock = options.clock;
     this.random = options.random;
     this.observer = options.observer;
+    this.quota = new IndexQuota(options.store, options.indexBytesMax ?? 0);
     this.#clusterId = options.clusterId;
     this.#requestBytesMax = options.requestBytesMax;
     this.#readLevel = options.readLevel;
@@ -102,8 +108,12 @@ export class ReplicatedStore {
     );
   }
 
-  /** Whether this node knows of a member whose disk is full. */
+  /** Whether this node knows of a member whose disk is full, or which has reached its quota (index-quota/alarm). */
   #lacksSpace(): boolean {
+    if (this.quota.isReached) {
+      this.quota.refusals++;
+      return true;
+    }
     return this.local.isComplete && this.local.alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE);
   }
 

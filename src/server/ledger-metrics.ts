@@ -1,11 +1,10 @@
 /** What users hold of a node's resources (`base/ledger.ts`). There is no label for the user: their number is unbounded. */
-import type { Ledger, Resource } from "../base/ledger.ts";
+import type { Ledger, Usage } from "../base/ledger.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 
 export function ledgerMetrics({ resources, time }: Ledger): readonly SampledMetric[] {
-  const all = [...resources];
-  const each = (valueOf: (resource: Resource) => number): SampledMetric["samples"] =>
-    all.map((resource) => ({ labels: { resource: resource.spec.name }, value: valueOf(resource) }));
+  const each = (valueOf: (resource: Usage) => number): SampledMetric["samples"] =>
+    resources.map((resource) => ({ labels: { resource: resource.spec.name }, value: valueOf(resource) }));
   return [
     {
       name: "althing_resource_used",

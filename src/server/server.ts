@@ -25,6 +25,7 @@ import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { openMemoryPorts, openNodePorts } from "../host/node-ports.ts";
 import { nodeTimeZones } from "../host/node-time-zones.ts";
+import { heapBytesMax } from "../host/node-watchdog.ts";
 import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { rateLimited } from "../host/observers/rate-limited.ts";
@@ -232,7 +233,7 @@ export class Server {
 
 /** Fails as `openCertificates`, `AlthingNode.open` and `openProtocolServer` do. */
 export async function openServer(given: ServerOptions): Promise<Server> {
-  const options = withinOpenFileLimit(given);
+  const options = withIndexQuota(withinOpenFileLimit(given));
   guestAccessOf(options); // fails before anything is opened
   const blobDirs = blobDirsOf(options);
   const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
@@ -323,6 +324,8 @@ export async function openServer(given: ServerOptions): Promise<Server> {
   );
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
+  ledger.add(node.coordination.quota);
+  ledger.add(node.coordination.watches.watchers);
   metrics.addSource(() => ledgerMetrics(ledger));
   const sessions = data && (() => data.sql.sessionCounts());
   const connections = (): number => server.connections;
@@ -351,6 +354,14 @@ export async function openServer(given: ServerOptions): Promise<Server> {
   }
   const { guestPassword } = entrance;
   return new Server({ node, files, sql, events: data?.events, guestPassword }, server, scope.move());
+}
+
+/** The default depends on the memory, which the node itself cannot read. */
+function withIndexQuota(options: ServerOptions): ServerOptions {
+  const { node } = options;
+  if (node.limits.etcdIndexBytesMax > 0) return options;
+  const etcdIndexBytesMax = Math.floor(heapBytesMax() / 4);
+  return { ...options, node: { ...node, limits: { ...node.limits, etcdIndexBytesMax } } };
 }
 
 /** open-files/reserved-for-data */
@@ -549,12 +560,12 @@ function etcdStats(
   };
 }
 
-function problemsOf({ group, store }: AlthingNode): KnownProblems {
+function problemsOf({ group, store, coordination }: AlthingNode): KnownProblems {
   const { missing, diskFull, nodeId } = group.status();
   const full = new Set(diskFull ? [Number(nodeId)] : []);
   const alarms = store.isComplete ? store.alarms : [];
   for (const { alarm, memberId } of alarms) if (alarm === AlarmType.NOSPACE) full.add(Number(memberId));
-  return { missing, full: [...full].sort((a, b) => a - b) };
+  return { missing, full: [...full].sort((a, b) => a - b), isAtQuota: !diskFull && coordination.quota.isRationed };
 }
 
 function reportOf(

@@ -13,7 +13,7 @@ let greedy: Account;
 let modest: Account;
 
 beforeAll(async () => {
-  const limits = { pendingBytesMax: 8 * MB, unreadBytesMax: 16 * MB, openTransactionsMax: 18 };
+  const limits = { pendingBytesMax: 8 * MB, unreadBytesMax: 16 * MB, openTransactionsMax: 18, etcdIndexBytesMax: MB };
   node = await SecuredNode.open({}, { ...defaultLimits, ...limits });
   const grants = ["read,write keyspace:*", "read,write etcd:*"];
   [greedy, modest] = [await node.addUser("greedy", ...grants), await node.addUser("modest", ...grants)];
@@ -75,4 +75,17 @@ test("open transactions", async () => {
   expect(statuses.indexOf(429)).toBe(16);
   expect(await node.post(modest, "transactions/begin", {})).toMatchObject({ status: 200 });
   expect(await metric("used", "open_transactions")).toBe(17);
+});
+
+test("index-quota/rationed: the keys of a user who may write only some", async () => {
+  const put = (who: Account, key: string) => node.post(who, "/v3/kv/put", { key: btoa(key) });
+  const [a, b] = [await node.addUser("a", "write etcd:a/*"), await node.addUser("b", "write etcd:b/*")];
+  let stored = 0;
+  while ((await put(a, `a/${stored}`.padEnd(50_000))).status === 200) stored++;
+  expect(stored).toBe(18);
+  const detail = expect.stringContaining("limits.etcdIndexBytesMax");
+  const txn = { success: [{ requestPut: { key: btoa("a/".padEnd(50_000)) } }] };
+  expect(await node.post(a, "/v3/kv/txn", txn)).toMatchObject({ status: 429, json: { detail } });
+  expect(await put(b, "b/key")).toMatchObject({ status: 200 });
+  expect((await node.post(node.root, "/v3/maintenance/alarm", {})).json).toEqual({});
 });

@@ -103,6 +103,8 @@ export class KeyIndex {
   #blocks: KeyEntry[][] = [];
   /** Incremented when a block changes. A sliced range read must then seek to its position again. */
   #changes = 0;
+  /** The length of all names. */
+  nameBytes = 0;
 
   get size(): number {
     return this.#entries.size;
@@ -116,6 +118,7 @@ export class KeyIndex {
   add(entry: KeyEntry): void {
     assert(!this.#entries.has(entry.name), "key-index/sorted-blocks: a name is in the index only once");
     this.#entries.set(entry.name, entry);
+    this.nameBytes += entry.name.length;
     this.#changes++;
     const at = this.#blockOf(entry.name);
     const block = this.#blocks[at];
@@ -135,6 +138,7 @@ export class KeyIndex {
   remove(name: string): void {
     const existed = this.#entries.delete(name);
     assert(existed, "key-index/sorted-blocks: the removed name is in the index");
+    this.nameBytes -= name.length;
     this.#changes++;
     const at = this.#blockOf(name);
     const block = this.#blocks[at];
@@ -147,6 +151,7 @@ export class KeyIndex {
 
   clear(): void {
     this.#entries.clear();
+    this.nameBytes = 0;
     this.#blocks = [];
     this.#changes++;
   }

@@ -107,6 +107,9 @@ export class Mvcc {
   #sub: number | undefined;
   /** kv-mvcc/sliced-txn. True between two slices of a large transaction. */
   isSuspended = false;
+  /** Keys that were deleted at exactly a compacted revision, and the length of their names. The next one removes them. */
+  readonly #leftovers = new Set<KeyEntry>();
+  #leftoverBytes = 0;
   /** kv-mvcc/pinned-read. The revisions that sliced reads have pinned. */
   readonly #pins = new Set<{ readonly revision: number }>();
 
@@ -135,6 +138,27 @@ export class Mvcc {
 
   get keyCount(): number {
     return this.#index.size;
+  }
+
+  /** What deletions and a compaction can free. The leftovers are excluded, because only a later write lets them go. */
+  get footprint(): { readonly keys: number; readonly nameBytes: number; readonly records: number } {
+    const { size, nameBytes } = this.#index;
+    const left = this.#leftovers.size;
+    return { keys: size - left, nameBytes: nameBytes - this.#leftoverBytes, records: this.#recordCount - left };
+  }
+
+  /** Call it after the entry was changed, compacted or removed. */
+  #trackLeftover(entry: KeyEntry): void {
+    const isLeftover = entry.tombstone && entry.main === this.#compactRevision;
+    if (isLeftover === this.#leftovers.has(entry)) return;
+    if (isLeftover) this.#leftovers.add(entry);
+    else this.#leftovers.delete(entry);
+    this.#leftoverBytes += isLeftover ? entry.name.length : -entry.name.length;
+  }
+
+  /** Also true for a deleted key until it is compacted. */
+  isIndexed(key: Uint8Array): boolean {
+    return this.#index.get(this.#latin1(key)) !== undefined;
   }
 
   /** Entries in name order, including those of deleted keys. */
@@ -182,6 +206,7 @@ export class Mvcc {
       if (entry.lease !== lease) this.#leases.detach(entry.lease, entry);
       this.#cache.forget(entry);
       entry.advance(main, sub);
+      if (entry.tombstone) this.#trackLeftover(entry);
     }
     if (entry.createRevision === 0) entry.createRevision = main;
     entry.version++;
@@ -408,6 +433,7 @@ export class Mvcc {
     };
     for (const entry of page) {
       const isEmpty = entry.compact(this.#compactRevision, drop);
+      if (entry.tombstone) this.#trackLeftover(entry);
       if (!isEmpty) continue;
       this.#cache.forget(entry);
       this.#index.remove(entry.name);
@@ -439,6 +465,8 @@ export class Mvcc {
     this.isSuspended = false;
     this.#pins.clear(); // it is never resumed, so its pins would prevent every later compaction
     this.#index.clear();
+    this.#leftovers.clear();
+    this.#leftoverBytes = 0;
     this.#cache.clear();
     this.#history.reset(state.revision);
     this.#revision = state.revision;
@@ -465,5 +493,6 @@ export class Mvcc {
     entry.version = kv.version;
     entry.lease = kv.lease;
     this.#leases.attach(kv.lease, entry);
+    this.#trackLeftover(entry);
   }
 }

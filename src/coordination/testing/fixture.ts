@@ -88,6 +88,7 @@ export class RecordedWatch {
         this.failures.push(error);
         more.onFailure?.(error);
       },
+      account: more.account,
       ...(more.prepare && { prepare: more.prepare }),
       ...(more.hasSpace && { hasSpace: more.hasSpace }),
     });

@@ -1,7 +1,9 @@
 // Watches: order, completeness, atomicity, slow clients, compaction and progress.
+
 import * as fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { userAccount } from "../../base/ledger.ts";
 import { Prng } from "../../base/prng.ts";
 import { simKernels } from "../../sim/sim-kernels.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
@@ -80,6 +82,56 @@ describe("creating and cancelling", () => {
     ]);
     w.cancel(0).create(all);
     expect(await w.lines()).toEqual(["0@1 canceled", "2@1 created"]);
+  });
+
+  test("one user leaves watchers for others", async () => {
+    const f = new Fixture(simKernels, { coordination: { watchersMax: 9 } });
+    const greedy = f.watch({ account: userAccount("greedy") });
+    for (let i = 0; i < 9; i++) greedy.create(all);
+    expect((await greedy.lines()).slice(7)).toEqual([
+      "7@1 created",
+      "-1@1 created canceled etcdserver: too many requests",
+    ]);
+    expect(
+      await f
+        .watch({ account: userAccount("modest") })
+        .create(all)
+        .lines(),
+    ).toEqual(["0@1 created"]);
+    greedy.stream.close();
+    expect(f.coordination.watches.watchers.used).toBe(1);
+  });
+
+  test("watch/bounded-fan-out: writes wake many watchers in batches, and each gets everything once", async () => {
+    const f = new Fixture(simKernels, { coordination: { eventsMax: 400 } });
+    const iterations: number[] = [];
+    let isOpen = false;
+    const onResponse = ({ events }: WatchResponse): void => {
+      if (!isOpen) {
+        iterations.push(0);
+        f.clock.afterIteration(() => (isOpen = false));
+      }
+      isOpen = true;
+      iterations.push((iterations.pop() ?? 0) + events.length);
+    };
+    const greedy = f.watch({ account: userAccount("greedy"), onResponse });
+    for (let i = 0; i < 1_100; i++) greedy.create(all);
+    let sentBefore: number | undefined;
+    const note = ({ events }: WatchResponse): void => {
+      if (events.length > 0) sentBefore ??= greedy.responses.length - 1_100;
+    };
+    f.watch({ account: userAccount("modest"), onResponse: note }).create(all);
+    const puts = (keys: string) =>
+      [...keys].map((key) => ({ request: { type: "requestPut", value: { key: b(key) } } }) as const);
+    for (const keys of ["abcdefghij", "a", "abc"])
+      await f.coordination.kv.txn(TxnRequest.make({ success: puts(keys) }));
+    while (f.coordination.watches.counts.unsynced > 0) await settle();
+    const received = new Map<number, string>();
+    for (const { watchId, events } of greedy.responses)
+      received.set(watchId, (received.get(watchId) ?? "") + events.map(({ kv }) => kv?.modRevision).join(""));
+    expect([received.size, ...new Set(received.values())]).toEqual([1_100, "22222222223444"]);
+    expect(Math.max(...iterations)).toBeLessThanOrEqual(2 * 400); // for the synced and the unsynced watchers
+    expect(sentBefore).toBe(0);
   });
 
   test("a node limits the bytes of the keys of its watchers", async () => {

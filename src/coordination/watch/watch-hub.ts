@@ -28,6 +28,8 @@
  * watch/large-revision. A *large* revision, one with many changes or large previous values, is never handled in one
  *     event-loop iteration. Its watchers become unsynced, and a job of the background lane collects and encodes their
  *     events in slices. Other watchers continue meanwhile.
+ * watch/bounded-fan-out. The events of all watchers together are limited in each event-loop iteration. Watchers of a
+ *     write that exceeds it become unsynced, and catch up in batches. Users with few watchers come first.
  * watch/pause-without-memory. A stream for whose responses the node has no memory left counts as paused until memory is
  *     available again.
  *
@@ -41,6 +43,7 @@
  */
 
 import { AlthingError, isCoreError } from "../../base/errors.ts";
+import { Resource } from "../../base/ledger.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -69,12 +72,14 @@ export interface WatchHubOptions {
   readonly progressIntervalMs: number;
   /** Larger responses are split into fragments, if the watcher allows that. */
   readonly fragmentBytes: number;
-  /** The maximum number of watchers on this node. Their keys may have `KEY_BYTES_PER_WATCHER` on average. */
+  /** The maximum number of watchers on this node. One with long keys counts as several. */
   readonly watchersMax: number;
   /** The limit of watch/bounded-iteration. Default: that of `limits.watchQueueBytesMax`. */
   readonly queueBytesMax?: number;
   /** The threshold of watch/large-revision, which tests lower. Default 256, which only deletions exceed. */
   readonly smallChangesMax?: number | undefined;
+  /** The limit of watch/bounded-fan-out, which tests lower. Default 50,000. */
+  readonly eventsMax?: number | undefined;
   /** Returns an error if this node cannot serve watches now. Call `endIfRejecting` when that may have changed. */
   readonly rejection?: () => AlthingError | undefined;
 }
@@ -95,6 +100,8 @@ class Round {
   /** The watchers that take part. Undefined: all. */
   readonly watchers: ReadonlySet<Watcher> | undefined;
   eventBytes = 0;
+  /** How often a change has matched a watcher (watch/bounded-fan-out). */
+  matches = 0;
   /** The size of the previous values that were read for the current revision. */
   previousBytes = 0;
 
@@ -111,6 +118,9 @@ const SLICE_EVENT_BYTES = 4 * SLICE_BYTES;
 /** watch/large-revision. */
 const SMALL_CHANGES_MAX = 256;
 const SMALL_PREVIOUS_BYTES_MAX = 2 * 1024 * 1024;
+/** watch/bounded-fan-out. An event takes about 2.5 µs. */
+const EVENTS_MAX = 50_000;
+const FEW_WATCHERS = 1_000;
 /** watch/pause-without-memory. The poll interval for streams that lack memory. */
 const MEMORY_POLL_MS = 50;
 /** One key can be as large as a request. */
@@ -119,12 +129,15 @@ const KEY_BYTES_PER_WATCHER = 512;
 const ALL_WATCHERS = -1;
 const FROM_FIRST_KEY: Uint8Array = new Uint8Array([0]);
 
-const bytesOf = (keys: EtcdKeyRange): number =>
-  keys.type === "one" ? keys.name.length : keys.from.length + (keys.to?.length ?? 0);
+function weightOf(keys: EtcdKeyRange): number {
+  const bytes = keys.type === "one" ? keys.name.length : keys.from.length + (keys.to?.length ?? 0);
+  return Math.ceil(bytes / KEY_BYTES_PER_WATCHER);
+}
 
 export class WatchHub {
   /** True while some synced watchers have not yet got the newest revision. */
   isPublishing = false;
+  readonly watchers: Resource;
   readonly #options: WatchHubOptions;
   readonly #store: Store;
   readonly #streams = new Set<Stream>();
@@ -137,14 +150,18 @@ export class WatchHub {
   readonly #queueBytesMax: number;
   /** The synced watchers have received everything up to this revision. */
   #published: number;
-  /** The keys of all watchers. */
-  #keyBytes = 0;
+  readonly #eventsMax: number;
+  /** watch/bounded-fan-out: the size of a batch, and where the next one begins among the unsynced watchers. */
+  #batchSize: number;
+  #batchStart = 0;
   #isCatchUpScheduled = false;
   /** The next slice of the history is for the watchers that are almost synced (watch/slow-client-isolated). */
   #isForRecent = false;
   /** Counts the event-loop iterations in which events were delivered. */
   #iteration = 1;
   #isIterationOpen = false;
+  /** Those of synced watchers. */
+  #iterationMatches = 0;
   #progressTimer: Timer | undefined;
   #memoryTimer: Timer | undefined;
   #closed = false;
@@ -154,6 +171,14 @@ export class WatchHub {
     this.#store = options.store;
     this.#queueBytesMax = options.queueBytesMax ?? defaultLimits.watchQueueBytesMax;
     this.#published = options.store.publishedRevision;
+    this.#eventsMax = options.eventsMax ?? EVENTS_MAX;
+    this.#batchSize = this.#eventsMax / 4;
+    this.watchers = new Resource({
+      name: "etcd_watchers",
+      unit: "watchers",
+      max: options.watchersMax,
+      next: "cancel some",
+    });
     this.#large = new LargeRevisions(options.store, {
       waits: (watcher) => this.#unsynced.has(watcher) && this.#canReceive(watcher.stream, "large"),
       partsOf: (events, interest) => this.#partsOf(events, interest),
@@ -212,7 +237,7 @@ export class WatchHub {
   // Called by the streams
 
   create(stream: Stream, request: WatchCreateRequest): void {
-    const { store, header, watchersMax } = this.#options;
+    const { store, header } = this.#options;
     const key = request.key.length === 0 ? FROM_FIRST_KEY : request.key;
     const keys = store.mvcc.keyRange(key, request.rangeEnd);
     const rejection =
@@ -222,10 +247,9 @@ export class WatchHub {
           ? watchRejections.emptyRange
           : stream.watchers.has(request.watchId) && request.watchId !== 0
             ? watchRejections.duplicateId
-            : this.counts.watchers >= watchersMax ||
-                this.#keyBytes + bytesOf(keys) > watchersMax * KEY_BYTES_PER_WATCHER
-              ? etcdErrors.TOO_MANY_REQUESTS.text
-              : undefined;
+            : this.watchers.tryAcquire(stream.account, weightOf(keys))
+              ? undefined
+              : etcdErrors.TOO_MANY_REQUESTS.text;
     // A command may be acknowledged before the rest of its log entry is applied and published.
     const revision = store.isComplete ? store.revision : this.#published;
     const created = { ...emptyResponse(header(revision)), created: true };
@@ -248,7 +272,6 @@ export class WatchHub {
       largeRevision: 0,
     };
     stream.watchers.set(watcher.id, watcher);
-    this.#keyBytes += bytesOf(keys);
     if (watcher.next > this.#published) this.#synced.add(watcher);
     else this.#unsynced.add(watcher);
     if (watcher.progressNotify) this.#scheduleProgress();
@@ -311,7 +334,8 @@ export class WatchHub {
   #remove(watcher: Watcher): void {
     this.#synced.delete(watcher);
     this.#unsynced.delete(watcher);
-    if (watcher.stream.watchers.delete(watcher.id)) this.#keyBytes -= bytesOf(watcher.keys);
+    const { stream, id, keys } = watcher;
+    if (stream.watchers.delete(id)) this.watchers.release(stream.account, weightOf(keys));
   }
 
   // Synced watchers
@@ -329,14 +353,18 @@ export class WatchHub {
 
   #publishToSynced(from: number, to: number): void {
     const round = new Round();
+    const matchesMax = this.#eventsMax - this.#iterationMatches; // watch/bounded-fan-out
     try {
       for (const change of this.#store.changes(from, to)) {
-        if (!this.#addChange(this.#synced, change, round)) return this.#unsyncAffected(from, to);
+        const isSmall = this.#addChange(this.#synced, change, round) && round.matches <= matchesMax;
+        if (!isSmall) return this.#unsyncAffected(from, to);
       }
     } catch (error) {
       this.#endUnreadable(error, this.#streams); // a previous value, which some watchers want, could not be read
       return;
     }
+    if (round.matches > 0) this.#openIteration();
+    this.#iterationMatches += round.matches;
     let wasCut = false;
     for (const [watcher, { events, cut }] of round.deliveries) {
       if (!this.#synced.has(watcher)) continue; // cancelled while an earlier watcher got its events
@@ -353,7 +381,7 @@ export class WatchHub {
     if (wasCut) this.scheduleCatchUp();
   }
 
-  /** watch/large-revision. Watchers of a key that these revisions have changed read them from the history. */
+  /** watch/large-revision, watch/bounded-fan-out. Watchers of a changed key read these revisions from the history. */
   #unsyncAffected(from: number, to: number): void {
     const found: Watcher[] = [];
     const note = (watcher: Watcher): void => {
@@ -397,6 +425,7 @@ export class WatchHub {
     let withPrevious: Event | undefined;
     index.match(change.name, (watcher) => {
       const { modRevision } = change.kv;
+      round.matches++;
       if (modRevision < watcher.next || round.watchers?.has(watcher) === false) return;
       if (change.tombstone ? !watcher.deletes : !watcher.puts) return;
       let delivery = round.deliveries.get(watcher);
@@ -431,15 +460,19 @@ export class WatchHub {
     stream.iterationBytes += size;
   }
 
+  #openIteration(): void {
+    if (this.#isIterationOpen) return;
+    this.#isIterationOpen = true;
+    this.#iteration++;
+    this.#options.clock.afterIteration(() => {
+      this.#isIterationOpen = false;
+      this.#iterationMatches = 0;
+    });
+  }
+
   /** The bytes of events that the stream got in this event-loop iteration. */
   #iterationBytes(stream: Stream): number {
-    if (!this.#isIterationOpen) {
-      this.#isIterationOpen = true;
-      this.#iteration++;
-      this.#options.clock.afterIteration(() => {
-        this.#isIterationOpen = false;
-      });
-    }
+    this.#openIteration();
     if (stream.iteration !== this.#iteration) {
       stream.iteration = this.#iteration;
       stream.iterationBytes = 0;
@@ -496,18 +529,21 @@ export class WatchHub {
     if (ready.length === 0) return;
     // watch/cancel-if-compacted
     for (const watcher of ready) if (watcher.next < compactRevision) this.#cancelWith(watcher, { compactRevision });
-    const from = this.#sliceStart(ready.filter(({ next }) => next >= compactRevision));
-    const watchers = ready.filter(({ next }) => next >= from);
+    const batch = this.#batchOf(ready.filter(({ next }) => next >= compactRevision));
+    const from = this.#sliceStart(batch);
+    const watchers = batch.filter(({ next }) => next >= from);
     const round = new Round(new Set(watchers));
-    let end: number;
+    let end: number | undefined;
     try {
       end = this.#readSlice(from, round);
     } catch (error) {
       this.#endUnreadable(error, new Set(ready.map((watcher) => watcher.stream)));
       return;
     }
-    if (end < from && from <= this.#published) this.#large.start(from, watchers);
+    if (end === undefined) this.#batchSize = Math.ceil(this.#batchSize / 4);
+    else if (end < from && from <= this.#published) this.#large.start(from, ready);
     else {
+      if (round.matches < this.#eventsMax / 4) this.#batchSize = Math.min(2 * this.#batchSize, this.#eventsMax / 4);
       for (const watcher of watchers) {
         if (!this.#unsynced.has(watcher) || watcher.next > end || !this.#canReceive(watcher.stream, "small")) continue;
         const delivery = round.deliveries.get(watcher);
@@ -518,6 +554,18 @@ export class WatchHub {
     }
     for (const stream of new Set(ready.map((watcher) => watcher.stream))) stream.respondProgress();
     this.scheduleCatchUp();
+  }
+
+  /** watch/bounded-fan-out. The batches take turns. */
+  #batchOf(watchers: readonly Watcher[]): readonly Watcher[] {
+    const size = this.#batchSize;
+    if (watchers.length <= size) return watchers;
+    const isFew = ({ stream }: Watcher): boolean => this.watchers.heldBy(stream.account) <= FEW_WATCHERS;
+    const start = this.#batchStart % watchers.length;
+    this.#batchStart = start + size;
+    const inTurn = [...watchers.slice(start), ...watchers.slice(0, start)];
+    const first = inTurn.filter(isFew).slice(0, Math.floor(size / 2));
+    return [...new Set([...first, ...inTurn.slice(0, size - first.length)])];
   }
 
   /** An unsynced watcher has everything up to `revision`. */
@@ -561,8 +609,12 @@ export class WatchHub {
     this.#end(streams, error);
   }
 
-  /** Reads whole revisions until the slice is full or the next one is large. Returns the last one read. */
-  #readSlice(from: number, round: Round): number {
+  /**
+   * Reads whole revisions until the slice is full or the next one is large. Returns the last one read. Undefined: the
+   * first one alone has too many events for this batch.
+   */
+  #readSlice(from: number, round: Round): number | undefined {
+    const index = this.#indexOf(round.watchers);
     const sliceBytes = Math.min(SLICE_BYTES, this.#queueBytesMax);
     let count = 0;
     let bytes = 0;
@@ -574,13 +626,22 @@ export class WatchHub {
       last = modRevision;
       count++;
       bytes += key.length + value.length;
-      if (this.#addChange(this.#unsynced, change, round)) continue;
+      const isSmall = this.#addChange(index, change, round);
+      if (isSmall && (round.matches <= this.#eventsMax || round.watchers?.size === 1)) continue;
       for (const [{ stream }, delivery] of round.deliveries) {
         if (delivery.last === last && delivery.cut === undefined) cutLast(stream, delivery);
       }
-      return last - 1;
+      return isSmall && last === from ? undefined : last - 1;
     }
     return this.#published;
+  }
+
+  /** Without the other unsynced watchers, whose matches would take time too. */
+  #indexOf(watchers: ReadonlySet<Watcher> | undefined): WatcherIndex<Watcher> {
+    if (watchers === undefined || watchers.size === this.#unsynced.size) return this.#unsynced;
+    const index = new WatcherIndex<Watcher>();
+    for (const watcher of watchers) index.add(watcher);
+    return index;
   }
 
   #cancelWith(watcher: Watcher, reason: Partial<Pick<WatchResponse, "compactRevision" | "cancelReason">>): void {

@@ -1,5 +1,6 @@
 /** The watchers that a client has on one connection, and its requests. The invariants are in `watch-hub.ts`. */
 
+import { type Account, userAccount } from "../../base/ledger.ts";
 import type { SliceMeter, Steps } from "../../base/slices.ts";
 import { watchRejections } from "../etcd-error.ts";
 import type { Event, WatchCreateRequest, WatchRequest, WatchResponse } from "../messages.ts";
@@ -15,6 +16,8 @@ export interface WatchListener {
   readonly prepare?: (events: readonly Event[], meter: SliceMeter) => Steps<void>;
   /** watch/pause-without-memory. Whether there is memory for a response now. Default: always. */
   readonly hasSpace?: (response: "small" | "large") => boolean;
+  /** Who is charged for the watchers. Default: the node. */
+  readonly account?: Account | undefined;
   /** Whether the client may read these keys. Default: all. */
   readonly mayWatch?: (keys: EtcdKeyRange) => boolean;
 }
@@ -57,6 +60,7 @@ const FEW_WATCHERS = 64;
 export class Stream implements WatchStream {
   readonly #hub: StreamHub;
   readonly listener: WatchListener;
+  readonly account: Account;
   readonly watchers = new Map<number, Watcher>();
   /** The bytes of events that the stream got in the event-loop iteration `iteration` (watch/bounded-iteration). */
   iterationBytes = 0;
@@ -69,6 +73,7 @@ export class Stream implements WatchStream {
   constructor(hub: StreamHub, listener: WatchListener) {
     this.#hub = hub;
     this.listener = listener;
+    this.account = listener.account ?? userAccount("(node)");
   }
 
   get paused(): boolean {

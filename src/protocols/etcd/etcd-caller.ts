@@ -9,7 +9,10 @@
  *     renew it, inspect it or revoke it. Renewing and revoking also need the permission to write its keys, and listing
  *     its keys the permission to read them. The lease may end, and another user may grant its id, between the check
  *     and the execution of a request. So the store checks the owner again, and then does not find the lease.
+ * etcd-access/bounded-lease. Each renewal checks every key of the lease without yielding, unless the user may write all
+ *     keys. So other users can attach only a limited number of keys.
  */
+
 import type { AuditCategory } from "../../access/audit/audit-log.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import {
@@ -22,13 +25,17 @@ import {
 } from "../../access/principal.ts";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import type { AlthingError } from "../../base/errors.ts";
+import type { Account } from "../../base/ledger.ts";
 import type { LeaseService } from "../../coordination/lease-service.ts";
 import type { DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from "../../coordination/messages.ts";
 import { bytesOfName } from "../../coordination/store/record.ts";
+import { accountOf } from "../client-budget.ts";
 
 type KeyAction = ActionOn<"etcd">;
 
 const FIRST_KEY = Uint8Array.of(0);
+/** etcd-access/bounded-lease */
+const LEASE_KEYS_MAX = 100_000;
 
 /** The keys of etcd's (key, range_end). An empty end: one key. An end of one zero byte: all keys from `key` on. */
 export function etcdKeys({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array }): Resource {
@@ -66,6 +73,10 @@ export class EtcdCaller {
     return this.access.audited(this.principal, { category, action, target }, work);
   }
 
+  get account(): Account {
+    return accountOf(this.principal);
+  }
+
   get isAuthenticated(): boolean {
     return this.access.isAuthenticated(this.principal);
   }
@@ -96,7 +107,15 @@ export class EtcdCaller {
 
   mayPut({ key, prevKv, lease }: PutRequest): boolean {
     // etcd-access/previous-values
-    return this.mayUseKey("write", key) && (!prevKv || this.mayUseKey("read", key)) && this.mayUseLease(lease);
+    return this.mayUseKey("write", key) && (!prevKv || this.mayUseKey("read", key)) && this.mayAttachTo(lease);
+  }
+
+  /** etcd-access/bounded-lease */
+  mayAttachTo(id: bigint): boolean {
+    if (!this.mayUseLease(id)) return false;
+    if (id === 0n || (this.#leases.find(id)?.keys.size ?? 0) < LEASE_KEYS_MAX || this.mayUseAll("write")) return true;
+    this.#missing = `the lease has ${LEASE_KEYS_MAX} keys, the limit for a user who may write only some; use another one`;
+    return false;
   }
 
   mayDelete(request: DeleteRangeRequest): boolean {

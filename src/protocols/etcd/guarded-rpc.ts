@@ -4,11 +4,13 @@
  * etcd-access/rule-first. Every RPC has a rule, and its method runs only if the rule is true.
  * etcd-access/revocable. A stream, or a call that waits for a lock or an election, ends when its rule becomes false.
  */
+
 import type { Authenticator } from "../../access/authenticator.ts";
 import { ANONYMOUS, atAddress, type Principal } from "../../access/principal.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Message } from "../../base/protobuf.ts";
 import { EtcdError } from "../../coordination/etcd-error.ts";
+import type { IndexQuota } from "../../coordination/index-quota.ts";
 import type { LeaseService } from "../../coordination/lease-service.ts";
 import type { CallOptions } from "../../group/handle.ts";
 import type { CallContext, Method, StreamCall, StreamHandler, UnaryCall } from "../grpc/method.ts";
@@ -32,6 +34,8 @@ export interface RpcOptions<Request> {
   readonly checkSize?: (bytes: Uint8Array) => void;
   /** The call may wait indefinitely (etcd-access/revocable). */
   readonly blocks?: boolean;
+  /** The keys that a unary call may put (index-quota/rationed). */
+  readonly puts?: (request: Request) => readonly Uint8Array[];
   /** access/current-before-changing. Only for unary calls. */
   readonly changesAccess?: boolean;
 }
@@ -85,8 +89,10 @@ const NO_HANDLER: StreamHandler = {
 export class RpcGuard {
   readonly #authenticator: Authenticator;
   readonly #leases: Pick<LeaseService, "find">;
+  readonly #quota: IndexQuota | undefined;
 
-  constructor(authenticator: Authenticator, leases: Pick<LeaseService, "find">) {
+  constructor(authenticator: Authenticator, leases: Pick<LeaseService, "find">, quota?: IndexQuota) {
+    this.#quota = quota;
     this.#authenticator = authenticator;
     this.#leases = leases;
   }
@@ -135,10 +141,17 @@ export class RpcGuard {
       const isCurrent = this.#authenticator.users?.isCurrent !== false || rpc.isLocal?.(request) === true;
       if (!isCurrent || rpc.blocks === true || rpc.changesAccess === true || !rule(caller, request))
         return void this.#serveLater(rpc, rule, principal, bytes.slice(), context);
+      this.#ration(rpc, caller, request);
     } catch (error) {
       return context.fail(statusOf(error));
     }
     run(rpc, caller, bytes, context);
+  }
+
+  /** index-quota/rationed. Throws NO_SPACE. */
+  #ration({ puts }: Rpc, caller: EtcdCaller, request: () => unknown): void {
+    if (puts === undefined || this.#quota?.isRationed !== true || caller.mayUseAll("write")) return;
+    if (!this.#quota.tryRation(caller.account, puts(request()))) throw new EtcdError("NO_SPACE");
   }
 
   /** Decides on current permissions. A failed assertion becomes an unhandled rejection, which stops the node. */
@@ -159,6 +172,7 @@ export class RpcGuard {
       caller.hasCaughtUp = true;
       if (!rule(caller, request)) return context.fail(this.#denial(caller));
       if (!context.admit("small")) return; // the client has disconnected meanwhile
+      this.#ration(rpc, caller, request);
       if (rpc.blocks !== true) return run(rpc, caller, bytes, context);
       const cancels: (() => void)[] = [];
       const stop = caller.access.watch(

@@ -3,8 +3,10 @@
  * The gRPC server and the gateway are both built from this table, so they cannot differ.
  * Source  rpc.proto, v3lock.proto and v3election.proto of etcd 3.4 (names and `google.api.http` paths).
  */
+
 import type { Authenticator } from "../../access/authenticator.ts";
 import type { ActionOn } from "../../access/principal.ts";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { defaultLimits, type Limits } from "../../config/limits.ts";
 import type { Coordination } from "../../coordination/coordination.ts";
 import { EtcdError } from "../../coordination/etcd-error.ts";
@@ -23,6 +25,8 @@ import { watchMethod } from "./watch-method.ts";
  * instead. They fail with an `EtcdError` (etcd's own code and text) or an `AlthingError`.
  */
 export interface EtcdBackend {
+  /** Absent: nothing is rationed. */
+  readonly quota?: Coordination["quota"];
   readonly kv: Pick<Coordination["kv"], "rangeBytes" | "putBytes" | "deleteRangeBytes" | "txnBytes" | "compact">;
   readonly watches: Pick<Coordination["watches"], "open">;
   readonly leases: Pick<Coordination["leases"], "grant" | "revoke" | "keepAlive" | "timeToLive" | "list" | "find">;
@@ -48,7 +52,7 @@ export function etcdServices(
 ): EtcdServices {
   const services: Record<string, Record<string, Method>> = {};
   const routes = new Map<string, JsonGatewayRoute>();
-  const guard = new RpcGuard(authenticator, backend.leases);
+  const guard = new RpcGuard(authenticator, backend.leases, backend.quota);
   const header = async (): Promise<m.ResponseHeader | undefined> =>
     (await backend.cluster.list({ linearizable: false })).header;
   const all: Readonly<Record<string, Rpcs>> = {
@@ -82,6 +86,14 @@ function onCluster(action: ActionOn<"cluster">): Rule<unknown> {
 
 const isLocal = (): boolean => true;
 
+/** The keys that either branch puts. */
+function putsOf({ success, failure }: m.TxnRequest): readonly Uint8Array[] {
+  return [...success, ...failure].flatMap(({ request }) => {
+    if (request?.type === "requestTxn") return putsOf(request.value);
+    return request?.type === "requestPut" ? [request.value.key] : [];
+  });
+}
+
 function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs {
   return {
     Range: rpc(
@@ -97,7 +109,7 @@ function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs {
     Put: rpc(
       m.PutRequest,
       m.PutResponse,
-      { paths: ["/kv/put"], rule: onKeys((caller, q) => caller.mayPut(q)) },
+      { paths: ["/kv/put"], rule: onKeys((caller, q) => caller.mayPut(q)), puts: ({ key }) => [key] },
       (caller) => unaryBytes((bytes, done, headroom) => kv.putBytes(bytes, done, headroom, caller.requiredOwner)),
     ),
     DeleteRange: rpc(
@@ -112,6 +124,7 @@ function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs {
       {
         paths: ["/kv/txn"],
         rule: onKeys((caller, q) => caller.mayRun(q)),
+        puts: putsOf,
         checkSize: (bytes) => checkTxnSize(bytes, partsMax),
       },
       (caller) => unaryLarge(m.TxnRequest, (q, o, responder) => kv.txnBytes(q, o, responder, caller.requiredOwner)),
@@ -146,7 +159,7 @@ function leaseRpcs({ leases }: EtcdBackend): Rpcs {
     LeaseGrant: call(
       m.LeaseGrantRequest,
       m.LeaseGrantResponse,
-      { paths: ["/lease/grant"], rule: (caller) => caller.mayGrantLeases },
+      { paths: ["/lease/grant"], rule: (caller) => caller.mayGrantLeases, puts: () => [EMPTY_BYTES] },
       (q, o, caller) => leases.grant(q, o, caller.leaseOwner),
     ),
     LeaseRevoke: call(
@@ -279,15 +292,19 @@ function maintenanceRpcs({ maintenance }: EtcdBackend): Rpcs {
 /** A waiter reads the keys of the earlier ones, and writes its own. */
 const mayEnterQueue: Rule<{ readonly name: Uint8Array; readonly lease: bigint }> = onKeys(
   (caller, { name, lease }) =>
-    caller.mayUseQueue("read", name) && caller.mayUseQueue("write", name) && caller.mayUseLease(lease),
+    caller.mayUseQueue("read", name) && caller.mayUseQueue("write", name) && caller.mayAttachTo(lease),
 );
+
+const queuedKey = ({ name, lease }: { readonly name: Uint8Array; readonly lease: bigint }): readonly Uint8Array[] => [
+  concatBytes([name, utf8(`/${lease.toString(16)}`)]),
+];
 
 function lockRpcs({ locks }: EtcdBackend): Rpcs {
   return {
     Lock: call(
       m.LockRequest,
       m.LockResponse,
-      { paths: ["/lock/lock"], rule: mayEnterQueue, blocks: true },
+      { paths: ["/lock/lock"], rule: mayEnterQueue, blocks: true, puts: queuedKey },
       (q, o, caller) => locks.lock(q, o, caller.requiredOwner),
     ),
     Unlock: call(
@@ -314,11 +331,14 @@ function electionRpcs({ elections }: EtcdBackend): Rpcs {
     Campaign: call(
       m.CampaignRequest,
       m.CampaignResponse,
-      { paths: paths("campaign"), rule: mayEnterQueue, blocks: true },
+      { paths: paths("campaign"), rule: mayEnterQueue, blocks: true, puts: queuedKey },
       (q, o, caller) => elections.campaign(q, o, caller.requiredOwner),
     ),
-    Proclaim: call(m.ProclaimRequest, m.ProclaimResponse, { paths: paths("proclaim"), rule: mayLead }, (q, o, caller) =>
-      elections.proclaim(q, o, caller.requiredOwner),
+    Proclaim: call(
+      m.ProclaimRequest,
+      m.ProclaimResponse,
+      { paths: paths("proclaim"), rule: mayLead, puts: ({ leader }) => [leader?.key ?? EMPTY_BYTES] },
+      (q, o, caller) => elections.proclaim(q, o, caller.requiredOwner),
     ),
     Leader: call(m.LeaderRequest, m.LeaderResponse, { paths: paths("leader"), rule: mayObserve }, (q, o) =>
       elections.leader(q, o),

@@ -11,7 +11,7 @@ import type { EtcdKeyRange } from "../../coordination/store/mvcc.ts";
 import { bytesOfName } from "../../coordination/store/record.ts";
 import type { WatchHub } from "../../coordination/watch/watch-hub.ts";
 import { sizeOfEvent } from "../../coordination/watch/watch-response.ts";
-import type { WatchStream } from "../../coordination/watch/watch-stream.ts";
+import type { WatchListener, WatchStream } from "../../coordination/watch/watch-stream.ts";
 import { FRAME_HEADROOM, type Method, type StreamCall } from "../grpc/method.ts";
 import { grpcStatus } from "../grpc/status.ts";
 import { type EtcdCaller, etcdKeys } from "./etcd-caller.ts";
@@ -68,7 +68,7 @@ function mayWatch(caller: Pick<EtcdCaller, "may" | "denial">, keys: EtcdKeyRange
 
 export function watchMethod(
   watches: Pick<WatchHub, "open">,
-  caller: Pick<EtcdCaller, "may" | "denial" | "catchUp">,
+  caller: Pick<EtcdCaller, "may" | "denial" | "catchUp"> & Pick<WatchListener, "account">,
 ): Method {
   return {
     type: "bidi",
@@ -98,6 +98,7 @@ export function watchMethod(
           call.pause();
         },
         prepare,
+        account: caller.account,
         mayWatch: (keys) => mayWatch(caller, keys),
         hasSpace: (response) => call.hasSpace(response),
         onFailure: (error) => call.end(statusOf(error)), // the hub has closed the stream

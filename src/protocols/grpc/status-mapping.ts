@@ -30,6 +30,8 @@ export interface KnownProblems {
   readonly missing: readonly NodeId[];
   /** The members whose disks are full. */
   readonly full: readonly number[];
+  /** This node's index of keys is at or near its quota. Default false. */
+  readonly isAtQuota?: boolean;
 }
 
 /** Adds the cause to a status that only names the symptom. */
@@ -51,7 +53,8 @@ function causeOf(message: string, problems: () => KnownProblems): string | undef
       return missing.length === 0 ? undefined : noMajorityText(missing);
     }
     case etcdErrors.NO_SPACE.text: {
-      const { full } = problems();
+      const { full, isAtQuota = false } = problems();
+      if (isAtQuota) return "the keys have reached limits.etcdIndexBytesMax; delete keys and compact, or raise it";
       if (full.length === 0) return undefined;
       return full.length === 1 ? `the disk of node ${full[0]} is full` : `the disks of nodes ${listed(full)} are full`;
     }
