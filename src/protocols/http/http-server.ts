@@ -20,6 +20,7 @@ import { http } from "../../host/node-http.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Service, Traffic } from "../request-metrics.ts";
 import { apiFailure, respondFailure } from "./api-error.ts";
+import { paceChunks } from "./chunk-pacing.ts";
 import {
   type HealthSource,
   respondEtcdHealth,
@@ -161,6 +162,7 @@ export class HttpServer {
   /** http/one-at-a-time */
   #admit(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
+    if (request.headers["transfer-encoding"] !== undefined) paceChunks(request, response);
     const count = (this.#requests.get(socket) ?? 0) + 1;
     this.#requests.set(socket, count);
     response.once("close", () => this.#requests.set(socket, (this.#requests.get(socket) ?? 1) - 1));
