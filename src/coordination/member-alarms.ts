@@ -4,7 +4,7 @@
  * - NOSPACE, while its disk is full and the other voters form no quorum with space (space-guard/full-counts-as-down).
  *   While any member has this alarm, every node rejects writes that need space, as in etcd. It does so before they
  *   reach the log, which would take space too. The store rejects those that were already in flight. Deletions and
- *   compactions still work.
+ *   compactions still work. A member also has it while its index has reached the quota (index-quota/alarm).
  * - STORE_FULL, while its disk is full. It rejects nothing.
  * - CORRUPT, while its copy of the store is corrupt. In etcd this alarm stops the whole cluster. Here it stops only
  *   that member, because the other copies are intact (docs/adr/0009).
@@ -64,7 +64,9 @@ export class MemberAlarms {
     {
       alarm: AlarmType.NOSPACE,
       name: "space",
-      hasReason: (_, status) => status.diskFull && this.#store.handle.hasSpaceWithout?.(status.nodeId) !== true,
+      hasReason: (_, status) =>
+        this.#store.quota.isReached ||
+        (status.diskFull && this.#store.handle.hasSpaceWithout?.(status.nodeId) !== true),
       isObsolete: (member) =>
         this.#store.local.alarms.some(({ alarm, memberId }) => alarm === STORE_FULL && memberId === member) &&
         this.#store.handle.hasSpaceWithout?.(nodeId(Number(member))) === true,
