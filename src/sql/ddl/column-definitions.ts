@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, transformColumnDefinition() in src/backend/parser/parse_utilcmd.c.
  */
 
-import type { ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
+import type { ColumnDef, Constraint as ConstraintNode, Node, TypeName } from "@pgsql/types";
 import type { Column, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression, planTableExpression } from "../query/table-expressions.ts";
 import { hasState, notSupported, type SqlError } from "../sql-error.ts";
@@ -85,6 +85,7 @@ export async function defineColumn(
     typmod,
     isNotNull: draft.isNotNull,
     ...(collation === undefined ? {} : { collation }),
+    ...withDimensions<Pick<Column, "dimensions">>({}, typeName),
   };
   if (serial === undefined && draft.identity === undefined) {
     const defaultValue = draft.default && storedDefault(ddl, draft.default, base);
@@ -294,4 +295,12 @@ export function checkColumnNumber(ddl: DdlContext, number: number): void {
 export function checkStorableType(ddl: DdlContext, column: string, type: SqlType, location?: number): void {
   if ((type.element ?? type).kind === "pseudo")
     throw ddl.error("42P16", `column "${column}" has pseudo-type ${type.sqlName}`, location);
+}
+
+/** Records the dimensions of a type such as `int[][]`, which schema tools compare with their model. */
+export function withDimensions<T extends Pick<Column, "dimensions">>(column: T, typeName: TypeName | undefined): T {
+  const count = typeName?.arrayBounds?.length ?? 0;
+  return count > 1 || column.dimensions !== undefined
+    ? { ...column, dimensions: count > 1 ? count : undefined }
+    : column;
 }

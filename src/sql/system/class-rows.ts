@@ -184,7 +184,7 @@ export function attributeRow(relation: Oid, column: Attribute, type: SqlType): S
     attoptions: optionsOf(column.parameters),
     attlen: length,
     attnum: column.number,
-    attndims: type.kind === "array" ? 1 : 0,
+    attndims: type.kind === "array" ? (column.dimensions ?? 1) : 0,
     attcacheoff: -1,
     atttypmod: column.typmod,
     attbyval: isByValue,

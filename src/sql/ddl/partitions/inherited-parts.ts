@@ -32,9 +32,9 @@ import { checkPartitioned } from "./partition-key.ts";
 
 /** An identity belongs to the parent alone, as in PostgreSQL 15. */
 export function inheritedColumn(parent: Table, column: Column, number: number): Column {
-  const { name, type, typmod, isNotNull, collation, storageMode, default: value, generated } = column;
+  const { name, type, typmod, isNotNull, collation, dimensions, storageMode, default: value, generated } = column;
   return {
-    ...{ number, name, type, typmod, isNotNull, collation, storageMode },
+    ...{ number, name, type, typmod, isNotNull, collation, dimensions, storageMode },
     ...(value === undefined ? {} : { default: value }),
     ...(generated === undefined ? {} : { generated: withoutTable(parent.columns, generated) }),
   };
