@@ -11,9 +11,11 @@ import {
 } from "../../catalog/routine.ts";
 import { isPolymorphic } from "../../functions/common-type.ts";
 import { signatureType } from "../../query/bind/declared-types.ts";
+import { checkedInput } from "../../query/bind/domain-checks.ts";
 import { visibleRoutines } from "../../query/bind/routine-resolution.ts";
 import { supportCall } from "../../query/bind/user-aggregates.ts";
-import { variableOf } from "../../query/bound/expression.ts";
+import { constantOf, variableOf } from "../../query/bound/expression.ts";
+import { rowExpression } from "../../query/row-expressions.ts";
 import { hasState, notSupported, SqlError } from "../../sql-error.ts";
 import { as, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { requireType, type SqlType } from "../../values/sql-type.ts";
@@ -32,7 +34,7 @@ const namesOfOption = (arg: Node | undefined): readonly string[] =>
 const typeOfOption = (ddl: DdlContext, { arg }: DefElem): SqlType =>
   signatureType(ddl.binding(), as(arg, "TypeName") ?? { names: arg === undefined ? [] : [arg] });
 
-export function createAggregate(ddl: DdlContext, statement: DefineStmt): string {
+export async function createAggregate(ddl: DdlContext, statement: DefineStmt): Promise<string> {
   const [name = "", schemaName] = namesOf(statement.defnames).toReversed();
   const schema = ddl.schemaFor(schemaName);
   const options = new Map(
@@ -51,8 +53,11 @@ export function createAggregate(ddl: DdlContext, statement: DefineStmt): string 
   const types = [stateType, ...parameters.map(({ type }) => requireType(ddl.change.catalog.types, type))];
   checkStateType(ddl, parameters, stateType);
   const initialState = constantText(options.get("initcond")?.arg);
-  if (initialState !== undefined && stateType.kind !== "pseudo")
-    stateType.parse(initialState, -1, ddl.plan.environment);
+  if (initialState !== undefined && stateType.kind !== "pseudo") {
+    const [binding, value] = [ddl.binding(), stateType.parse(initialState, -1, ddl.plan.environment)];
+    // domain/checked-on-entry
+    await rowExpression(binding, checkedInput(binding, constantOf(value, stateType)), []).evaluate([], ddl.execution);
+  }
   const transition = findSupport(ddl, namesOfOption(sfunc.arg), types);
   if (transition.resultType.oid !== stateType.oid)
     throw new SqlError(

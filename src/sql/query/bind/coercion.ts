@@ -21,6 +21,7 @@ import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { mergedCollation, withCollation } from "./collations.ts";
 import { withDomainChecks, withPartChecks } from "./domain-checks.ts";
+import { checksQualifiers } from "./names.ts";
 import type { Clause, NameScope } from "./scope.ts";
 
 export const isUnknown = (e: Expression): boolean => isUnknownType(e.dataType);
@@ -164,8 +165,12 @@ function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number
 }
 
 /** In a view or default, `'s'::regclass` is resolved with the search path of the definition. */
-function withOwnPath({ context: { environment }, searchPath }: Binding): ValueEnvironment {
-  return { ...environment, names: environment.names.withPath?.(searchPath) ?? environment.names };
+function withOwnPath(binding: Binding): ValueEnvironment {
+  const { environment } = binding.context;
+  return {
+    ...environment,
+    names: environment.names.withPath?.(binding.searchPath, checksQualifiers(binding)) ?? environment.names,
+  };
 }
 
 /** The same value without a modifier, as a cast to plain `numeric` or a function's result has it. */

@@ -44,6 +44,10 @@ function columnsNamed(binding: Binding, table: ScopeTable, name: string): ScopeT
   return found.length > 0 ? found : systemColumnsNamed(binding, table, name);
 }
 
+/** Whether a wrong schema or database in a name is an error. Stored SQL may have earlier ones. */
+export const checksQualifiers = ({ context, isStored }: Binding): boolean =>
+  context.checksQualifiers === true && !isStored;
+
 export function findTable(
   binding: Binding,
   scope: NameScope,
@@ -62,7 +66,8 @@ export function findTable(
       table = found[0];
       break;
     }
-    table ??= found[0]; // `public.t` prefers an outer table to an inner alias `t`
+    // A rename leaves an alias in stored SQL. Even there, `public.t` prefers an outer table to an inner alias `t`.
+    if (!checksQualifiers(binding)) table ??= found[0];
   }
   if (table !== undefined && location !== undefined) binding.onTable?.(table, location);
   return table;
@@ -85,7 +90,7 @@ function located(expression: Expression, location: number | undefined): Expressi
 
 export function missingTable(binding: Binding, scope: NameScope, name: string, location: number | undefined): SqlError {
   const all = [...ancestors(scope)];
-  if (all.some(({ hidden }) => hidden.some((table) => table.name === name))) {
+  if (all.some(({ hidden, tables }) => [...hidden, ...tables].some((table) => table.name === name))) {
     return binding.error("42P01", `invalid reference to FROM-clause entry for table "${name}"`, location, {
       hint: `There is an entry for table "${name}", but it cannot be referenced from this part of the query.`,
     });
