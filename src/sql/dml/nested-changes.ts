@@ -25,3 +25,9 @@ export function checkNotNested(
     });
   });
 }
+
+/** For ON CONFLICT, which may also find a row that another transaction has written since the snapshot. */
+export async function isWrittenByNested(key: Uint8Array, { statement }: ChangeExecution): Promise<boolean> {
+  const [[before], [after]] = [await statement.get([key]), await statement.getWithLaterWrites([key])];
+  return after !== undefined && (before === undefined || !equalBytes(before, after));
+}

@@ -26,7 +26,7 @@ import { tableFields } from "./change-work.ts";
 import { ConflictBatch, type ConflictKeys } from "./conflict-batch.ts";
 import { isExclusion, wouldConflict } from "./exclusion-checks.ts";
 import { flushWrites, sendWrites } from "./large-writes.ts";
-import { checkNotNested } from "./nested-changes.ts";
+import { checkNotNested, isWrittenByNested } from "./nested-changes.ts";
 import { assignedKeys, assignments, assignmentsRunSql, defaultsOf } from "./plan-update.ts";
 import { isKey, type TableEntry, type TableWriter } from "./table-writer.ts";
 
@@ -85,6 +85,7 @@ export function planConflict(
       const before = site.fromLeaf(found.before);
       affected.found(key);
       if ((await execution.work.changedRows?.has(key)) === true) throw affectedTwice();
+      if (execution.session.hasNestedChanges && (await isWrittenByNested(key, execution))) throw affectedTwice();
       const values = await update.evaluate([...before, ...row, key], execution);
       if (values === undefined) continue; // rejected by WHERE
       const after = await assign(key, before, values, execution);

@@ -10,10 +10,13 @@ import {
   listDeferred,
   type StatementEvent,
   type TriggerEvent,
+  type TriggerEvents,
 } from "../dml/trigger-events.ts";
 import { type TriggerFunction, triggerFunction } from "../dml/trigger-functions.ts";
+import type { MaybePromise } from "../maybe-promise.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { TransitionTable } from "../query/routine-call.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { restricted, type SessionRoles } from "./session-roles.ts";
 
@@ -24,13 +27,44 @@ export interface FiringContext {
   readonly isDeferred: (constraint: TriggerConstraint) => boolean;
   /** Finds the transition tables of an event. */
   readonly statementOf?: (event: TriggerEvent) => StatementEvent | undefined;
+  /** Returns an execution at the snapshot of the statement that has caused the events. */
+  readonly stableExecution?: ((catalog: Catalog) => SessionExecution) | undefined;
 }
+
+const snapshots = new WeakMap<TriggerEvents, SqlStatement>();
+
+function isStable(catalog: Catalog, trigger: Trigger): boolean {
+  const routine = catalog.objectOf(trigger.routine);
+  return routine?.kind === "routine" && routine.volatility !== "volatile";
+}
+
+/**
+ * routines/snapshots. A STABLE function in an AFTER trigger does not see the changes of its statement. Call this before
+ * the statement's writes end, because a statement that has read nothing has no snapshot yet.
+ */
+export function keepSnapshot({ work, catalog, statement }: SessionExecution): MaybePromise<unknown> {
+  if (work.triggers === undefined) return undefined;
+  const hasStable = work.targets?.some((oid) => {
+    const relation = catalog.relationOf(oid);
+    return (
+      relation?.kind !== "sequence" &&
+      relation?.triggers?.some((it) => it.timing === "AFTER" && isStable(catalog, it)) === true
+    );
+  });
+  if (hasStable !== true) return undefined;
+  snapshots.set(work.triggers, statement);
+  return statement.timestamp();
+}
+
+export const keptSnapshot = (events: TriggerEvents | undefined): SqlStatement | undefined =>
+  events && snapshots.get(events);
 
 /** Fires the triggers of the events in order, and adds those that are deferred to the transaction's state. */
 export async function fireEvents(events: readonly TriggerEvent[], context: FiringContext): Promise<void> {
   if (events.every(({ firing }) => firing.triggers.length === 0)) return;
   const execution = await context.execution();
   const immediate = withoutDeferred(events, execution, context);
+  const stable = context.stableExecution?.(execution.catalog);
   const functions = new Map<Trigger, TriggerFunction | undefined>();
   for (const event of immediate) {
     const { relation, triggers } = event.firing;
@@ -40,7 +74,8 @@ export async function fireEvents(events: readonly TriggerEvent[], context: Firin
         const exists = hasTrigger(execution.catalog, relation.oid, trigger);
         functions.set(trigger, exists ? triggerFunction(context.plan(execution), relation, trigger) : undefined);
       }
-      const fired = functions.get(trigger)?.(event, execution, transitionTables(trigger, event, context));
+      const caller = stable !== undefined && isStable(execution.catalog, trigger) ? stable : execution;
+      const fired = functions.get(trigger)?.(event, caller, transitionTables(trigger, event, context));
       if (fired instanceof Promise) await fired;
     }
     execution.check?.();

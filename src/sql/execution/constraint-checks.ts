@@ -23,7 +23,7 @@ import { checkReferences, isDeferrableCheck } from "../dml/references.ts";
 import type { TriggerEvents } from "../dml/trigger-events.ts";
 import { SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
-import { type FiringContext, fireDeferred, fireEvents } from "./after-triggers.ts";
+import { type FiringContext, fireDeferred, fireEvents, keptSnapshot } from "./after-triggers.ts";
 import { CatalogOutdated, type CheckedStatement } from "./checked-statement.ts";
 import type { SessionExecution } from "./session-context.ts";
 import type { SessionRoles } from "./session-roles.ts";
@@ -35,6 +35,8 @@ const ALL = 0;
 type AfterWork = Pick<ChangeWork, "triggers" | "isAction" | "firedBefore">;
 
 export class ConstraintChecks {
+  /** The running referential actions. They are triggers in PostgreSQL, so `pg_trigger_depth()` counts them. */
+  actionDepth = 0;
   readonly #setup: StatementSetup;
   readonly #roles: SessionRoles;
   /** Set while checks run: the checks of each referential action so far, and how many of them are new in memory. */
@@ -170,7 +172,12 @@ export class ConstraintChecks {
 
   async #fire(events: TriggerEvents, block: TransactionBlock): Promise<void> {
     if (this.#events !== undefined) events.postponeTo(this.#events);
-    const context: FiringContext = { ...this.#firingContext(block), statementOf: (it) => events.statement(it.firing) };
+    const cause = keptSnapshot(this.#cause?.triggers) ?? keptSnapshot(events);
+    const context: FiringContext = {
+      ...this.#firingContext(block),
+      statementOf: (it) => events.statement(it.firing),
+      stableExecution: cause && ((catalog) => this.#setup.execution(block, catalog as CatalogVersion, [], cause)), // as in `plan`
+    };
     try {
       for await (const chunk of events.chunks()) await fireEvents(chunk, context);
     } catch (error) {
@@ -253,7 +260,12 @@ export class ConstraintChecks {
     for (let catalog = known; ; catalog = await this.#setup.current(block)) {
       const { environment, writes, session, checked } = this.#setup.execution(block, catalog, []);
       if (!(await isCurrent(checked))) continue;
-      await checkReferences(checks, { catalog, environment, session, writes });
+      this.actionDepth++;
+      try {
+        await checkReferences(checks, { catalog, environment, session, writes });
+      } finally {
+        this.actionDepth--;
+      }
       return catalog;
     }
   }

@@ -31,6 +31,7 @@ export class SessionActivity implements ActivityState {
   /** The catalog version for which `#isMeasured` was determined. */
   #version: Catalog["version"] | undefined;
   #isMeasured = false;
+  #running: string | undefined;
 
   constructor(session: SessionContext, client: ClientConnection | undefined, call: ActivityState["call"]) {
     this.#session = session;
@@ -41,7 +42,12 @@ export class SessionActivity implements ActivityState {
     this.idleAtMs = this.startedAtMs = session.services.clock.wallMs();
   }
 
+  get wholeQuery(): string {
+    return this.#running ?? this.query;
+  }
+
   begin(text: string): void {
+    this.#running = text;
     this.query =
       text.length > RETAINED_LENGTH_MAX ? Array.from(startWithoutPasswords(text, QUERY_LENGTH_MAX)).join("") : text;
     this.queryAt = this.#session.runner.setup.beginStatement();
@@ -49,6 +55,7 @@ export class SessionActivity implements ActivityState {
   }
 
   end(): void {
+    this.#running = undefined;
     this.idleAtMs ??= this.#session.services.clock.wallMs();
   }
 

@@ -35,6 +35,7 @@ import type { NodeActivity } from "../services/node-activity.ts";
 import type { Notifications } from "../services/notifications.ts";
 import type { Sequences, SequenceValues } from "../services/sequence-values.ts";
 import type { SqlError } from "../sql-error.ts";
+import type { CurrentSettings } from "../state/current-settings.ts";
 import type { CurrentValues } from "../state/current-values.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { CursorRows } from "../state/cursor-rows.ts";
@@ -111,6 +112,7 @@ export interface SessionContext {
   readonly budget: Budget;
   /** Assigning notifies the client. Inside a transaction, changes roll back with it. */
   settings: SessionSettings;
+  readonly valueSettings: CurrentSettings;
   readonly advisoryLocks: AdvisoryLocks;
   readonly activity: ActivityState;
   /** The channels subscribed with LISTEN. */
@@ -164,7 +166,10 @@ export interface ActivityState {
   readonly call: () => { readonly isRunning: boolean; readonly other: SqlTransaction | undefined };
   readonly counts: DatabaseReport;
   readonly startedAtMs: number;
+  /** A long text is truncated. */
   readonly query: string;
+  /** `current_query()` */
+  readonly wholeQuery: string;
   /** Microseconds since 2000. */
   readonly queryAt: bigint | undefined;
   /** The end of the last statement. Undefined while one runs. */
@@ -282,6 +287,7 @@ export interface StatementServices {
     transaction(level: IsolationLevel, at?: Timestamp): SqlTransaction;
   };
   readonly constraints: {
+    readonly actionDepth: number;
     /** SET CONSTRAINTS. `names` undefined: ALL. */
     setMode(
       block: TransactionBlock,

@@ -23,9 +23,9 @@ const SCHEMA = `
 const ONCE = ["BEFORE", "BEFORE 1 0", "BEFORE 2 10", "AFTER 1 0", "AFTER 2 10"];
 
 /** `other` has changed row 2, and has not committed yet. */
-async function setUp() {
+async function setUp(options = withBatchesOf(1)) {
   const server = new MemoryServer();
-  const [other, client] = [await server.connect(), await server.connect(server.newServer(2, withBatchesOf(1)))];
+  const [other, client] = [await server.connect(), await server.connect(server.newServer(2, options))];
   expect(await other.run(SCHEMA)).not.toContainEqual(expect.stringMatching(/^\w{5} /));
   await client.run("listen changes; set my.count = 0");
   await other.run("set session_replication_role = replica; begin; update t set n = 10 where id = 2");
@@ -64,11 +64,14 @@ describe("routines/effects-once, routines/notices-once", () => {
   });
 
   test("after a serialization failure, which repeats the whole transaction", async () => {
-    const { other, client, expectOnce } = await setUp();
-    await other.run(`commit; create sequence attempts; create function fail() returns trigger language plpgsql as $$
-      begin if nextval('attempts') < 3 then raise serialization_failure; end if; return null; end $$;
-      create trigger d after update on t execute function fail()`);
-    expect(await client.run("update t set n = n + 1")).toEqual(["UPDATE 2"]);
+    const { server, other, client, expectOnce } = await setUp({}); // small batches would flush the locks
+    await other.run(`commit; create sequence attempts; create function slow() returns trigger language plpgsql as $$
+      begin if nextval('attempts') = 1 then perform pg_sleep(1); end if; return null; end $$;
+      create trigger d after update on t execute function slow()`);
+    const running = client.start("update t set n = n + 1");
+    await server.cluster.pass(500);
+    server.cluster.link.changeLeaders(); // the statement loses its locks
+    expect(await server.until(running)).toEqual(["UPDATE 2"]);
     await expectOnce();
   });
 

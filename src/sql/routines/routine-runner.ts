@@ -99,7 +99,7 @@ export class RoutineRunner implements SessionRoutines {
   }
 
   get triggerDepth(): number {
-    let depth = 0;
+    let depth = this.#stack.session.runner.constraints.actionDepth;
     for (let frame = this.#stack.top; frame !== undefined; frame = frame.parent) if (frame.isTrigger) depth++;
     return depth;
   }
@@ -194,6 +194,7 @@ export class RoutineRunner implements SessionRoutines {
     const bound = bindProcedureCall(binding, as(node, "CallStmt") ?? {});
     const parameters = currentParameters(options.parameters, options.described?.parameterTypes, context.environment);
     const execution = { ...setup.execution(block, catalog, parameters), isExpression: true };
+    if (binding.callsVolatile) await execution.statement.timestamp(); // routines/snapshots
     const args = await rowExpression(binding, bound.args, []).evaluate([], execution);
     const row = await runProcedure(this.#stack, bound, args, mayEndTransaction);
     if (bound.columns === undefined) return { type: "done", tag: "CALL" };
@@ -299,13 +300,15 @@ function asRoutine(session: SessionContext, routine: Routine, run: () => MaybePr
     if (routine.settings.length === 0) return yield* awaited(run());
     const during = settingsDuring(routine, before);
     const { block } = session;
-    session.settings = during;
+    const leave = session.valueSettings.enter();
     try {
+      session.settings = during;
       return yield* awaited(run());
     } finally {
       const now = session.settings;
       const names = routine.settings.map(([name]) => name);
       if (session.block === block) session.settings = now === during ? before : now.withLocalsOf(before, names);
+      leave();
     }
   }
   const enter = (): MaybePromise<Frame> => runCoroutine(withSettings());

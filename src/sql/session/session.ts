@@ -36,6 +36,7 @@ import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } fro
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
 import { afterCommit, hasState, notSupported, SqlError, transactionFailed } from "../sql-error.ts";
+import { CurrentSettings } from "../state/current-settings.ts";
 import { CurrentValues } from "../state/current-values.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { Portal, Prepared, RowGuard, StatementRun } from "../state/portal.ts";
@@ -85,6 +86,7 @@ export class Session implements SqlSession, SessionContext {
   readonly channels: Set<string> = new Set();
   readonly cursors: Map<string, Cursor> = new Map();
   readonly sequenceValues: CurrentValues = new CurrentValues();
+  readonly valueSettings: CurrentSettings = new CurrentSettings(() => this.settings.values);
   slotConsumptions = 0;
   readonly prepared: Map<string, Prepared>;
   readonly portals: Map<string, Portal> = new Map();
@@ -224,6 +226,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   report(): void {
+    this.valueSettings.update();
     if (this.#reportedSettings === this.settings) return;
     this.#reportedSettings = this.settings;
     for (const name of reportedSettings) {
