@@ -264,6 +264,8 @@ export interface Column {
   readonly acl?: Acl | undefined;
   /** Absent: that of its type. */
   readonly collation?: CollationId | undefined;
+  /** The pairs of brackets in an array type, if there are several. Only recorded in the catalog. */
+  readonly dimensions?: number | undefined;
   /** SET STORAGE and SET STATISTICS. Only recorded in the catalog. */
   readonly storageMode?: string | undefined;
   readonly statisticsTarget?: number;

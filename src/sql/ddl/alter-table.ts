@@ -28,6 +28,7 @@ import {
   defineColumn,
   storedDefault,
   withOldDefault,
+  withDimensions,
 } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
@@ -373,7 +374,7 @@ async function changeType(
     collation === old?.collation &&
     !work.values.has(column.number) // this command overrides an earlier USING
   )
-    return withColumn(table, column);
+    return withColumn(table, withDimensions(column, definition?.typeName));
   checkRowTypeUnused(ddl, table);
   const quoted = quotedName(name);
   const using = definition?.raw_default;
@@ -400,7 +401,7 @@ async function changeType(
   await retypeIdentitySequence(ddl, changed);
   const isSameValue = keepsRows || (isPlain && integers.includes(type.oid) && integers.includes(column.type));
   work.newTypes.set(column.number, isSameValue);
-  return withColumn(table, changed);
+  return withColumn(table, withDimensions(changed, definition?.typeName));
 }
 
 /** Recognizes `USING a::bigint`, as migration tools write it. */

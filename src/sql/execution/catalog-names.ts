@@ -59,9 +59,9 @@ export class SessionNames implements CatalogNames {
     this.#database = database;
   }
 
-  /** For literals, which may be stored. `checkNames` has seen those of a client. */
-  withPath(path: readonly string[]): CatalogNames {
-    return new SessionNames(this.#catalog, path, this.#users);
+  /** Stored SQL may name the database from which this one was copied. */
+  withPath(path: readonly string[], checksDatabase = false): CatalogNames {
+    return new SessionNames(this.#catalog, path, this.#users, checksDatabase ? this.#database : undefined);
   }
 
   withCatalog(catalog: Catalog): CatalogNames {

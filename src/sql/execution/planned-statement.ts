@@ -48,7 +48,7 @@ export function planStatement(
   const { catalog, searchPath, parameterTypes, user = "", database = "", databaseOid = 0 } = given;
   const build = (): { readonly plan: PlannedStatement; readonly isReusable: boolean } => {
     const { reuse = { isPossible: true } } = given;
-    const context: PlanContext = { ...given, reuse, variables };
+    const context: PlanContext = { ...given, reuse, variables, checksQualifiers: true };
     if ("SelectStmt" in node) {
       const plan = planQuery(node.SelectStmt, text, { ...context, changes: changesInWith(text) });
       return { plan: { type: "query", plan }, isReusable: plan.isReusable && reuse.isPossible };

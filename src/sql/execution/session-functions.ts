@@ -205,6 +205,7 @@ const all: readonly SessionFunction[] = [
   ),
   define("set_config(text,text,bool)", "text", setSetting, false),
   define("pg_trigger_depth()", "int4", ({ owner }) => owner.runner.routines.triggerDepth),
+  define("current_query()", "text", ({ owner }) => owner.activity.wholeQuery),
   define("pg_backend_pid()", "int4", ({ owner }) => owner.processId),
   define("version()", "text", () => `PostgreSQL ${serverVersion} (Althing)`),
   define("session_user()", "name", ({ owner }) => owner.roles.sessionUser),

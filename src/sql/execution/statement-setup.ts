@@ -19,7 +19,7 @@ import { nameOfRange } from "../ddl/ddl-context.ts";
 import { ChangeWork } from "../dml/change-work.ts";
 import { loopOptionsOf } from "../query/loops/loop-options.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
-import { concurrentUpdate, hasState, SqlError } from "../sql-error.ts";
+import { concurrentUpdate, hasState, isRaised, SqlError } from "../sql-error.ts";
 import { CursorRows } from "../state/cursor-rows.ts";
 import { PendingNotifications } from "../state/pending-notifications.ts";
 import type { SessionSettings } from "../state/settings.ts";
@@ -154,7 +154,7 @@ export class StatementSetup {
   }
 
   environment(block: TransactionBlock | undefined, catalog?: CatalogVersion): SqlEnvironment {
-    const { services, settings, roles } = this.#session;
+    const { services, valueSettings, roles } = this.#session;
     const { path } = roles;
     const known = catalog ?? this.newestCatalog(block);
     if (this.#fixed?.path !== path || this.#fixed.catalog !== known) {
@@ -177,12 +177,11 @@ export class StatementSetup {
     const pastTimestamp = block?.past && microsOfTimestamp(block.past.at);
     const statementTimestamp = pastTimestamp ?? this.#statementTimestamp;
     const transactionTimestamp = pastTimestamp ?? block?.startedAt ?? statementTimestamp;
-    const { values } = settings;
     return {
       transactionTimestamp,
       statementTimestamp,
       clock,
-      settings: values,
+      settings: valueSettings.update(),
       timeZones,
       random,
       kernels,
@@ -378,7 +377,7 @@ export function afterWrites(error: unknown): unknown {
 export function isRetryable(error: unknown, block: TransactionBlock, isSingleStatement: boolean): boolean {
   if (error instanceof CatalogOutdated) return true;
   if (error instanceof RowChanged) return block.level === "read-committed";
-  return isSingleStatement && block.level === "read-committed" && hasState(error, "40001");
+  return isSingleStatement && block.level === "read-committed" && hasState(error, "40001") && !isRaised(error);
 }
 
 export const missingRelation = (range: RangeVar | undefined): SqlError =>

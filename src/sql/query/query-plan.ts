@@ -63,6 +63,8 @@ export interface PlanContext {
   readonly changes?: ChangePlanner;
   /** The text comes from the catalog, and its names were checked when it was stored. */
   readonly isStored?: boolean;
+  /** The statement is planned in order to run. DDL also binds stored text, which may name an earlier schema. */
+  readonly checksQualifiers?: boolean;
   /** Skips the queries of views and the checks of domains, which can expand exponentially. Cannot be planned. */
   readonly skipsViews?: boolean;
   /** Called when a policy or a security barrier hides rows from the current user. */

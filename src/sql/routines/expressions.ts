@@ -75,7 +75,8 @@ export function overSlots(binding: Binding, bound: Expression): Evaluate {
 }
 
 function compiled(binding: Binding, bound: Expression): Evaluate {
-  if (some(bound, ({ type }) => type === "subquery")) return withSubqueries(binding, bound);
+  if (some(bound, ({ type }) => type === "subquery") || verifiesAfterEffect(bound))
+    return withSubqueries(binding, bound);
   // Only the slots that it reads, because a body may have thousands of both expressions and variables.
   const bySlot = new Map<number, Variable>();
   const replace = (e: Expression): Expression => {
@@ -94,7 +95,7 @@ function compiled(binding: Binding, bound: Expression): Evaluate {
 const overFrame = (compute: AsyncCompute, mayCall: boolean): Evaluate =>
   mayCall ? (frame) => calling(frame, compute) : (frame) => compute(frame.slots, frame.runtime);
 
-/** For the subscripts of a target, which are no query of their own. */
+/** For the subscripts of a target and the arguments of CALL, which are no query of their own. It has one snapshot. */
 function withSubqueries(binding: Binding, bound: Expression): Evaluate {
   const { evaluate } = rowExpression(binding, bound, []);
   function* run(frame: Frame): Coroutine<SqlValue> {

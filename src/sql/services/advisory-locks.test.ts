@@ -223,11 +223,14 @@ describe("advisory/counted-once: a statement that is retried after a concurrent 
   });
 
   test("and a DO block that is retried after a serialization failure", async () => {
-    const { a } = await setUp();
+    const { server, a, pass, changeLeaders } = await setUp();
     await a.run("create sequence attempts");
-    const block = `do $$ begin perform pg_advisory_lock(1);
-      if nextval('attempts') < 3 then raise serialization_failure; end if; end $$`;
-    expect(await a.run(block)).toEqual(["DO"]);
+    const block = a.start(`do $$ begin perform pg_advisory_lock(1); update t set n = n + 1;
+      if nextval('attempts') = 1 then perform pg_sleep(1); end if; end $$`);
+    await pass(500);
+    changeLeaders(); // the block loses its row lock
+    expect(await server.until(block)).toEqual(["DO"]);
+    expect(await a.run("select currval('attempts') > 1")).toEqual(["t"]);
     expect(await a.run("select pg_advisory_unlock(1), pg_advisory_unlock(1)")).toEqual(["t|f"]);
   });
 

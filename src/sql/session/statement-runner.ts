@@ -25,6 +25,7 @@ import type { DdlContext } from "../ddl/ddl-context.ts";
 import { isDdl, runDdl } from "../ddl/run-ddl.ts";
 import { finishWrites } from "../dml/large-writes.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
+import { keepSnapshot } from "../execution/after-triggers.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
 import { currentParameters, isUserDefined } from "../execution/current-parameters.ts";
@@ -558,7 +559,8 @@ export class StatementRunner implements StatementServices {
   }
 
   finish(execution: SessionExecution): MaybePromise<void> {
-    return andThen(finishWrites(execution), () => {
+    const kept = keepSnapshot(execution);
+    return andThen(kept instanceof Promise ? kept.then(() => finishWrites(execution)) : finishWrites(execution), () => {
       const { work, block } = execution;
       const checks = work.takeChecks();
       return checks.length > 0 || work.triggers !== undefined

@@ -438,6 +438,11 @@ export class SqlStatement implements StatementWrites {
     return valuesOf(await this.#context.run({ type: "read", keys, isLatest: !this.#context.isReadCommitted }));
   }
 
+  /** Reads at the statement's timestamp, and sees all writes that its transaction has sent since. */
+  async getWithLaterWrites(keys: readonly Uint8Array[]): Promise<StoredValues> {
+    return valuesOf(await this.#context.run({ type: "read", keys, at: await this.timestamp() }));
+  }
+
   /** The memory and the temporary files of a large statement. */
   get large(): StreamContext {
     return this.#context.large();
