@@ -32,6 +32,7 @@ async function nodeOne(
   version = 1,
   isCoded = true,
   placement: Partial<ShardPlacement> = {},
+  rotten?: number,
 ) {
   const world = new BlobWorld(fakeKernels);
   await world.open();
@@ -46,6 +47,7 @@ async function nodeOne(
     nodes: {
       self: nodeId(1),
       read: () => Promise.reject(new Error("not called")),
+      verify: async (_, ids) => ids.flatMap((id, at) => (tagOfPiece(id) === rotten ? [] : [at])),
       shardTags: async (node) => (node === 1 ? own : (others[node - 2] ?? []).map(({ tag }) => tag)),
       pieces: async (node, ids) =>
         node === 1 ? { version: 1, pieces: await pieces.piecesOf(ids) } : { version, pieces: [others[node - 2] ?? []] },
@@ -91,6 +93,10 @@ describe("erasure/delete-after-complete", () => {
     ["the others have another slot table", kept(SECOND), kept(THIRD), 2],
   ])("the copy stays while %s", async (_, second, third, version) => {
     expect((await round([COPY, FIRST], [second, third], version)).has).toEqual([COPY, FIRST]);
+  });
+
+  test("blob-upkeep/verify-before-delete: the copy stays while a shard fails its checksum", async () => {
+    expect((await round([COPY, FIRST], [kept(SECOND), kept(THIRD)], 1, true, {}, THIRD)).has).toEqual([COPY, FIRST]);
   });
 
   test("the copy stays if the policy was removed after the audit", async () => {

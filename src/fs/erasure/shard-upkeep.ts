@@ -27,17 +27,18 @@ import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import { BLOBS_PER_REQUEST, slotOfBlob } from "../contents/blob-nodes.ts";
 import type { FetchResult } from "../contents/copy-fetcher.ts";
 import { pacer, type ShardAudit } from "../upkeep/audit.ts";
+import { type VerifyingNodes, verified } from "../upkeep/verified-pieces.ts";
 import { ErasurePlan, type PlannedBucket } from "./erasure-plan.ts";
 import type { LocalPieces } from "./local-pieces.ts";
 import { isComplete, storedLayouts, takeCensus } from "./piece-census.ts";
 import { buildShard, type ShardBuilderOptions } from "./shard-builder.ts";
 import { blobOfPiece, COPY, pieceId, shardOfTag, tagOf, tagOfPiece } from "./shard-ids.ts";
-import { type ErasureLayout, layoutText } from "./shard-layout.ts";
+import { type ErasureLayout, layoutText, shardCount } from "./shard-layout.ts";
 import type { BucketPolicy, ShardNodes, ShardPlacement } from "./shard-nodes.ts";
 
 export interface ShardUpkeepOptions extends ShardBuilderOptions {
   readonly ports: ShardBuilderOptions["ports"] & { readonly clock: Pick<Clock, "monotonicMs"> };
-  readonly nodes: Pick<ShardNodes, "self" | "read" | "pieces" | "shardTags">;
+  readonly nodes: Pick<ShardNodes, "self" | "read" | "pieces" | "shardTags"> & VerifyingNodes;
   readonly pieces: LocalPieces;
   readonly placement: ShardPlacement;
   /** Reads the current policies. */
@@ -299,11 +300,20 @@ export class ShardUpkeep {
     for (const id of ids) pieces.leaving.add(blobIdText(id));
     try {
       const census = await takeCensus(nodes, placement, ids.map(blobOfPiece));
-      if (placement.version !== version) return;
-      const unneeded = ids.filter((id, at) => {
+      const remaining = ids.map((id, at) => {
         const kept = (census[at] ?? []).filter((piece) => piece.state === "kept" && piece.version === version);
         const isOwn = kept.some(({ node, tag }) => node === nodes.self && tag === tagOfPiece(id));
         assert(!isOwn, "erasure/delete-after-complete: a deletion does not rely on the piece itself", { ...id });
+        const [blob, layout] = [blobOfPiece(id), surplus.get(id)];
+        const isOfForm = (tag: number): boolean =>
+          layout === undefined ? tag === COPY : tag >= tagOf(layout, 0) && tag < tagOf(layout, 0) + shardCount(layout);
+        const form = isComplete(placement, blob, layout, kept) ? kept.filter(({ tag }) => isOfForm(tag)) : [];
+        return form.map((piece) => ({ ...piece, id: pieceId(blob, piece.tag) }));
+      });
+      const intact = await verified(nodes, remaining.flat()); // blob-upkeep/verify-before-delete
+      if (placement.version !== version) return;
+      const unneeded = ids.filter((id, at) => {
+        const kept = (remaining[at] ?? []).filter((piece) => intact.has(piece));
         return isComplete(placement, blobOfPiece(id), surplus.get(id), kept);
       });
       if (unneeded.length > 0) await store.delete(unneeded);

@@ -46,6 +46,8 @@ export interface AuditOptions {
   readonly blobBytes: number;
   /** Default `LIST_MAX`. */
   readonly listMax?: number | undefined;
+  /** The first so many missing blobs are not listed. */
+  readonly skipMissing?: number;
   readonly signal: AbortSignal;
   /** Called if `references` fails, with the missing blobs among those that it has listed. */
   readonly onScanFailed?: (missing: readonly BlobId[]) => void;
@@ -99,7 +101,7 @@ const FILTER_BLOBS_MIN = 25_000;
 
 /** Read-only. Fails with CONFLICT if the slot table changes concurrently, and as `references` does. */
 export async function audit(options: AuditOptions): Promise<AuditResult> {
-  const { store, references, liveSessions, mustHave, shards, listMax = LIST_MAX } = options;
+  const { store, references, liveSessions, mustHave, shards, listMax = LIST_MAX, skipMissing = 0 } = options;
   const version = options.version();
   const pace = pacer(options);
   // On a slow disk the last blobs of a dead writer would land after the audit, and stay for a day
@@ -118,7 +120,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
   let missingCount = 0;
   let named = 0;
   const noteMissing = (id: BlobId): void => {
-    if (missingCount++ < listMax) missing.push(id);
+    if (missingCount++ >= skipMissing && missing.length < listMax) missing.push(id);
   };
   const note = async (extent: Extent): Promise<void> => {
     const count = blobCount(extent, options.blobBytes);
@@ -181,7 +183,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
     named,
     missing,
     damaged: store?.damagedBlobs.filter((piece) => filter.has(blobOfPiece(piece))) ?? [],
-    isTruncated: missingCount > listMax,
+    isTruncated: missingCount > skipMissing + listMax,
     orphans,
     orphanBytes,
     undecided,

@@ -14,7 +14,7 @@ const [A, B, C] = [tagOf(layout, 0), tagOf(layout, 1), tagOf(layout, 2)];
 /** The tags that each node has. */
 type Disks = Readonly<Record<number, readonly number[]>>;
 
-/** The first three of the `staying` nodes own the copies and the shards. The node has audited once, under table 1. */
+/** The first three of the `staying` nodes own the copies and the shards. */
 async function nodeOne(disks: Disks, staying: readonly number[] = [1, 2, 3, 4]) {
   const world = new BlobWorld(fakeKernels);
   await world.open();
@@ -40,17 +40,20 @@ async function nodeOne(disks: Disks, staying: readonly number[] = [1, 2, 3, 4]) 
     pieces: { open: async () => world.store },
     build: () => undefined,
   });
-  /** Returns the requests that follow an audit under that table. */
-  const audit = async (version: number, isHeld = true) => {
+  /** Returns the requests that follow an audit in that epoch. */
+  const audit = async (epoch: number, isHeld = true) => {
     state.requests = [];
-    await repair.note(own, version, async () => isHeld);
+    await repair.note(
+      own,
+      async () => String(epoch),
+      async () => isHeld,
+    );
     await repair.repair(
       () => false,
       () => false,
     );
     return state.requests;
   };
-  await repair.note([], 1, async () => true);
   return { audit, state, repair, remove: () => world.store.delete(own) };
 }
 
@@ -70,15 +73,16 @@ test.each<[string, Disks, readonly number[], readonly (readonly number[])[]]>([
   expect([await audit(2), repair.backlog > 0]).toEqual([expected, expected.length > 0]);
 });
 
-test("held-repair/once-per-table: a copy that another node deletes is restored only after the table has changed", async () => {
+test("held-repair/once-per-loss: a copy that another node deletes is restored only after a possible loss", async () => {
   const [complete, partial] = [
     { 1: [COPY], 2: [COPY], 3: [COPY] },
     { 1: [COPY], 2: [COPY] },
   ];
-  const { audit, state } = await nodeOne(partial);
-  expect([await audit(1), await audit(2), await audit(2)]).toEqual([[], [[3, COPY]], [[3, COPY]]]);
+  const { audit, state, repair } = await nodeOne(partial);
+  expect([await audit(1), await audit(2), await audit(2)]).toEqual([[[3, COPY]], [[3, COPY]], [[3, COPY]]]);
+  expect(repair.missing).toBe(1);
   state.disks = complete;
-  expect(await audit(2)).toEqual([]);
+  expect([await audit(2), repair.missing]).toEqual([[], 0]);
   state.disks = partial;
   expect([await audit(2), await audit(3)]).toEqual([[], [[3, COPY]]]);
 });

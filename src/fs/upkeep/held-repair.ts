@@ -6,8 +6,9 @@
  *
  * held-repair/adds-only. No piece is deleted here, and none is added while a blob has all its copies or all its shards
  *     on different nodes that stay. A blob keeps its form, unless the cluster has too few nodes for the layout.
- * held-repair/once-per-table. A node repairs a blob at most once per slot table, and only if it is drained or the table
- *     has just changed. Nodes delete orphans at different times, so they would otherwise restore each other's forever.
+ * held-repair/once-per-loss. A node repairs a blob once after each event that can lose pieces: a new slot table, the
+ *     restart of a node, which may have a new disk, and a disk failure. Otherwise it does so only while it is drained.
+ *     Nodes delete orphans at different times, so without this rule they would restore each other's forever.
  *
  * Example: a file of a 2+1 bucket is written after one increment, and deleted before the next.
  *     Node 1 dies, and the slot table omits it. Node 2 finds its shard unreferenced, and that no node has shard 0.
@@ -34,7 +35,7 @@ export interface HeldRepairOptions {
 }
 
 /** The second audit finds the files that were deleted before their new owners had noticed them. */
-const AUDITS_PER_TABLE = 2;
+const AUDITS_PER_EPOCH = 2;
 
 export class HeldRepair {
   readonly #options: HeldRepairOptions;
@@ -42,8 +43,10 @@ export class HeldRepair {
   readonly #pending = new Map<string, BlobId>();
   /** Shards that other nodes have asked this one to build. */
   readonly #requested = new Map<string, BlobId>();
-  /** held-repair/once-per-table. Version 0: this process has not audited yet. */
-  #table = { version: 0, auditsLeft: 0, seen: new Set<string>() };
+  /** held-repair/once-per-loss */
+  #epoch = { name: "", auditsLeft: 0, seen: new Set<string>() };
+  /** Blobs of which an owner that responds lacked its piece at the last `repair`. */
+  missing = 0;
 
   constructor(options: HeldRepairOptions) {
     this.#options = options;
@@ -53,20 +56,21 @@ export class HeldRepair {
     return this.#pending.size + this.#requested.size;
   }
 
-  /** Takes the unreferenced pieces that an audit has found under that slot table. Fails as `isHeld` does. */
-  async note(pieces: readonly BlobId[], version: number, isHeld: () => Promise<boolean>): Promise<void> {
-    if (version !== this.#table.version)
-      this.#table = { version, auditsLeft: this.#table.version === 0 ? 0 : AUDITS_PER_TABLE, seen: new Set() };
-    const table = this.#table;
-    if (table.auditsLeft <= 0 && this.#staying().has(this.#options.nodes.self)) return;
-    const unseen = pieces.filter((id) => !table.seen.has(blobIdText(id)));
+  /** Takes the unreferenced pieces that an audit has found. `epochOf` changes with each loss. Fails as `isHeld` does. */
+  async note(pieces: readonly BlobId[], epochOf: () => Promise<string>, isHeld: () => Promise<boolean>): Promise<void> {
+    // The epoch costs a call to each node, and most audits find no piece.
+    const name = pieces.length === 0 ? this.#epoch.name : await epochOf();
+    if (name !== this.#epoch.name) this.#epoch = { name, auditsLeft: AUDITS_PER_EPOCH, seen: new Set() };
+    const epoch = this.#epoch;
+    if (epoch.auditsLeft <= 0 && this.#staying().has(this.#options.nodes.self)) return;
+    const unseen = pieces.filter((id) => !epoch.seen.has(blobIdText(id)));
     if (unseen.length > 0 && (await isHeld())) {
       for (const id of unseen) {
-        table.seen.add(blobIdText(id));
+        epoch.seen.add(blobIdText(id));
         this.#pending.set(blobIdText(id), id);
       }
     }
-    table.auditsLeft--;
+    epoch.auditsLeft--;
   }
 
   /** Queues shards for `repair`. The sender repeats those that do not fit. */
@@ -76,12 +80,14 @@ export class HeldRepair {
 
   /** Asks the owners for the pieces that they lack, and builds the requested shards until `isLate`. */
   async repair(isOver: () => boolean, isLate: () => boolean): Promise<void> {
-    if (this.backlog === 0) return;
+    let missing = 0;
+    if (this.backlog === 0) return void (this.missing = 0);
     const store = await this.#options.pieces.open();
     for (const [text, id] of this.#pending) if (store?.find(id) === undefined) this.#pending.delete(text);
     const pending = [...this.#pending.values()];
     for (let from = 0; from < pending.length && !isOver(); from += BLOBS_PER_REQUEST)
-      await this.#askOwners(pending.slice(from, from + BLOBS_PER_REQUEST));
+      missing += await this.#askOwners(pending.slice(from, from + BLOBS_PER_REQUEST));
+    this.missing = missing;
     for (const [text, id] of this.#requested) {
       if (isOver()) return;
       const result = store?.isIntact(id) === true ? "fetched" : await this.#options.build(id);
@@ -94,7 +100,8 @@ export class HeldRepair {
     return new Set(this.#options.placement.eligible.map(({ id }) => id));
   }
 
-  async #askOwners(ids: readonly BlobId[]): Promise<void> {
+  /** Returns their share of `missing`. */
+  async #askOwners(ids: readonly BlobId[]): Promise<number> {
     const { nodes, placement } = this.#options;
     const silent = new Set<NodeId>();
     const census = await takeCensus(nodes, placement, ids.map(blobOfPiece), (node) => silent.add(node));
@@ -113,6 +120,7 @@ export class HeldRepair {
         if (!(error instanceof AlthingError)) throw error; // otherwise the next call asks again
       });
     }
+    return new Set(lacking.flatMap(({ node, id }) => (silent.has(node) ? [] : [blobIdText(blobOfPiece(id))]))).size;
   }
 
   /** held-repair/adds-only */

@@ -3,8 +3,9 @@ import type { NodeId } from "../../base/ids.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { SessionProgress } from "../contents/blob-nodes.ts";
 import type { ErasureLayout } from "../erasure/shard-layout.ts";
+import type { VerifyingNodes } from "./verified-pieces.ts";
 
-export interface UpkeepNodes {
+export interface UpkeepNodes extends VerifyingNodes {
   /** blob-upkeep/surplus. Fails if the node does not respond. */
   keeps(node: NodeId, ids: readonly BlobId[], version: number): Promise<readonly number[]>;
   state(node: NodeId): Promise<UpkeepState>;
@@ -24,7 +25,7 @@ export interface UpkeepState {
   readonly damaged: number;
   /** Disks of `blobDirs` that have failed or are not mounted. No other count includes their blobs. */
   readonly absentDisks: number;
-  /** Blobs that this node should have but still lacks. Other nodes have them. */
+  /** Blobs that this node should have but still lacks, and those of deleted files that a backup holds and owners lack. */
   readonly missing: number;
   /** Blobs that files need and no node has intact. */
   readonly lost: number;

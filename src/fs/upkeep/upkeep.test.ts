@@ -350,6 +350,28 @@ it("blob-upkeep/surplus: gives a copy up only when every owner has one (Garage 3
   expect(world.placesOf(blob(1))).toEqual([1, 2, 3]);
 });
 
+it("blob-upkeep/verify-before-delete: keeps the last intact copy until the owners have replaced theirs", async () => {
+  world.owners = [1, 2];
+  for (const node of [1, 2, 3]) await world.put(node, blob(1));
+  world.name(blob(1));
+  for (const node of [1, 2]) world.site(node).blobs.disk.rot("blobs/000000000001.blobs", 1_500, 1);
+  for (let i = 0; i < 3; i++) await world.untilAudited();
+  expect(world.placesOf(blob(1))).toEqual([1, 2]);
+  for (const node of [1, 2])
+    expect(await world.site(node).blobs.store.read(blob(1))).toEqual(contentOf(blob(1), BYTES));
+});
+
+it("blob-upkeep/every-missing-blob: repairs the blobs behind more lost ones than an audit records", async () => {
+  for (let i = 1; i <= 25; i++) world.name(blob(i));
+  for (const node of [2, 3]) await world.put(node, blob(25));
+  for (let i = 0; i < 3; i++) await world.untilAudited();
+  expect(world.placesOf(blob(25))).toEqual([1, 2, 3]);
+  expect((await world.site(1).upkeep.state()).lost).toBeGreaterThanOrEqual(10);
+  world.named = world.named.slice(24);
+  for (let i = 0; i < 2; i++) await world.untilAudited();
+  expect(await world.site(1).upkeep.state()).toMatchObject({ lost: 0, missing: 0, auditedVersion: 1 });
+});
+
 it("blob-upkeep/surplus: forgets a copy that waits for its owners when its file is deleted", async () => {
   await world.site(4).blobs.store.delete([blob(0, 99)]); // it would wait too (blob-upkeep/unsettled-handover)
   await world.put(4, blob(1));

@@ -35,6 +35,8 @@
  *     failed. It counts until the blob is here or on no node, or, if the fetch is abandoned, until the next audit.
  * blob-upkeep/partial-repair. An audit that fails, for example at a tablet without a quorum, deletes nothing. The
  *     damaged copies, and the missing ones that it has found before the failure, are still fetched.
+ * blob-upkeep/every-missing-blob. If more blobs are missing than an audit can record, the next one skips as many as
+ *     could not be fetched. So blobs that have no copy left do not keep the others from being repaired.
  * blob-upkeep/lost. A blob is lost if all nodes respond, none can deliver it intact, and the next audit still finds a
  *     reference to it. Audits are repeated meanwhile, so the count falls when the file is deleted or replaced.
  *
@@ -65,6 +67,7 @@ import type { ShardUpkeep } from "../erasure/shard-upkeep.ts";
 import { type AuditResult, audit, LIST_MAX } from "./audit.ts";
 import type { HeldRepair } from "./held-repair.ts";
 import type { SlotCopies, UpkeepNodes, UpkeepState } from "./upkeep-nodes.ts";
+import { verified } from "./verified-pieces.ts";
 
 export interface UpkeepOptions {
   readonly ports: Pick<Ports, "clock" | "observer" | "random" | "tasks">;
@@ -132,6 +135,8 @@ export class Upkeep {
   /** blob-upkeep/lost: blobs of which no node had an intact replica. */
   #notFound = new Set<string>();
   #lost = 0;
+  /** blob-upkeep/every-missing-blob: the missing blobs that the last audit has skipped and listed, if it found more. */
+  #window: { readonly skipped: number; readonly listed: readonly BlobId[] } | undefined;
   #orphanBytes = 0;
   /** Orphans were skipped because of a backup (blob-upkeep/not-while-held) or a client that reads them. */
   #hasLeftOrphans = false;
@@ -243,7 +248,9 @@ export class Upkeep {
       damaged: stats?.damaged ?? 0,
       absentDisks: this.#options.absentDisks?.() ?? 0,
       // blob-upkeep/failed-fetches. Not the sum: an audit may have found the same blobs.
-      missing: Math.max(this.#missing.size, this.#options.fetcher.overdueCount, Number(this.#hasAbandoned)),
+      missing:
+        Math.max(this.#missing.size, this.#options.fetcher.overdueCount, Number(this.#hasAbandoned)) +
+        (this.#options.heldRepair?.missing ?? 0),
       lost: this.#lost,
       // Not the sum: the audit also finds the blobs that this node has released and a backup or a reader retains.
       orphanBytes: Math.max(this.#orphanBytes, this.#options.releasedBytes()),
@@ -363,9 +370,13 @@ export class Upkeep {
     const planned = placement.version;
     const shards = await this.#options.shards?.beginAudit(this.#options.tuning?.listMax ?? LIST_MAX, signal);
     if (placement.version !== planned) return true;
+    const opened = await store();
+    const { skipped = 0, listed = [] } = this.#window ?? {};
+    const skipMissing = skipped + listed.filter((id) => opened?.find(id) === undefined).length;
     const result = await audit({
       clock: ports.clock,
-      store: await store(),
+      store: opened,
+      skipMissing,
       references,
       liveSessions: async () => {
         live = await liveSessions();
@@ -387,12 +398,17 @@ export class Upkeep {
     // blob-upkeep/unsettled-handover
     const unreferenced = this.#isDrained ? [...result.unsettled, ...(await this.#heldCopies(result.orphans))] : [];
     if (changes !== this.#diskChanges.count) return true; // blob-upkeep/disk-change
-    const { missing, damaged, named, isTruncated, orphans, orphanBytes } = result;
+    const { missing, damaged, named, orphans, orphanBytes } = result;
+    const isTruncated = result.isTruncated || skipMissing > 0;
+    this.#window = result.isTruncated ? { skipped: skipMissing, listed: missing } : undefined;
     this.#missing.clear();
     for (const id of missing) this.#missing.set(blobIdText(id), id);
     const isLost = (id: BlobId): boolean => this.#notFound.has(blobIdText(id));
     const lostBefore = this.#lost;
-    this.#lost = new Set([...missing, ...damaged].filter(isLost).map((id) => blobIdText(blobOfPiece(id)))).size;
+    const lost = new Set([...missing, ...damaged].filter(isLost).map((id) => blobIdText(blobOfPiece(id)))).size;
+    // An audit that skips blobs cannot confirm their loss, and does not disprove it.
+    const unconfirmed = skipMissing > 0 ? Math.min(skipMissing, this.#notFound.size) : 0;
+    this.#lost = isTruncated ? Math.max(lost, unconfirmed, lostBefore) : lost;
     const hasWork = orphans.length > 0 || !missing.every(isLost);
     this.#notFound.clear();
     this.#orphanBytes = orphanBytes;
@@ -406,8 +422,20 @@ export class Upkeep {
     // If there are orphans, their deletion has just read the holds
     const isHeld = async (): Promise<boolean> =>
       (orphans.length > 0 ? this.#held.holds.size : (await this.#options.holds()).length) > 0;
-    await this.#options.heldRepair?.note([...orphans, ...result.undecidedPieces], result.version, isHeld);
+    await this.#options.heldRepair?.note(
+      [...orphans, ...result.undecidedPieces],
+      () => this.#lossEpoch(result.version),
+      isHeld,
+    );
     return isTruncated;
+  }
+
+  /** held-repair/once-per-loss. Changes when the slot table does, when a node restarts, and when a disk fails. */
+  async #lossEpoch(version: number): Promise<string> {
+    const { nodes, placement, isConnected, losses } = this.#options;
+    const reachable = placement.allNodes.filter((node) => node === nodes.self || isConnected(node));
+    const disks = reachable.map((node) => orEmpty(nodes.state(node).then(({ absentDisks }) => [absentDisks])));
+    return `${version} ${losses()} ${(await Promise.all(disks)).join()}`;
   }
 
   /** blob-upkeep/held-handover. */
@@ -492,7 +520,12 @@ export class Upkeep {
         const some = ids.slice(from, from + BLOBS_PER_REQUEST);
         for (const id of some) this.#leaving.add(blobIdText(id));
         try {
-          const replicated = await this.#replicatedByAll(placement.owners(slot), some, version);
+          const owners = placement.owners(slot);
+          const replicated = await this.#intactOnAll(
+            owners,
+            await this.#replicatedByAll(owners, some, version),
+            opened,
+          );
           if (placement.version !== version) return;
           await opened.delete(replicated);
           const deleted = new Set(replicated);
@@ -503,6 +536,17 @@ export class Upkeep {
       }
     }
     this.#surplus = { surplus: left, version };
+  }
+
+  /** blob-upkeep/verify-before-delete. An owner that finds its copy damaged replaces it. */
+  async #intactOnAll(
+    owners: readonly NodeId[],
+    ids: readonly BlobId[],
+    store: StoredBlobs,
+  ): Promise<readonly BlobId[]> {
+    const copies = ids.flatMap((id) => owners.map((node) => ({ node, id, bytes: store.find(id)?.bodyBytes ?? 0 })));
+    const intact = Map.groupBy(await verified(this.#options.nodes, copies), ({ id }) => id);
+    return ids.filter((id) => intact.get(id)?.length === owners.length);
   }
 
   /** Returns the blobs that all owners have. Owners are asked to fetch those that they lack. */

@@ -71,6 +71,8 @@ async function respond({ nodes, local }: BlobServerOptions, request: BlobRequest
       return encodeIndexes(await nodes.beingRead(self, request.ids));
     case "keeps":
       return encodeIndexes(await nodes.keeps(self, request.ids, request.version));
+    case "verify":
+      return encodeIndexes(await nodes.verify(self, request.ids));
     case "state":
       return encodeState(await nodes.state(self));
     case "progress":

@@ -27,6 +27,7 @@ export type BlobRequest =
   | { readonly type: "fetch"; readonly ids: readonly BlobId[] }
   | { readonly type: "keeps"; readonly version: number; readonly ids: readonly BlobId[] }
   | { readonly type: "pieces"; readonly ids: readonly BlobId[] }
+  | { readonly type: "verify"; readonly ids: readonly BlobId[] }
   | { readonly type: "recheck" }
   | { readonly type: "shard-tags" }
   | { readonly type: "state" }
@@ -44,6 +45,8 @@ const codes = {
   pieces: 9,
   recheck: 10,
   "shard-tags": 11,
+  /** From cluster version 3. */
+  verify: 12,
 } as const satisfies Record<BlobRequest["type"], number>;
 
 export function encodeRequest(request: BlobRequest): Uint8Array {
@@ -64,6 +67,7 @@ export function encodeRequest(request: BlobRequest): Uint8Array {
     case "being-read":
     case "fetch":
     case "pieces":
+    case "verify":
       return writeIds(out, request.ids).finish();
     case "state":
     case "progress":
@@ -105,6 +109,8 @@ export function decodeRequest(bytes: Uint8Array): BlobRequest {
       return { type: "progress" };
     case codes.pieces:
       return { type: "pieces", ids: readList(input, () => readId(input)) };
+    case codes.verify:
+      return { type: "verify", ids: readList(input, () => readId(input)) };
     case codes.recheck:
       return { type: "recheck" };
     case codes["shard-tags"]:

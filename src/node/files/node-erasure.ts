@@ -11,6 +11,7 @@ import type { ShardNodes, ShardPlacement } from "../../fs/erasure/shard-nodes.ts
 import { ShardReader } from "../../fs/erasure/shard-reader.ts";
 import { ShardUpkeep } from "../../fs/erasure/shard-upkeep.ts";
 import { bucketPolicies, withBuckets } from "../../fs/objects/bucket-references.ts";
+import type { VerifyingNodes } from "../../fs/upkeep/verified-pieces.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { LocalBlobs } from "./local-blobs.ts";
 
@@ -25,7 +26,7 @@ export interface NodeErasureOptions extends ErasureTuning {
   readonly ports: Pick<Ports, "clock" | "observer" | "random">;
   readonly database: Database;
   readonly local: LocalBlobs;
-  readonly nodes: ShardNodes & Pick<BlobNodes, "put">;
+  readonly nodes: ShardNodes & VerifyingNodes & Pick<BlobNodes, "put">;
   readonly placement: ShardPlacement;
   /** The contents need the reader of shards, so they are created later. */
   readonly contents: () => Pick<ReplicatedContents, "readBlob" | "fetcher" | "requestAudit">;

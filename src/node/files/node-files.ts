@@ -130,6 +130,7 @@ export class NodeFiles implements BlobExport {
       self,
       local,
       calls,
+      features: options.features,
       isConnected,
       services: () => ({
         openReads: contents.openReads,

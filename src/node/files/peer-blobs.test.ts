@@ -42,6 +42,7 @@ test("a streamed blob carries its checksums", async () => {
     self: nodeId(1),
     local: {} as LocalBlobs, // only others get blobs here
     calls: one.calls,
+    features: { isActive: () => true },
     isConnected: (node) => one.peers.isConnected(node),
     services: () => {
       throw new Error("not called");

@@ -11,11 +11,13 @@
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Semaphore } from "../../base/semaphore.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { BlobNodes, BlobRun, SessionProgress } from "../../fs/contents/blob-nodes.ts";
 import type { OpenReads } from "../../fs/contents/open-reads.ts";
 import type { NodePieces, ShardNodes } from "../../fs/erasure/shard-nodes.ts";
 import type { Upkeep } from "../../fs/upkeep/upkeep.ts";
 import type { UpkeepNodes, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
+import { readableAmong } from "../../fs/upkeep/verified-pieces.ts";
 import { CallService, type PeerCalls } from "../../group/peers/node-calls.ts";
 import { StreamKind } from "../../group/streams/peer-streams.ts";
 import type { StreamEnd, StreamWriter } from "../../group/streams/stream-writer.ts";
@@ -40,6 +42,7 @@ export interface PeerBlobsOptions {
   readonly self: NodeId;
   readonly local: LocalBlobs;
   readonly calls: PeerCalls;
+  readonly features: FeatureGates;
   readonly isConnected: (node: NodeId) => boolean;
   /** This node's open reads, and its fetching of replicas. */
   readonly services: () => LocalServices;
@@ -121,6 +124,18 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
   async keeps(node: NodeId, ids: readonly BlobId[], version: number): Promise<readonly number[]> {
     if (node === this.self) return await this.#options.services().upkeep.keeps(ids, version);
     return decodeIndexes(await this.#call(node, { type: "keeps", version, ids }));
+  }
+
+  /** Before cluster version 3 the bytes are read over the network. */
+  async verify(node: NodeId, ids: readonly BlobId[]): Promise<readonly number[]> {
+    const { features, local } = this.#options;
+    if (node !== this.self && features.isActive("safe-defaults"))
+      return decodeIndexes(await this.#call(node, { type: "verify", ids }));
+    return await readableAmong(ids, async (id, from, to) => {
+      const bytes = await this.read(node, id, from, to);
+      local.readBuffers.release(bytes);
+      return bytes.length;
+    });
   }
 
   async state(node: NodeId): Promise<UpkeepState> {

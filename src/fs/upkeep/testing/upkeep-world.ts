@@ -13,6 +13,7 @@ import { LocalPieces } from "../../erasure/local-pieces.ts";
 import { combinePlain } from "../../erasure/reed-solomon.ts";
 import { ShardUpkeep } from "../../erasure/shard-upkeep.ts";
 import { Upkeep } from "../upkeep.ts";
+import { readableAmong } from "../verified-pieces.ts";
 
 export const BYTES = 900;
 export const WRITER = 4;
@@ -93,6 +94,9 @@ export class UpkeepWorld {
   }
 }
 
+const verify = ({ blobs: { store } }: Site, blobs: readonly BlobId[]): Promise<readonly number[]> =>
+  readableAmong(blobs, async (id, from, to) => (await store.read(id, from, to)).length);
+
 function start(world: UpkeepWorld, self: NodeId, one: Site): void {
   const { clock, observer } = world;
   const reach = (node: NodeId): Site => {
@@ -131,6 +135,7 @@ function start(world: UpkeepWorld, self: NodeId, one: Site): void {
         reach(node).fetcher.add(blobs);
       },
       keeps: async (node, blobs, at) => await reach(node).upkeep.keeps(blobs, at),
+      verify: async (node, blobs) => await verify(reach(node), blobs),
       state: async (node) => await reach(node).upkeep.state(),
       progress: async () => world.progress,
     },
@@ -182,6 +187,7 @@ export function restartCoded(world: UpkeepWorld, self: NodeId, one: Site): void 
     nodes: {
       self,
       read: (node, id, from, to) => world.site(node).blobs.store.read(id, from, to),
+      verify: (node, blobs) => verify(world.site(node), blobs),
       shardTags: (node) => piecesOn(node).storedTags(),
       pieces: async (node, blobs) => ({ version: world.version, pieces: await piecesOn(node).piecesOf(blobs) }),
     },
