@@ -134,7 +134,9 @@ export class Attributes {
       await this.#cache.refresh(inode);
     }
     if ((mode & fallocateModes.keepSize) === 0 && to > inode.current.size) {
-      await this.#changeData(inode, handle, (session, file) => session.change("setattr", { file, size: to }));
+      await this.#changeData(inode, handle, (session, file) =>
+        session.change("setattr", { file, size: to, isGrowing: true }),
+      );
     }
     return [];
   }

@@ -8,6 +8,7 @@ import { FileLocks } from "./file-locks.ts";
 import type { KernelCache, Reply, Request, RequestHandler } from "./fuse/channel.ts";
 import { errnoOf, namedErrno, SyscallError } from "./fuse/errno.ts";
 import { initReply, type Operation, opcodes, ROOT_ID, readU64, statfsReply } from "./fuse/protocol.ts";
+import { isSyncCommand } from "./fuse/sync-command.ts";
 import { type CacheOptions, InodeCache } from "./inode-cache.ts";
 import { Listings } from "./listings.ts";
 import { OpenFiles } from "./open-files.ts";
@@ -74,7 +75,7 @@ export class FileSystem implements RequestHandler {
       rename: (request) => directories.rename(request, { hasFlags: false }),
       rename2: (request) => directories.rename(request, { hasFlags: true }),
       fsyncdir: () => [], // a change of a name is durable when it returns
-      opendir: () => listings.open(),
+      opendir: (request) => (isSyncCommand(request) ? this.#syncfs().then(() => listings.open()) : listings.open()),
       readdirplus: (request) => listings.read(request),
       releasedir: (request) => listings.release(request),
       // `sync -f` opens the root, which must not need the cluster if no page is dirty.
@@ -87,10 +88,12 @@ export class FileSystem implements RequestHandler {
       removexattr: (request) => attributes.removeXattr(request),
       fallocate: (request) => attributes.fallocate(request),
       lseek: (request) => attributes.seek(request),
-      open: (request) => files.open(request),
+      open: (request) =>
+        isSyncCommand(request) ? this.#syncfs().then(() => files.open(request)) : files.open(request),
       read: (request) => files.read(request),
       write: (request) => files.write(request),
       fsync: (request) => files.fsync(request),
+      syncfs: () => this.#syncfs(),
       flush: (request) => locks.flush(request),
       release: (request) => locks.release(request),
       getlk: (request) => locks.test(request),
@@ -134,6 +137,12 @@ export class FileSystem implements RequestHandler {
       read_ahead_bytes: this.#files.readMemory.used,
       resident_bytes: process.memoryUsage.rss(),
     };
+  }
+
+  /** While it closes, the mount runs `sync -f` itself, and then waits for the writes and counts their errors. */
+  async #syncfs(): Promise<Reply> {
+    await (this.#isClosing ? this.#files.drainAll() : this.#files.syncAll());
+    return [];
   }
 
   /** A folder below the root may have a quota of its own. */

@@ -2,10 +2,12 @@
  * Open directories. A listing holds one page of entries at a time, and gives the kernel their attributes too, so
  * `ls -l` needs no request for each file. An entry's offset is its position in the listing.
  *
+ * mount/stable-offsets. Until `rewinddir`, an offset always means the same entry, whatever is added or removed. So the
+ *     names of earlier pages are retained for `seekdir`, which fails beyond `PASSED_CHARACTERS_MAX` of them.
  * mount/no-stale-entries. The kernel caches a listed name only if its page is within the cache timeout, and this mount
  *     has not changed the directory since. Otherwise a listing could bring a deleted name back.
  */
-import type { InodeCalls } from "../fs/inodes/inode-service.ts";
+import type { InodeAttributes, InodeCalls } from "../fs/inodes/inode-service.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Reply, Request } from "./fuse/channel.ts";
 import { SyscallError } from "./fuse/errno.ts";
@@ -15,24 +17,32 @@ import type { Inode, InodeCache } from "./inode-cache.ts";
 const PAGE_ENTRIES = 1_000;
 /** "." and ".." */
 const DOTS = 2;
+/** mount/stable-offsets. About half a million entries. */
+const PASSED_CHARACTERS_MAX = 32_000_000;
 const NO_ENTRY = zeroed(ENTRY_BYTES);
+
+type Entries = InodeCalls["readdir"]["response"]["entries"];
+type PassedEntry = readonly [name: string, inode: string, type: InodeAttributes["type"]];
 
 interface Page {
   /** The offset of the first entry. */
   readonly offset: number;
-  readonly entries: InodeCalls["readdir"]["response"]["entries"];
+  /** Those of a passed page lack most attributes. */
+  readonly entries:
+    | Entries
+    | readonly { readonly name: string; readonly attributes: Pick<InodeAttributes, "inode" | "type"> }[];
   readonly startedMs: number;
 }
 
 interface Listing {
-  page: Page | undefined;
-  /** Where each page starts, for `seekdir`. */
-  starts: { readonly offset: number; readonly next?: string }[];
-  /** The offset after the last entry, once it is known. */
-  end: number;
+  /** The newest page, and the position of the next one. */
+  last: (Page & { readonly next: string | undefined }) | undefined;
+  /** mount/stable-offsets: the earlier pages, each as the JSON of its `PassedEntry`s. */
+  passed: { readonly offset: number; readonly json: string }[];
+  passedCharacters: number;
 }
 
-const newListing = (): Listing => ({ page: undefined, starts: [{ offset: DOTS }], end: Number.POSITIVE_INFINITY });
+const newListing = (): Listing => ({ last: undefined, passed: [], passedCharacters: 0 });
 
 export class Listings {
   readonly #cluster: Cluster;
@@ -80,8 +90,9 @@ export class Listings {
       const dirent = directoryEntry(name, attributes, at + 1);
       room -= ENTRY_BYTES + dirent.length;
       if (room < 0) break;
-      const found = { path: directory.pathOf(name), attributes };
-      const isValid = isCurrent && !this.#cache.isSuperseded(directory, name, found, page.startedMs);
+      const found = "size" in attributes ? { path: directory.pathOf(name), attributes } : undefined;
+      const isValid =
+        isCurrent && found !== undefined && !this.#cache.isSuperseded(directory, name, found, page.startedMs);
       const known = isValid ? this.#cache.enter(directory, name, found, page.startedMs) : undefined;
       if (known !== undefined) entered.push(known.inode);
       parts.push(known?.entry ?? NO_ENTRY, dirent);
@@ -94,22 +105,37 @@ export class Listings {
 
   /** Undefined: the listing ends before `offset`. */
   async #pageAt(directory: Inode, listing: Listing, offset: number): Promise<Page | undefined> {
-    while (offset < listing.end) {
-      const { page, starts } = listing;
-      if (page !== undefined && offset >= page.offset && offset < page.offset + page.entries.length) return page;
-      const index = starts.findLastIndex((start) => start.offset <= offset);
-      const { offset: first, ...token } = starts[index] ?? { offset: DOTS };
+    for (;;) {
+      const { last } = listing;
+      if (last !== undefined && offset < last.offset) return passedPage(listing, offset);
+      const end = last === undefined ? DOTS : last.offset + last.entries.length;
+      if (offset < end) return last;
+      if (last !== undefined && last.next === undefined) return undefined;
       const startedMs = performance.now();
       const { entries, next } = await this.#cluster.call("readdir", {
         directory: directory.ref,
         limit: PAGE_ENTRIES,
-        ...token,
+        ...(last?.next !== undefined && { next: last.next }),
       });
-      listing.page = { offset: first, entries, startedMs };
-      starts.length = index + 1;
-      listing.end = next === undefined ? first + entries.length : Number.POSITIVE_INFINITY;
-      if (next !== undefined) starts.push({ offset: first + entries.length, next });
+      if (listing.last !== last) continue; // the request of a killed process was still running
+      if (last !== undefined) retain(listing, last);
+      listing.last = { offset: end, entries, startedMs, next };
     }
-    return undefined;
   }
+}
+
+function retain(listing: Listing, { offset, entries }: Page): void {
+  const json = JSON.stringify(entries.map(({ name, attributes: { inode, type } }): PassedEntry => [name, inode, type]));
+  listing.passed.push({ offset, json });
+  listing.passedCharacters += json.length;
+  while (listing.passedCharacters > PASSED_CHARACTERS_MAX)
+    listing.passedCharacters -= listing.passed.shift()?.json.length ?? 0;
+}
+
+function passedPage({ passed }: Listing, offset: number): Page {
+  const page = passed.findLast((one) => one.offset <= offset);
+  if (page === undefined) throw new SyscallError("EINVAL");
+  const all = JSON.parse(page.json) as readonly PassedEntry[]; // written by `retain`
+  const entries = all.map(([name, inode, type]) => ({ name, attributes: { inode, type } }));
+  return { offset: page.offset, entries, startedMs: Number.NEGATIVE_INFINITY };
 }

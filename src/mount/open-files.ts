@@ -12,6 +12,8 @@
  *     handle that was opened later, as in Linux since 4.17.
  * mount/errors-outlive-handles. An unreported error is kept after the last handle is released, because the pages of a
  *     mapping arrive after `close`. It ends when it is reported, or when the file is deleted or truncated to 0.
+ * mount/syncfs. `syncfs` returns when the buffered writes of all files are durable. It fails if a write-back has failed
+ *     since the previous call, as in Linux since 5.8. The file's own handles still get that error.
  * mount/denied-at-open. `open` for writing fails if the user may not write the file. Writes are buffered, and many
  *     programs, such as shells, ignore the result of `close`.
  * mount/mappings-stored. Before the connection ends, the kernel writes back the dirty pages of shared mappings. If
@@ -124,6 +126,8 @@ export class OpenFiles {
   /** The unreported errors of closed files, oldest first. By inode number, because the kernel may forget an inode. */
   readonly #closedErrors = new Map<string, ErrnoName>();
   #evictedErrors = 0;
+  /** mount/syncfs: the last failed write-back of any file, and the last one that `syncAll` has reported. */
+  readonly #failures: Record<"last" | "reported", OpenFile["lastFailure"]> = { last: undefined, reported: undefined };
   #lastHandle = 0;
 
   constructor(options: OpenFilesOptions) {
@@ -309,6 +313,15 @@ export class OpenFiles {
     await Promise.all([...this.#files.values()].map((file) => file.drain()));
   }
 
+  /** mount/syncfs */
+  async syncAll(): Promise<void> {
+    const { reported } = this.#failures;
+    await Promise.all([...this.#files.values()].map((file) => file.settle()));
+    const { last } = this.#failures;
+    this.#failures.reported = last;
+    if (last !== undefined && last !== reported) throw new SyscallError(last.errno);
+  }
+
   /**
    * `syncfs` returns whether it has succeeded. It is repeated until no pages arrive for any file, because the kernel
    * sends a limited number at once, and those of one file wait behind those of another (mount/mappings-stored).
@@ -358,6 +371,7 @@ export class OpenFiles {
       onFailure: (error) => {
         statistics.failedWriteBacks++;
         warn(`Cannot store the writes to ${inode.path} since its last fsync`, error);
+        this.#failures.last = { errno: errnoOf(error) };
         const file = this.#files.get(inode);
         if (file === undefined) return;
         file.unreportedError = errnoOf(error);

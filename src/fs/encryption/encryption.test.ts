@@ -479,6 +479,29 @@ describe("Keyring", () => {
     await expect(world.read("before", world.node(A))).rejects.toThrow(`needs the master key ${idOf(B)}`);
   });
 
+  test.each([1, 2])("nodes with cached keys read and write across rotations and restarts, seed %i", async (seed) => {
+    const random = new Prng(seed);
+    const keys = [A];
+    const world = await World.with(keys);
+    await world.until(world.store.changeBucket("photos", (settings) => ({ ...settings, isEncrypted: true })));
+    const start = (): ObjectStore => world.open({ contents: world.contents, masterKeys: () => Promise.resolve(keys) });
+    const nodes = [start(), start()];
+    const expected = new Map<string, string>();
+    for (let step = 0; step < 80; step++) {
+      const [at, key, kind] = [random.below(2), `f${random.below(3)}`, random.below(12)];
+      const node = nodes[at] ?? expect.unreachable();
+      if (kind < 2) {
+        keys.push(new Uint8Array(32).fill(100 + step));
+        await world.until(node.encryption.keyring.rotate(idOf(keys.at(-1) ?? A)));
+        keys.splice(0, keys.length - 1);
+      } else if (kind === 2) nodes[at] = start();
+      else if (kind < 7 || !expected.has(key)) {
+        await world.write(kind === 3 ? "file" : "append", key, `<${step}>`, node);
+        expected.set(key, `${kind === 3 ? "" : (expected.get(key) ?? "")}<${step}>`);
+      } else expect(await world.read(key, node), `step ${step}`).toBe(expected.get(key));
+    }
+  });
+
   test("keyring/no-return: a rotation to an earlier master key is rejected", async () => {
     const world = await World.with([B, A]);
     await world.putEncrypted("a");

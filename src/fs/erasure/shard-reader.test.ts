@@ -127,6 +127,22 @@ describe("ShardReader", () => {
 
   const shards = encode(longest, layout);
 
+  test.each([1, 2, 3])(
+    "decodes with the shards that it has now, while others fail and return, seed %i",
+    async (seed) => {
+      const random = new Prng(seed);
+      const failed: number[] = [];
+      const { read, seen } = cluster(layout, shards, failed, "damaged");
+      for (let step = 0; step < 40; step++) {
+        failed.splice(0, 2, random.below(5), random.below(5));
+        const from = random.below(longest.length);
+        const to = from + 1 + random.below(2 * CELL_BYTES);
+        expect(isSame(await read(from, to), longest.subarray(from, to)), `step ${step}`).toBe(true);
+      }
+      expect(seen.decodings).toBeGreaterThan(10);
+    },
+  );
+
   test("erasure/direct-read: a range in one cell is read from one shard, without decoding", async () => {
     const { read, seen } = cluster(layout, shards, [0], "damaged");
     await read(ROW + CELL_BYTES + 5, ROW + CELL_BYTES + 105);

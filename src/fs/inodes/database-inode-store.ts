@@ -193,7 +193,7 @@ class DatabaseInodeStore implements InodeStore {
         if (request.isClosing === true) return this.#reportClose(request, options);
         if (size === undefined) return this.#setAttributes(request, options, () => attributesIn(request));
         checkSize(size);
-        return this.#changeContents(request, { size }, options);
+        return this.#changeContents(request, request.isGrowing === true ? { sizeMin: size } : { size }, options);
       },
       setxattr: (request, options) =>
         this.#setAttributes(request, options, (inode) => ({ xattrs: xattrsAfter(posixOf(inode), request) })),

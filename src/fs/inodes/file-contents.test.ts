@@ -30,6 +30,14 @@ describe("a write", () => {
       expect([...world.contents.unsettled]).toEqual([]);
     }));
 
+  it("is not cut off by a request that only extends the file", () =>
+    inWorld(async (_, paths) => {
+      const file = await paths.create("f");
+      await paths.write(file, [0, "0123456789"]);
+      for (const size of [4, 12]) await paths.call("setattr", { file, size, isGrowing: true });
+      expect(await paths.read(file)).toBe("0123456789\0\0");
+    }));
+
   it("leaves holes that cost neither blobs nor quota", () =>
     inWorld(async (world, paths) => {
       const file = await paths.create("f");

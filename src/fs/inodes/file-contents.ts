@@ -57,6 +57,7 @@ export interface ContentChange {
   readonly ranges?: InodeWrite["ranges"];
   readonly bytes?: Uint8Array;
   readonly size?: number;
+  readonly sizeMin?: number;
   readonly hole?: { readonly from: number; readonly to: number };
 }
 
@@ -266,7 +267,7 @@ export class FileContents {
 function planOf(change: ContentChange, oldSize: number): { readonly edits: readonly Edit[]; readonly size: number } {
   const { ranges = [], hole } = change;
   const edits: Edit[] = [];
-  let [size, source] = [change.size ?? oldSize, 0];
+  let [size, source] = [change.size ?? Math.max(oldSize, change.sizeMin ?? 0), 0];
   for (const { offset, byteCount } of ranges.filter((range) => range.byteCount > 0)) {
     const edit = { offset: offset === "end" ? size : offset, byteCount, source };
     edits.push(edit);

@@ -199,9 +199,18 @@ export interface InodeCalls {
       AttributeChange & { readonly type: InodeType; readonly target?: string; readonly device?: number },
     Found
   >;
-  /** `isClosing`: ends the draft, and reports to subscribers that the file is complete. It has no other field. */
+  /**
+   * `isGrowing`: a file that is larger than `size` keeps its bytes. `isClosing`: ends the draft, and reports to
+   * subscribers that the file is complete. It has no other field.
+   */
   readonly setattr: Call<
-    Sequenced & AttributeChange & { readonly file: InodeRef; readonly size?: number; readonly isClosing?: boolean },
+    Sequenced &
+      AttributeChange & {
+        readonly file: InodeRef;
+        readonly size?: number;
+        readonly isGrowing?: boolean;
+        readonly isClosing?: boolean;
+      },
     Found
   >;
   readonly link: Call<Sequenced & EntryRef & { readonly file: InodeRef }, Found>;

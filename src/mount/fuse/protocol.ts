@@ -52,6 +52,7 @@ export const opcodes = {
   readdirplus: 44,
   rename2: 45,
   lseek: 46,
+  syncfs: 50,
 } as const;
 
 export type Operation = keyof typeof opcodes;
@@ -236,7 +237,10 @@ const initFlags = {
   parallelDirectoryOperations: 1 << 18,
   maxPages: 1 << 22,
   cacheSymlinks: 1 << 23,
+  extended: 1 << 30,
 };
+/** In `flags2`, since version 7.47. The kernel honors it only if root has mounted. */
+const HAS_SYNCFS = 1 << (44 - 32);
 
 /** fuse_init_out. With `localLocks` the kernel grants locks itself. */
 export function initReply(request: Buffer, { localLocks }: { readonly localLocks: boolean }): Buffer {
@@ -252,5 +256,7 @@ export function initReply(request: Buffer, { localLocks }: { readonly localLocks
   reply.writeUInt32LE(TRANSFER_BYTES_MAX, 20);
   reply.writeUInt32LE(1, 24); // time_gran, in nanoseconds
   reply.writeUInt16LE(TRANSFER_BYTES_MAX / PAGE_BYTES, 28);
+  if ((request.readUInt32LE(12) & initFlags.extended) !== 0)
+    reply.writeUInt32LE(request.readUInt32LE(16) & HAS_SYNCFS, 32);
   return reply;
 }
