@@ -138,15 +138,18 @@ test.each([1, 2, 3, 4])(
         expect(bytes.equals(expected.read(from, from + READ_BYTES)), `step ${step}`).toBe(true);
         if (kind >= 3) handle.at = (from + READ_BYTES) % (FILE_BYTES + READ_BYTES);
       } else if (kind < 15) {
-        const [bytes, appends] = [Buffer.alloc(1 + random.below(3_000), step), random.chance(0.1)];
-        written = appends ? expected.size : random.below(FILE_BYTES + READ_BYTES);
-        await rig.send(
-          "write",
-          { 0: handle.id, 8: written, 16: bytes.length, 32: appends ? constants.O_APPEND : 0 },
-          bytes,
-        );
-        expected.write(written, bytes);
-        if (random.chance(0.7)) background.push(rig.send("fsync", { 0: handle.id }));
+        for (let left = 1 + random.below(3); left > 0; left--) {
+          const [bytes, appends] = [Buffer.alloc(1 + random.below(3_000), step), random.chance(0.1)];
+          written = appends ? expected.size : random.below(FILE_BYTES + READ_BYTES);
+          await rig.send(
+            "write",
+            { 0: handle.id, 8: written, 16: bytes.length, 32: appends ? constants.O_APPEND : 0 },
+            bytes,
+          );
+          expected.write(written, bytes);
+          if (random.chance(0.6)) background.push(rig.send("fsync", { 0: handle.id }));
+        }
+        for (let turns = random.below(2) * 12; turns > 0; turns--) await turn(); // responses arrive beside an open batch
       } else if (kind < 18) {
         expect(readU64(await rig.send("getattr", {}), 24), `step ${step}`).toBe(expected.size);
       } else if (kind === 18) {
