@@ -5,8 +5,10 @@ import type pg from "pg";
 import * as v from "valibot";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { connect } from "../client.ts";
+import { internalDatabase } from "../database/database.ts";
 import { encodeKey } from "../database/database-key.ts";
 import { encodeCall } from "../database/remote/call-wire.ts";
+import { DatabaseJournal } from "../saga/journals/database-journal.ts";
 import { type EngineOptions, openEngine, SagaAbort, type SagaEngine, saga } from "../saga.ts";
 import { SecuredNode } from "./testing/secured-node.ts";
 
@@ -224,6 +226,42 @@ describe("althing.start", () => {
     for (const _ of [1, 2]) await db.query("select althing.start('echo', $1, 'i')", [input]);
     expect(await engine.run("i").result()).toEqual(input);
     expect(await rowsOf("select input, result from althing.runs where id = 'i'")).toEqual([[input, input]]);
+  });
+
+  test("an integer beyond 2^53 arrives as a bigint, as it does from HTTP", async () => {
+    const json = '{"id":9007199254740993}';
+    await db.query(`select althing.start('waits', id => 'big'), althing.signal('big', 'go', '${json}')`);
+    const post = (path: string, body: string) => node.fetch(node.root, path, { method: "POST", body });
+    await post("saga-runs/big/signal", `{"name":"go","data":${json}}`);
+    await post("saga-runs", `{"saga":"echo","id":"big-http","input":${json}}`);
+    await db.query(`select althing.start('echo', '${json}', 'big-sql')`);
+    const results = await Promise.all(["big", "big-http", "big-sql"].map((id) => engine.run(id).result()));
+    expect(results.flat()).toEqual(Array.from({ length: 4 }, () => ({ id: 9007199254740993n })));
+  });
+
+  test("sql-copy/no-side-effects: a copy of a database changes no sagas or files until that is allowed", async () => {
+    for (const text of ["create database seed", "create database preview template seed"]) await db.query(text);
+    const copy = await node.connectSql("boss", "preview");
+    for (const call of [
+      "start('echo')",
+      "signal('r', 'go')",
+      "cancel('r')",
+      "delete_file('a/b')",
+      "put_file('a/b', '')",
+    ])
+      await expect(copy.query(`select althing.${call}`), call).rejects.toMatchObject({ code: "55000" });
+    await copy.query("alter database preview reset althing.side_effects");
+    await (await node.connectSql("boss", "preview")).query("select althing.start('echo', '1', 'from-copy')");
+    expect(await engine.run("from-copy").result()).toBe(1);
+  });
+
+  test("saga-retention/two-clocks: a worker with only the permission work reads the cluster's clock", async () => {
+    const { token } = await node.addUser("brief", "work saga:brief/*");
+    await using own = await connect(node.endpoint, { token });
+    const journal = new DatabaseJournal(internalDatabase(own.db), undefined, "brief");
+    const beforeMs = Date.now();
+    const nowMs = await journal.now();
+    expect([nowMs > beforeMs - 1_000, nowMs < Date.now() + 1_000]).toEqual([true, true]);
   });
 
   test.each([

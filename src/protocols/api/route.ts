@@ -28,6 +28,8 @@ export interface ApiRoute {
   readonly path: string;
   /** The body contains keys with values, so it may be as large as a transaction. */
   readonly carriesData?: boolean;
+  /** An integer beyond 2^53 in the body is read as a `bigint`, and not rounded. */
+  readonly hasBigints?: boolean;
   /** The request may wait for a change, so its latency is not recorded. */
   readonly isLongPoll?: boolean;
   /** The response describes only the node that serves it (http-api/removed-node). */

@@ -19,7 +19,7 @@ const STORED_LEVELS_MAX = 1_000;
 
 /** Fails with REQUEST_INVALID or REQUEST_TOO_LARGE. */
 export function payloadOf(operation: string, field: string, value: unknown): JsonValue {
-  checkLength(operation, field, JSON.stringify(value)); // encoding takes many times longer, and only adds characters
+  checkLength(operation, field, shortestText(value)); // encoding takes many times longer, and only adds characters
   let payload: JsonValue;
   try {
     payload = encodePayload(value);
@@ -28,6 +28,15 @@ export function payloadOf(operation: string, field: string, value: unknown): Jso
   }
   checkLength(operation, field, payload);
   return payload;
+}
+
+/** Undefined: the value contains a `bigint`. */
+function shortestText(value: unknown): JsonValue {
+  try {
+    return JSON.stringify(value);
+  } catch {
+    return undefined;
+  }
 }
 
 function checkLength(operation: string, field: string, payload: JsonValue): void {

@@ -84,9 +84,10 @@ export class RunRoutes {
   routes(): readonly ApiRoute[] {
     const get = { method: "GET", rule: "handler" } as const;
     const post = { method: "POST", rule: "handler" } as const;
+    const withPayload = { ...post, carriesData: true, hasBigints: true };
     return [
-      { ...post, path: "saga-runs", carriesData: true, handle: (call) => this.#start(call) },
-      { ...post, path: "saga-runs/{}/signal", carriesData: true, handle: (call) => this.#signal(call) },
+      { ...withPayload, path: "saga-runs", handle: (call) => this.#start(call) },
+      { ...withPayload, path: "saga-runs/{}/signal", handle: (call) => this.#signal(call) },
       { ...post, path: "saga-runs/{}/cancel", handle: (call) => this.#cancel(call) },
       { ...get, path: "saga-runs", handle: (call) => this.#list(call) },
       { ...get, path: "saga-runs/{}", handle: (call) => this.#read(call) },
