@@ -8,10 +8,10 @@ export interface SharedRows {
   /** Sees the transaction's own writes. For `scan` that is unspecified. */
   get(key: string): Promise<string | undefined>;
   /**
-   * Declares that other transactions keep writing this row, which a scan is about to read. A journal whose retries
-   * could be starved by them locks it.
+   * Locks rows that the transactions of applications write too. Resolves with those that one of them keeps locked, and
+   * that this transaction must leave alone. Absent: the journal's rows are in no such transaction.
    */
-  expectWrites?(key: string): Promise<unknown>;
+  tryLock?(keys: readonly string[]): Promise<ReadonlySet<string>>;
   put(key: string, value: string): void;
   delete(key: string): void;
   /** Rows whose keys begin with `prefix`, which ends in `/`, in UTF-8 order. It starts after `prefix + after`. */

@@ -29,7 +29,7 @@ import {
   SOON_END_MS,
   soonTime,
 } from "./due-list.ts";
-import { keyDueRow, keyIdOf, serveKey } from "./keys.ts";
+import { keyDueRow, keyIdOf, lockKeys, serveKey } from "./keys.ts";
 import { RateWindow } from "./rate-window.ts";
 
 /** The work on the list `COMMON` that belongs to other modules. Each is idempotent. */
@@ -53,6 +53,8 @@ const ONE_AT_A_TIME: Limits = { concurrency: 1 };
 /** saga-due/postponed. Longer than the 2 s after which a lost request is sent again. */
 const LATE_MS = 3_000;
 const POSTPONE_MS = 10_000;
+/** saga-key/skip-locked */
+const LOCKED_RETRY_MS = 1_000;
 /** The time in the key of a `start` or `schedule` entry orders runs or names an occurrence, so it cannot change. */
 const POSTPONABLE: readonly DueType[] = ["timer", "wake", "locks", "key"];
 
@@ -178,9 +180,15 @@ export class Admitter {
     const groups = [...Map.groupBy(runs, ({ row, view }) => (view && keyIdOf(view)) ?? row).values()];
     await journal.admit(async (rows) => {
       const begun: string[] = [];
+      // The entries of a locked key stay, because their times are their order.
+      const locked = await lockKeys(
+        rows,
+        views.flatMap((view) => (view && keyIdOf(view)) ?? []),
+      );
       // Sequentially within a key, whose tickets follow the order of the entries
       const enterAll = async (group: typeof runs): Promise<void> => {
         for (const { row, view } of group) {
+          if (view !== undefined && locked.has(keyIdOf(view) ?? "")) return;
           if ((await rows.get(row)) === undefined) continue; // it was cancelled, or another process was faster
           rows.delete(row);
           if (view?.status === "queued" && (await enterAfterDelay(rows, view))) begun.push(view.id);
@@ -199,9 +207,20 @@ export class Admitter {
     await this.#ports.journal.admit(async (rows) => {
       for (const { row } of entries) rows.delete(row);
       const begun: string[] = [];
-      await allFinished(keyIds.map(async (keyId) => void begun.push(...(await this.#serveKey(rows, keyId, count)))));
+      const locked = await this.#lockOrPostpone(rows, keyIds);
+      const serve = async (keyId: string): Promise<void> =>
+        void begun.push(...(await this.#serveKey(rows, keyId, count)));
+      await allFinished(keyIds.filter((keyId) => !locked.has(keyId)).map(serve));
       return this.#withSlots(rows, begun);
     });
+  }
+
+  /** saga-key/skip-locked. The time is rounded up, so that each key has at most two such entries. */
+  async #lockOrPostpone(rows: SharedRows, keyIds: readonly string[]): Promise<ReadonlySet<string>> {
+    const locked = await lockKeys(rows, keyIds);
+    const atMs = (Math.floor(this.#ports.clock.wallMs() / LOCKED_RETRY_MS) + 1) * LOCKED_RETRY_MS;
+    for (const keyId of locked) rows.put(keyDueRow(this.#options.queue, keyId, "locked", atMs), "");
+    return locked;
   }
 
   async #serveKey(rows: SharedRows, keyId: string, count: number): Promise<readonly string[]> {
@@ -233,6 +252,8 @@ export class Admitter {
       hasChanged = next.length > 0;
       const begun: string[] = [];
       const keyIds = new Set<string>();
+      const keyed = next.map((waiter) => firstAndRest(firstAndRest(waiter)[1])[0]).filter((keyId) => keyId !== NO_KEY);
+      const locked = await this.#lockOrPostpone(rows, keyed);
       const admit = async (waiter: string): Promise<void> => {
         const [keyId, run] = firstAndRest(firstAndRest(waiter)[1]);
         if (keyId !== NO_KEY && keyIds.has(keyId)) return;
@@ -240,6 +261,7 @@ export class Admitter {
         // It may have been cancelled or admitted since the list was read
         if ((await rows.get(waitersOf(queue) + waiter)) === undefined) return;
         rows.delete(waitersOf(queue) + waiter);
+        if (locked.has(keyId)) return; // its entry lists it again
         begun.push(...(keyId === NO_KEY ? [run] : await this.#serveKey(rows, keyId, 1)));
       };
       await allFinished(next.map(admit));

@@ -13,8 +13,11 @@
  *     its successor would otherwise overtake it.
  * saga-key/rate. At most `rate.count` runs of a key are admitted in any period of `rate.perMs`.
  *
- * A start and an admission both read `next`, and a start writes it. So they serialize even if the start belongs to a
- * SQL transaction that does not validate its scans.
+ * saga-key/skip-locked. An admission omits the keys that an open transaction has locked with a start, and tries them
+ *     again later. Otherwise its commit would wait, and with it every timer and key of its list.
+ *
+ * An admission locks `next`, and a start reads and writes it. So they serialize even if the start belongs to a SQL
+ * transaction that does not validate its scans, and steady starts on one key do not starve the admission.
  */
 import { assert } from "../../base/assert.ts";
 import type { Limits } from "../engine/engine-options.ts";
@@ -32,6 +35,13 @@ export const keySlotRow = (keyId: string, run: string): string => `key/${keyId}/
 /** An entry of a due list that makes a worker call `serveKey`. */
 export const keyDueRow = (queue: string | undefined, keyId: string, cause: string, atMs: number): string =>
   dueRow(queue ?? COMMON, atMs, "key", `${keyId}/${cause}`);
+
+/** saga-key/skip-locked. Call it before `serveKey` or `enterKey`. Resolves with the ids of the keys to omit. */
+export async function lockKeys(rows: SharedRows, keyIds: readonly string[]): Promise<ReadonlySet<string>> {
+  const rowOf = (keyId: string): string => `key/${keyId}/next`;
+  const locked = await rows.tryLock?.([...new Set(keyIds)].sort().map(rowOf));
+  return new Set(keyIds.filter((keyId) => locked?.has(rowOf(keyId))));
+}
 
 export interface KeyWaiter {
   /** Its position in the list of its queue. */
@@ -94,7 +104,6 @@ export async function serveKey(rows: SharedRows, keyId: string, service: KeyServ
   const { concurrency, rate } = service.limits;
   const prefix = `key/${keyId}/`;
   const limit = Math.floor(concurrency ?? Number.POSITIVE_INFINITY);
-  await rows.expectWrites?.(`${prefix}next`);
   // One read. Slots sort first, then `next` and `rate`, then the waiters.
   const found = await scanKeys(rows, prefix, (concurrency === undefined ? count : limit + Math.min(limit, count)) + 3);
   const active = found.filter((rest) => rest.startsWith("active/"));

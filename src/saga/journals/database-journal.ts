@@ -58,6 +58,7 @@ import { putEvictions } from "./evictions.ts";
 import type { Home } from "./home.ts";
 import { type HomeFailure, HomeOutages, HomeUnavailable } from "./home-outages.ts";
 import {
+  accessOf,
   firstRowOf,
   getText,
   homePart,
@@ -75,6 +76,7 @@ import {
   type RowReader,
   rowsIn,
   rowsOf,
+  rowValues,
   scanned,
   type Tx,
 } from "./journal-rows.ts";
@@ -105,6 +107,7 @@ import {
 } from "./run-rows.ts";
 import {
   admitIn,
+  headerIn,
   type JournalTransaction,
   journalTransaction,
   resumeIn,
@@ -127,8 +130,8 @@ const MOVE_CONCURRENCY = 4;
 const DISPATCH_ROWS = 1_000;
 /** The size limit in characters for final entries stored in the state row, which listings read. */
 const LAST_CHARS_MAX = 1_000;
-/** After this many conflicts an admission locks its keys. Otherwise steady starts on one key would starve it. */
-const UNLOCKED_ATTEMPTS = 2;
+/** How long an admission waits for a key. A start that is committing releases it sooner. */
+const LOCK_WAIT_MS = 100;
 const LIVE = "live";
 const ENDED = "ended";
 const CRASHED = "crashed";
@@ -500,7 +503,13 @@ export class DatabaseJournal implements Journal {
       ...(isNewId ? [] : [`run ${header.id}`]),
       ...(header.key === undefined ? [] : [`key ${header.key}`]),
     ];
-    return await tx.exclusively(names, () => startIn(this.within(tx), header, isNewId));
+    const start = async (): Promise<RunHeader | undefined> => {
+      // A lock on the header of an existing run would block the worker that claims it, with all its other claims.
+      const unlocked = tx.withValues(rowValues, accessOf(this.#namespace));
+      const other = isNewId || tx.validatesReads ? undefined : await headerIn(unlocked, header.id);
+      return other ?? (await startIn(this.within(tx), header, isNewId));
+    };
+    return await tx.exclusively(names, start);
   }
 
   async send(run: string, message: InboxMessage, options?: SendOptions): Promise<void> {
@@ -565,11 +574,14 @@ export class DatabaseJournal implements Journal {
   }
 
   async admit(work: (rows: SharedRows) => Promise<Admission>): Promise<void> {
-    await this.#db.transaction((tx) => {
-      // Not at first: an application's transaction that has started a run holds the lock until it ends.
-      if (tx.attempt <= UNLOCKED_ATTEMPTS) return admitIn(this.within(tx), work);
-      const expectWrites = (name: string) => tx.get(key("shared", name), { lock: "update" });
-      return admitIn(this.within(tx), (rows) => work({ ...rows, expectWrites }));
+    const admit = (lock: typeof lockAll): Promise<void> =>
+      this.#db.transaction((tx) =>
+        admitIn(this.within(tx), (rows) => work({ ...rows, tryLock: (names) => lock(tx, names, LOCK_WAIT_MS) })),
+      );
+    // Only a locked key costs the round trips of savepoints.
+    await admit(lockAll).catch((error: unknown) => {
+      if (!hasCode(error, "TXN_LOCK_TIMEOUT")) throw error;
+      return admit(tryLock);
     });
   }
 
@@ -644,6 +656,26 @@ export class DatabaseJournal implements Journal {
       start = keyAfter(last[0]);
     }
     return runs;
+  }
+}
+
+/** Fails with TXN_LOCK_TIMEOUT, and so does the transaction. */
+async function lockAll(tx: Tx, names: readonly string[], waitMs: number): Promise<ReadonlySet<string>> {
+  const rows = names.map((name) => key("shared", name));
+  if (rows.length > 0) await tx.getMany(rows, { lock: "update", waitMs });
+  return new Set();
+}
+
+/** As `SharedRows.tryLock`. It bisects, because a call does not say which of its rows is locked. */
+async function tryLock(tx: Tx, names: readonly string[], waitMs: number): Promise<ReadonlySet<string>> {
+  try {
+    return await tx.savepoint(() => lockAll(tx, names, waitMs));
+  } catch (error) {
+    if (!hasCode(error, "TXN_LOCK_TIMEOUT")) throw error;
+    if (names.length === 1) return new Set(names);
+    const locked: string[] = [];
+    for (const half of pagesOf(names, Math.ceil(names.length / 2))) locked.push(...(await tryLock(tx, half, 0)));
+    return new Set(locked);
   }
 }
 
