@@ -134,8 +134,8 @@ export class RunningTransaction {
     // The timer of the deadline is late if the function has blocked the event loop
     if (clock.monotonicMs() >= this.#plan.deadlineMs) this.abort("timeout");
     // tm/ask-witnesses: a witness that forbids a one-phase commit lasts only for the retention
-    const isOld = clock.monotonicMs() - this.#startMs >= retentionMs;
-    this.#step({ type: "worked", needsRecord: key !== undefined || isOld });
+    const mayOutlast = this.#plan.deadlineMs - this.#startMs > retentionMs / 2;
+    this.#step({ type: "worked", needsRecord: key !== undefined || mayOutlast });
   }
 
   #use(name: string): Promise<unknown> {

@@ -457,10 +457,21 @@ describe("tm/no-guess", () => {
       { at: "after commit-one-phase a", type: "loss" },
       { at: "before rollback a", type: "pause", forMs: 140_000 },
     );
-    const call = world.transfer(zombie, { writes: ["a"], timeoutMs: 200_000 });
+    const call = world.transfer(zombie, { writes: ["a"], timeoutMs: 30_000 });
     await world.pass(139_000);
     expect([world.a.effects.length, world.a.witnesses.size]).toEqual([1, 0]);
     await expect(world.until(call.result)).rejects.toMatchObject({ name: "TransactionInDoubt" });
+    await world.pass(5_000);
+    expect(await world.outcome(zombie, call)).toBe("forgotten");
+  });
+
+  it("a transaction that may outlast half of the retention does not commit in one phase", async () => {
+    const world = new TmWorld();
+    await world.until(
+      world.transfer(await world.start(undefined, MINUTE), { writes: ["a"], timeoutMs: 30_001 }).result,
+    );
+    expect(world.points).not.toContain("before commit-one-phase a");
+    world.check();
   });
 });
 
