@@ -12,14 +12,17 @@ const CONTINUATION = /'[ \t\f\v]*(?:--[^\n\r]*)?[\n\r](?:[ \t\n\r\f\v]|--[^\n\r]
 const ROUTINE = /^CREATE (?:OR REPLACE )?(?:FUNCTION|PROCEDURE)\b/;
 const CONTROL = /^(?:BEGIN|START TRANSACTION|COMMIT|END|ABORT|PREPARE TRANSACTION|ROLLBACK(?!(?: \w+)? TO\b))\b/;
 
-/** Returns the first such command, as in `COMMIT`. `ROLLBACK TO SAVEPOINT` is none. */
-export function transactionControlIn(script: string): string | undefined {
+/**
+ * Returns the first such command, as in `COMMIT`. `ROLLBACK TO SAVEPOINT` is none. `hasEscapes`: a backslash escapes in
+ * every string, as with `standard_conforming_strings = off`.
+ */
+export function transactionControlIn(script: string, hasEscapes = false): string | undefined {
   if (!CANDIDATE.test(script)) return undefined;
   let first: string[] = [];
   let previous = "";
   let depth = 0; // in parentheses, `begin atomic` is a name and its type
   let isInBody = false; // of `BEGIN ATOMIC …; END`, whose last statement is an END
-  for (const token of lexemesOf(script)) {
+  for (const token of lexemesOf(script, hasEscapes)) {
     depth += token === "(" ? 1 : token === ")" ? -1 : 0;
     const beginsBody = depth === 0 && previous === "BEGIN" && token === "ATOMIC" && ROUTINE.test(first.join(" "));
     previous = token;
@@ -51,9 +54,7 @@ export function hasEndedTransaction(
   const tags = [results].flat().map(({ command }) => command);
   if (client.getTransactionStatus?.() === "I" || tags.includes("COMMIT")) return true;
   // The status misses a ROLLBACK if a new transaction follows. Its tag is also that of ROLLBACK TO SAVEPOINT.
-  const rollbacksIn = (words: readonly unknown[]): number => words.filter((word) => word === "ROLLBACK").length;
-  const count = rollbacksIn(tags);
-  return count > 0 && typeof script === "string" && count > rollbacksIn([...tokensOf(script)]);
+  return tags.includes("ROLLBACK") && typeof script === "string" && transactionControlIn(script, true) !== undefined;
 }
 
 /** Yields the words in upper case, and a semicolon after each statement. Skips comments and quoted text. */
@@ -62,7 +63,7 @@ export function* tokensOf(script: string): Generator<string> {
 }
 
 /** As `tokensOf`, and also yields each character of punctuation and operators. */
-function* lexemesOf(script: string): Generator<string> {
+function* lexemesOf(script: string, hasEscapes = false): Generator<string> {
   for (let at = 0; at < script.length; ) {
     const character = script.charAt(at);
     const word = matchAt(WORD, script, at);
@@ -72,6 +73,7 @@ function* lexemesOf(script: string): Generator<string> {
       if (script[at] === "'" && word.toUpperCase() === "E") at = afterEscapeString(script, at + 1);
       else yield word.toUpperCase();
     } else if (quote !== undefined) at = after(script, quote, at + quote.length);
+    else if (character === "'" && hasEscapes) at = afterEscapeString(script, at + 1);
     else if (character === "'" || character === '"') at = after(script, character, at + 1);
     else if (script.startsWith("--", at)) at += matchAt(LINE_COMMENT, script, at)?.length ?? 2;
     else if (script.startsWith("/*", at)) at = afterComment(script, at);

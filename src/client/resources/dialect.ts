@@ -89,6 +89,14 @@ export interface Timeouts {
   readonly idleMs: number;
 }
 
+/** The session of a branch, which may have ended long ago. */
+export interface BranchSession {
+  readonly serverId: number;
+  readonly xid: Xid;
+  /** The time since the branch began on the server is between these. */
+  readonly ageMs: { readonly min: number; readonly max: number };
+}
+
 /** The SQL of one kind of database. `identify` is called first. */
 export interface Dialect {
   /** Checks the server, creates the witness table, and returns the identity of the database. */
@@ -107,8 +115,10 @@ export interface Dialect {
   forbid(connection: Connection, xid: Xid): Promise<string | undefined>;
   /** Ends the session that has locked the witness. */
   evict(connection: Connection, xid: Xid): Promise<void>;
-  /** Ends the session with this id. */
-  terminate(connection: Connection, serverId: number): Promise<void>;
+  /** Ends the session if it is still in the branch. After a restart or a failover, another one may have its id. */
+  terminate(connection: Connection, session: BranchSession): Promise<void>;
+  /** Whether the rollback that was the connection's last statement has left changes behind. Absent: it never does. */
+  hasKeptChanges?(connection: Connection): Promise<boolean>;
   list(connection: Connection): Promise<readonly PreparedBranch[]>;
   /** Deletes some witnesses of the range. True: more may remain. */
   prune(connection: Connection, range: XidRange): Promise<boolean>;

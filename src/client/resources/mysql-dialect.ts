@@ -4,6 +4,9 @@
  *
  * A prepared branch belongs to its connection for as long as that is open: on any other, XA COMMIT fails with
  * XAER_NOTA, exactly as for a branch that has ended. The witness distinguishes the two, and names the connection.
+ *
+ * resource/same-session. Connection ids start at 1 after each restart. So the session of a branch holds a named lock,
+ *     and an id is killed only if it still holds that lock.
  */
 import { createHash, randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -12,6 +15,7 @@ import type { Decision } from "../../tm/log/records.ts";
 import type { PreparedBranch, XidRange } from "../../tm/resource.ts";
 import type { Xid } from "../../tm/xid.ts";
 import {
+  type BranchSession,
   type Connection,
   type Dialect,
   fieldOf,
@@ -29,6 +33,7 @@ export const errno = {
   duplicateKey: 1062,
   noSuchThread: 1094,
   noSuchTable: 1146,
+  incompleteRollback: 1196,
   lockWaitTimeout: 1205,
   deadlock: 1213,
   unknownXid: 1397,
@@ -115,7 +120,7 @@ export class MysqlDialect implements Dialect {
 
   async begin(connection: Connection, xid: Xid, timeouts: Timeouts): Promise<void> {
     const { isolation } = this.#settings;
-    await setTimeouts(connection, timeouts);
+    await setTimeouts(connection, timeouts, xid);
     if (isolation !== undefined) await connection.run(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
     await connection.run(`XA START ${this.#name(xid)}`);
   }
@@ -208,14 +213,21 @@ export class MysqlDialect implements Dialect {
     );
     await connection.run(COMMIT);
     if (holder === undefined || committed.rows.length > 0) return;
-    await this.terminate(connection, Number(holder));
+    await this.terminate(connection, { serverId: Number(holder), xid });
     await sleep(KILL_MS);
   }
 
-  async terminate(connection: Connection, serverId: number): Promise<void> {
+  async terminate(connection: Connection, { serverId, xid }: Omit<BranchSession, "ageMs">): Promise<void> {
+    const { rows } = await connection.run(`SELECT IS_USED_LOCK(${literal(xid)})`);
+    if (rows[0]?.[0] !== String(serverId)) return; // resource/same-session
     await connection.run(`KILL CONNECTION ${serverId}`).catch((error: unknown) => {
       if (fieldOf(error, "errno") !== errno.noSuchThread) throw error;
     });
+  }
+
+  async hasKeptChanges(connection: Connection): Promise<boolean> {
+    const { rows } = await connection.run("SHOW WARNINGS");
+    return rows.some(([, code]) => Number(code) === errno.incompleteRollback);
   }
 
   async list(connection: Connection): Promise<readonly PreparedBranch[]> {
@@ -241,11 +253,14 @@ export class MysqlDialect implements Dialect {
 }
 
 /** These variables have no transaction scope, so the previous values are restored before the release. */
-async function setTimeouts(connection: Connection, { lockMs, idleMs }: Timeouts): Promise<void> {
+async function setTimeouts(connection: Connection, { lockMs, idleMs }: Timeouts, xid?: Xid): Promise<void> {
   const save = connection.cleanup.length === 0 ? SAVE : "";
   const values = TIMEOUTS.map(
     (name) => `@@session.${name} = ${Math.ceil((name === "wait_timeout" ? idleMs : lockMs) / 1_000)}`,
   );
-  await connection.run(`SET ${save}${values.join(", ")}`);
-  connection.cleanup = [RESTORE];
+  // resource/same-session, without further round trips
+  const lock = xid === undefined ? "" : `, @althing_lock = GET_LOCK(${literal(xid)}, 0)`;
+  const unlock = xid === undefined ? "" : `, @althing_lock = RELEASE_LOCK(${literal(xid)})`;
+  await connection.run(`SET ${save}${values.join(", ")}${lock}`);
+  connection.cleanup = [RESTORE + unlock];
 }

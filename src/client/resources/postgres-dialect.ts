@@ -12,6 +12,7 @@ import type { Decision } from "../../tm/log/records.ts";
 import type { PreparedBranch, XidRange } from "../../tm/resource.ts";
 import type { Xid } from "../../tm/xid.ts";
 import {
+  type BranchSession,
   type Connection,
   type Dialect,
   fieldOf,
@@ -33,9 +34,27 @@ const MISCONFIGURED: readonly unknown[] = ["28000", "28P01", "3D000", "3F000", "
  * `statement_timeout` would hide the lock timeout, by which a blocking session is recognized.
  */
 const BEGIN_OWN = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 500; SET LOCAL statement_timeout = 0";
+const FIRST_USER_OID = 16_384;
 /** COMMIT runs the query of a new holdable cursor, which may write. PREPARE TRANSACTION rejects such a cursor. */
 const IS_READ_ONLY = `SELECT pg_current_xact_id_if_assigned() IS NULL
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE is_holdable AND creation_time >= now())`;
+/**
+ * resource/hidden-effects. In PostgreSQL, a notification and a write to a foreign table take no transaction id. The locks
+ *     of a branch show an attempt to write, and the views that it has read. The functions that it has called are
+ *     unknown, so any function that notifies counts. Such a branch is prepared, which fails if it has those effects.
+ */
+const HAS_NO_HIDDEN_EFFECTS = `(current_setting('transaction_read_only') = 'on' OR NOT EXISTS (
+    SELECT FROM pg_catalog.pg_locks l JOIN pg_catalog.pg_class c ON c.oid = l.relation
+    WHERE l.pid = pg_backend_pid() AND c.oid >= ${FIRST_USER_OID} AND CASE
+      WHEN l.mode = 'RowExclusiveLock' THEN c.relkind = 'f' OR c.relhastriggers OR c.relhasrules
+      WHEN c.relkind = 'v' THEN pg_get_viewdef(c.oid) ~ 'pg_notify' END
+  ) AND NOT EXISTS (
+    SELECT FROM pg_catalog.pg_proc WHERE oid >= ${FIRST_USER_OID} AND prorettype <> 'trigger'::regtype
+      AND CASE WHEN prosrc = '' THEN pg_get_functiondef(oid) ELSE prosrc END ~* '[[:<:]](pg_)?notify[[:>:]]'
+  ))`;
+/** The tolerance for the age of a transaction: for the drift of clocks, and for a request that is delayed. */
+const DRIFT_MS = 100;
+const DELAY_MS = 10_000;
 const DURABLE = durableCommits("transaction");
 const ENABLE = "set it to at least max_connections, and restart the server";
 
@@ -43,6 +62,7 @@ export class PostgresDialect implements Dialect {
   readonly #settings: Settings;
   /** With its schema, because a branch may change the search path. */
   #table = "";
+  #isReadOnly = IS_READ_ONLY;
 
   constructor(settings: Settings) {
     this.#settings = settings;
@@ -51,12 +71,14 @@ export class PostgresDialect implements Dialect {
   async identify(connection: Connection): Promise<string> {
     const { rows } = await connection.run(
       `SELECT current_setting('server_version_num'), current_setting('max_prepared_transactions'),
-        pg_is_in_recovery(), current_database()`,
+        pg_is_in_recovery(), current_database(), version()`,
     );
-    const [version, preparedMax, isStandby, database] = rows[0] ?? [];
+    const [version, preparedMax, isStandby, database, product] = rows[0] ?? [];
     if (Number(version) < 130_000) throw unusable("it needs PostgreSQL 13 or later; upgrade the server");
     if (preparedMax === "0") throw unusable(`max_prepared_transactions is 0; ${ENABLE}`);
     if (isStandby === "t") throw unusable("the server is a standby; connect the pool to the primary");
+    // Althing has no foreign tables, and counts a notification as a write.
+    if (product?.includes("Althing") !== true) this.#isReadOnly = `${IS_READ_ONLY} AND ${HAS_NO_HIDDEN_EFFECTS}`;
     this.#table = await this.#findOrCreateTable(connection);
     return `${database}/${await this.#insertOnce(connection, IDENTITY, `'${randomUUID()}'`)}`;
   }
@@ -97,7 +119,7 @@ export class PostgresDialect implements Dialect {
 
   async isReadOnly(connection: Connection): Promise<boolean> {
     try {
-      const { rows } = await connection.run(IS_READ_ONLY);
+      const { rows } = await connection.run(this.#isReadOnly);
       return rows[0]?.[0] === "t";
     } catch (error) {
       throw this.#explained(error);
@@ -197,8 +219,10 @@ export class PostgresDialect implements Dialect {
     await this.#terminateWhere(connection, `starts_with(query, '${prefix}')`);
   }
 
-  terminate(connection: Connection, serverId: number): Promise<void> {
-    return this.#terminateWhere(connection, `pid = ${serverId}`);
+  terminate(connection: Connection, { serverId, ageMs }: BranchSession): Promise<void> {
+    const [min, max] = [Math.floor(ageMs.min) - DRIFT_MS, Math.ceil(ageMs.max) + DELAY_MS];
+    const isSame = `1000 * extract(epoch FROM clock_timestamp() - xact_start) BETWEEN ${min} AND ${max}`;
+    return this.#terminateWhere(connection, `pid = ${serverId} AND ${isSame}`);
   }
 
   async #terminateWhere(connection: Connection, condition: string): Promise<void> {

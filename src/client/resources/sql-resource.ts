@@ -52,6 +52,10 @@ interface Branch<Client> {
   /** `sent`: PREPARE or COMMIT may have reached the server. */
   state: "active" | "sent" | "prepared";
   isReadOnly?: boolean;
+  /** The monotonic times before and after the server began it. */
+  began?: readonly [sentMs: number, confirmedMs: number];
+  /** Its rollback has not undone the writes to tables without transactions. */
+  hasKeptChanges?: boolean;
 }
 
 export class SqlResource<Client> implements Resource<Client> {
@@ -92,7 +96,9 @@ export class SqlResource<Client> implements Resource<Client> {
     const expiry = setTimeout(() => this.detach(xid), idleMs).unref();
     const branch: Branch<Client> = { guard: new BranchGuard(), connection, expiry, state: "active" };
     this.#branches.set(xid, branch);
+    const sentMs = performance.now();
     await this.#call(branch, signal, this.#dialect.begin(connection, xid, { lockMs, idleMs }));
+    branch.began = [sentMs, performance.now()];
     return connection.guarded(branch.guard);
   }
 
@@ -137,6 +143,7 @@ export class SqlResource<Client> implements Resource<Client> {
     if (branch !== undefined) {
       const isConfirmed = await this.#endOwn(xid, branch, "abort", signal);
       if (branch.guard.hasEscaped) return "unknown";
+      if (branch.hasKeptChanges === true) return "mixed";
       if (isConfirmed || branch.state === "active") return "rolled-back";
     }
     return await this.#settle(xid, "abort", signal);
@@ -188,18 +195,16 @@ export class SqlResource<Client> implements Resource<Client> {
   async #endOwn(xid: Xid, branch: Branch<Client>, decision: Decision, signal: AbortSignal): Promise<boolean> {
     const { connection, guard, state } = branch;
     if (state !== "prepared" && guard.running > 0) {
-      this.#interrupt(connection);
+      this.#interrupt(xid, branch);
       return false;
     }
     try {
-      if (state !== "prepared") {
-        await abortable(this.#dialect.abandon(connection, xid), signal);
+      if (state !== "prepared") await abortable(this.#dialect.abandon(connection, xid), signal);
+      if (state !== "prepared" || (await abortable(this.#dialect.finish(connection, xid, decision), signal))) {
+        const kept = decision === "abort" ? this.#dialect.hasKeptChanges?.(connection) : undefined;
+        branch.hasKeptChanges = kept !== undefined && (await abortable(kept, signal));
         release(connection);
-        return false;
-      }
-      if (await abortable(this.#dialect.finish(connection, xid, decision), signal)) {
-        release(connection);
-        return true;
+        return state === "prepared";
       }
     } catch {
       // resource/witness-decides
@@ -209,11 +214,14 @@ export class SqlResource<Client> implements Resource<Client> {
   }
 
   /** A server notices a closed connection only after the statement, and keeps its locks until then. */
-  #interrupt(connection: Connection<Client>): void {
+  #interrupt(xid: Xid, { connection, began }: Branch<Client>): void {
     const { serverId } = connection;
     connection.destroy();
-    if (serverId === undefined) return;
-    const terminate = (other: Connection): Promise<void> => this.#dialect.terminate(other, serverId);
+    if (serverId === undefined || began === undefined) return;
+    const terminate = (other: Connection): Promise<void> => {
+      const [max, min] = [performance.now() - began[0], performance.now() - began[1]];
+      return this.#dialect.terminate(other, { serverId, xid, ageMs: { min, max } });
+    };
     this.#borrow(AbortSignal.timeout(TERMINATE_MS), terminate).catch(() => undefined); // best effort
   }
 

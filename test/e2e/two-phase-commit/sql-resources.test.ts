@@ -187,6 +187,26 @@ function eachDatabase(name: BankName): void {
     await expectBalance(name, account, 0);
   });
 
+  test("a rollback does not end an unrelated session that has the id of its own", async () => {
+    await using resource = await direct(banks[name].url);
+    await using stranger = await direct(banks[name].url, { connections: 1 });
+    const ownId = name === "postgres" ? "select pg_backend_pid()" : "select connection_id()";
+    const xid = newXid();
+    const client = await resource.begin(xid, call);
+    const [[id] = []] = await stranger.query(ownId);
+    Object.assign(name === "postgres" ? client : (Reflect.get(client, "connection") as object), {
+      processID: id,
+      threadId: id,
+    });
+    const sleep = name === "postgres" ? "select pg_sleep(1)" : "select sleep(1)";
+    await client.query(sleep.replace("1", "0.3")); // a restart takes longer
+    const unrelated = stranger.query(sleep);
+    const interrupted = Promise.resolve(client.query(sleep)).catch(() => undefined);
+    expect(await resource.rollback(xid, call)).toBe("rolled-back");
+    await Promise.all([unrelated, interrupted]);
+    expect(await stranger.query(ownId)).toEqual([[id]]);
+  });
+
   test("a transaction that outlives its deadline, or a lock timeout, changes nothing", async () => {
     await using only = link(banks[name].url, { lockTimeoutMs: 50 });
     await using holder = await direct(banks[name].url);
@@ -293,6 +313,32 @@ function postgresOnly(): void {
     expect(await resource.rollback(xid, call)).toBe("rolled-back");
   });
 
+  test("resource/hidden-effects: nor does one that notifies or writes a foreign table in a function or a view", async () => {
+    await banks.postgres.query("create database hidden");
+    const url = new URL("hidden", banks.postgres.url);
+    await using resource = await direct(url.href);
+    const voteAfter = async (statement: string): Promise<unknown> => {
+      const xid = newXid();
+      await (await resource.begin(xid, call)).query(statement);
+      const vote = await Promise.resolve(resource.prepare(xid, call)).catch((error: unknown) => String(error));
+      await resource.rollback(xid, call);
+      return vote;
+    };
+    await resource.query(`create table near (id int); create view loud as select pg_notify('paid', '1')::text;
+      create extension postgres_fdw; create server here foreign data wrapper postgres_fdw
+        options (host '${url.hostname}', port '${url.port}', dbname 'hidden', connect_timeout '10');
+      create user mapping for current_user server here options (user '${url.username}');
+      create foreign table far (id int) server here options (table_name 'near')`);
+    expect(await voteAfter("select from far; delete from near")).toBe("read-only");
+    expect(await voteAfter("select * from loud")).toMatch(/cannot PREPARE.*NOTIFY/);
+    expect(await voteAfter("with added as (insert into far values (1)) select")).toMatch(/cannot PREPARE.*foreign/);
+    await resource.query("create function tell() returns void language plpgsql as 'begin notify paid; end'");
+    expect(await voteAfter("select tell()")).toMatch(/cannot PREPARE.*NOTIFY/);
+    expect(await voteAfter("select 1")).toBe("prepared");
+    expect(await voteAfter("set transaction read only")).toBe("read-only");
+    expect(await resource.query("select id from near")).toEqual([]);
+  });
+
   test("a branch with a new holdable cursor does not commit with its vote, because COMMIT runs the query", async () => {
     await using resource = await direct(banks.postgres.url, { connections: 1 });
     await resource.query("declare earlier cursor with hold for select 1");
@@ -304,14 +350,17 @@ function postgresOnly(): void {
     expect(await resource.rollback(holder, call)).toBe("rolled-back");
   });
 
-  test.each(["commit", "rollback and chain", "rollback; begin"])("a hidden %s is a heuristic outcome", async (end) => {
-    await using resource = await direct(banks.postgres.url);
-    const { xid, client } = await depositIn(resource);
-    await client.query("set local standard_conforming_strings = off");
-    await client.query(`select '\\''; ${end}; select ''`);
-    await expect(resource.prepare(xid, call)).rejects.toThrow("the transaction manager begins and ends it");
-    expect(await resource.rollback(xid, call)).toBe("unknown");
-  });
+  test.each(["commit", "rollback and chain", "rollback; begin", "rollback; begin; select '; rollback to a; '"])(
+    "a hidden %s is a heuristic outcome",
+    async (end) => {
+      await using resource = await direct(banks.postgres.url);
+      const { xid, client } = await depositIn(resource);
+      await client.query("set local standard_conforming_strings = off");
+      await client.query(`select '\\''; ${end}; select ''`);
+      await expect(resource.prepare(xid, call)).rejects.toThrow("the transaction manager begins and ends it");
+      expect(await resource.rollback(xid, call)).toBe("unknown");
+    },
+  );
 
   test("a rollback ends a session that holds the witness and has not prepared", async () => {
     await using owner = await direct(banks.postgres.url);
@@ -370,6 +419,18 @@ function mariadbOnly(): void {
     expect(await resource.rollback(xid, call)).toBe("rolled-back");
     await expectBalance("mariadb", account, 0);
   });
+
+  test.each([false, true])(
+    "a rollback reports writes to a table without transactions; prepared: %s",
+    async (isPrepared) => {
+      await using resource = await direct(banks.mariadb.url);
+      await resource.query("create table if not exists plain (id int) engine = MyISAM");
+      const { xid, client } = await depositIn(resource);
+      await client.query("insert into plain values (1)");
+      if (isPrepared) await resource.prepare(xid, call);
+      expect(await resource.rollback(xid, call)).toBe("mixed");
+    },
+  );
 
   test("row 14: a read-only server is rejected", async () => {
     await using replica = link(banks.mariadb.url);
