@@ -22,6 +22,7 @@ import type { OpenTransactions } from "../../database/remote/open-transactions.t
 import type { TransactionCalls } from "../../database/transaction-calls.ts";
 import { TransactionRunner } from "../../database/transaction-runner.ts";
 import { DEPTH_MAX } from "../../database/value-codec.ts";
+import { parseJson } from "../../formats/text/json-lines.ts";
 import type { StoredFiles } from "../../fs/files/stored-files.ts";
 import { removedError } from "../../group/group-errors.ts";
 import { NodeClock } from "../../host/node-clock.ts";
@@ -203,7 +204,7 @@ export class JsonApi {
     const base64Bytes = Math.ceil((limits.transactionBytesMax * 4) / 3);
     const bytesMax = route.carriesData === true ? base64Bytes + STATEMENT_BYTES : PLAIN_BODY_BYTES_MAX;
     receiveApiBody(response, { bytesMax, budget, principal: call.principal, what: "request" }, (bytes) => {
-      void this.#respond(route, call, () => bodyOf(response.req, bytes()), path, response);
+      void this.#respond(route, call, () => bodyOf(response.req, bytes(), route), path, response);
     });
   }
 
@@ -298,9 +299,9 @@ const LEVELS_MAX: number = DEPTH_MAX + 10;
 const VALUES_MAX = 400_000;
 
 /** The fields of a POST. If others were ignored, such as `?namespace=` or `If-Match`, it would do something else. */
-function bodyOf({ url = "", headers }: IncomingMessage, bytes: Uint8Array): unknown {
+function bodyOf({ url = "", headers }: IncomingMessage, bytes: Uint8Array, route: ApiRoute): unknown {
   const ignored = /\?./.test(url) ? "the URL" : ["if-match", "if-none-match"].find((name) => name in headers);
-  if (ignored === undefined) return jsonOf(verified(bytes, headers));
+  if (ignored === undefined) return jsonOf(verified(bytes, headers), route.hasBigints);
   const reason = `a POST has its fields in the JSON body, not in ${ignored}`;
   throw new AlthingError("REQUEST_INVALID", `Cannot read the request: ${reason}`);
 }
@@ -321,7 +322,7 @@ export function verified(body: Uint8Array, headers: IncomingMessage["headers"]):
 }
 
 /** An empty body is an empty object. Fails with REQUEST_INVALID, REQUEST_TOO_LARGE or VALUE_TOO_DEEP. */
-export function jsonOf(body: Uint8Array): unknown {
+export function jsonOf(body: Uint8Array, hasBigints = false): unknown {
   if (body.length === 0) return {};
   if (isDeeper(body, LEVELS_MAX)) {
     throw new AlthingError(
@@ -333,7 +334,7 @@ export function jsonOf(body: Uint8Array): unknown {
     throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the request: it has over ${VALUES_MAX} values; split it`);
   const text = readAsJson(() => strict.decode(body));
   checkShapes("read the request", text);
-  return readAsJson(() => JSON.parse(text) as unknown);
+  return readAsJson(() => (hasBigints ? parseJson(text, BigInt) : (JSON.parse(text) as unknown)));
 }
 
 function readAsJson<T>(read: () => T): T {
