@@ -199,6 +199,13 @@ export type FlushResponse =
 /** A read also sees the writes in its transaction's provisional run with a lower number (`runs/own-run.ts`). */
 export type Sequence = number;
 
+/** Limits how long a read waits for undecided writes. The response is then `undecided`. */
+export interface ReadWait {
+  readonly waitMs: number;
+  /** The read takes the versions before the undecided writes with these timestamps (undecided/skipped). */
+  readonly ignored: readonly Timestamp[];
+}
+
 /** Identifies a draw of tickets. */
 export interface Receipt {
   readonly version: Timestamp;
@@ -232,6 +239,7 @@ export type TabletRequest =
       readonly keys: readonly Uint8Array[];
       readonly transaction: TransactionId | undefined;
       readonly sequence?: Sequence;
+      readonly wait?: ReadWait | undefined;
     }
   | {
       readonly type: "scan";
@@ -241,6 +249,7 @@ export type TabletRequest =
       readonly reverse: boolean;
       readonly transaction: TransactionId | undefined;
       readonly sequence?: Sequence;
+      readonly wait?: ReadWait | undefined;
     }
   /** Scans the ranges in order, until the response has `rowsMax` rows or is full (`gateway/range-batch.ts`). */
   | {
@@ -251,6 +260,7 @@ export type TabletRequest =
       readonly rowsMax: number;
       readonly transaction: TransactionId | undefined;
       readonly sequence?: Sequence;
+      readonly wait?: ReadWait | undefined;
     }
   /**
    * A scan whose rows are processed by a pushed-down program at the tablet (`tablet/row-programs.ts`). `limit` applies
@@ -265,6 +275,7 @@ export type TabletRequest =
       readonly program: Uint8Array;
       readonly transaction: TransactionId | undefined;
       readonly sequence?: Sequence;
+      readonly wait?: ReadWait | undefined;
     }
   /** Waits in the key's FIFO queue for at most `waitMs` (0: NOWAIT). The grant carries the newest version. */
   | {
@@ -451,6 +462,8 @@ export type TabletResponse =
   | { readonly type: "prepared-runs"; readonly runs: readonly PreparedRun[] }
   /** These keys have changed, or are about to. Empty: the wait timed out, or a newer request has replaced it. */
   | { readonly type: "changed"; readonly keys: readonly Uint8Array[] }
+  /** Nothing was read. `at`: the timestamps of the blocking writes, except those of large transactions. */
+  | { readonly type: "undecided"; readonly at: readonly Timestamp[] }
   | { readonly type: "done" }
   /** Nothing was done, because the key is in another tablet now: the gateway refreshes its map and retries. */
   | { readonly type: "wrong-tablet"; readonly range: KeyRange; readonly epoch: number }

@@ -76,6 +76,13 @@ const grant = fc.record({ seen: at, grant: fc.maxSafeNat(), value: optional(valu
 
 const request: fc.Arbitrary<TabletRequest> = fc.oneof(
   fc.record({ type: type("read"), at, keys, transaction: optional(id) }),
+  fc.record({
+    type: type("read"),
+    at,
+    keys,
+    transaction: optional(id),
+    wait: fc.record({ waitMs: fc.nat(), ignored: fc.array(at) }),
+  }),
   fc.record({ type: type("scan"), at, range, limit: fc.nat(), reverse: fc.boolean(), transaction: optional(id) }),
   fc.record({
     type: type("scan-ranges"),
@@ -188,6 +195,7 @@ const response: fc.Arbitrary<TabletResponse> = fc.oneof(
   fc.record({ type: type("wrong-tablet"), range, epoch: fc.nat() }),
   fc.record({ type: type("unavailable"), why: fc.string({ unit: "grapheme", maxLength: 20 }) }),
   fc.record({ type: type("changed"), keys }),
+  fc.record({ type: type("undecided"), at: fc.array(at) }),
   fc.record({
     type: type("tickets"),
     value: optional(key),

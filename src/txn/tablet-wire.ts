@@ -11,7 +11,7 @@
  * fractions: a timeout is rounded up, a heartbeat age down.
  */
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
-import { TIMESTAMP_BYTES } from "../base/timestamp.ts";
+import { TIMESTAMP_BYTES, type Timestamp } from "../base/timestamp.ts";
 import { decodeRange, encodeRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
 import { rankOf } from "./lock-strength.ts";
@@ -63,6 +63,8 @@ import {
 } from "./wire-parts.ts";
 
 const VERSION = 1;
+/** In place of the version: the `wait` of the read that follows. */
+const WAIT = 0x80;
 
 // A tag is an index in these lists, so new entries go to the end.
 
@@ -122,6 +124,7 @@ const responseTags = [
   "exists",
   "prepared-runs",
   "tickets",
+  "undecided",
 ] as const satisfies readonly TabletResponse["type"][];
 
 const messageTags = ["blocked", "probe", "victim"] as const satisfies readonly DeadlockMessage["type"][];
@@ -135,6 +138,8 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
 
 /** Appends a request to a larger message. `takeRequest` reads it. */
 export function putRequest(out: ByteWriter, request: TabletRequest): ByteWriter {
+  if (isRead(request) && request.wait !== undefined)
+    putTimestamps(out.u8(WAIT).varint(Math.ceil(request.wait.waitMs)), request.wait.ignored);
   out.u8(VERSION).u8(requestTags.indexOf(request.type));
   switch (request.type) {
     case "read":
@@ -263,7 +268,16 @@ export function decodeRequest(bytes: Uint8Array): TabletRequest {
 }
 
 export function takeRequest(input: ByteReader): TabletRequest {
-  const request = readRequest(input, readTag(open(input), requestTags));
+  const first = input.u8();
+  if (first !== WAIT) return takePlainRequest(open(input, first));
+  const wait = { waitMs: input.varint(), ignored: readList(input, TIMESTAMP_BYTES, readTimestamp) };
+  const request = takePlainRequest(open(input));
+  if (!isRead(request)) throw new BytesError("only a read has a wait");
+  return { ...request, wait };
+}
+
+function takePlainRequest(input: ByteReader): TabletRequest {
+  const request = readRequest(input, readTag(input, requestTags));
   if (!isRead(request))
     return request.type === "validate" && readFlag(input) ? { ...request, isSealed: true } : request;
   const sequence = input.varint() - 1;
@@ -476,6 +490,9 @@ export function putResponse(out: ByteWriter, response: TabletResponse): ByteWrit
     case "prepared-runs":
       putPreparedRuns(out, response.runs);
       break;
+    case "undecided":
+      putTimestamps(out, response.at);
+      break;
     case "tickets":
       putOptional(out.varint((response.first ?? -1) + 1), response.value);
       out.u53(response.receipt.version).varint(response.receipt.draw);
@@ -554,6 +571,8 @@ function readResponse(input: ByteReader, type: TabletResponse["type"]): TabletRe
       return readFlushResponse(input, type);
     case "prepared-runs":
       return { type, runs: readPreparedRuns(input) };
+    case "undecided":
+      return { type, at: readList(input, TIMESTAMP_BYTES, readTimestamp) };
     case "tickets": {
       const first = input.varint() - 1;
       return { type, first: first < 0 ? undefined : first, value: readOptional(input), receipt: readReceipt(input) };
@@ -572,6 +591,11 @@ function readList<T>(input: ByteReader, itemBytes: number, read: (input: ByteRea
   const items: T[] = [];
   for (let left = readCount(input, itemBytes); left > 0; left--) items.push(read(input));
   return items;
+}
+
+function putTimestamps(out: ByteWriter, timestamps: readonly Timestamp[]): void {
+  out.varint(timestamps.length);
+  for (const at of timestamps) out.u53(at);
 }
 
 function putPage(out: ByteWriter, { rows, more }: VersionPage): void {
@@ -669,8 +693,8 @@ function readMessage(input: ByteReader, type: DeadlockMessage["type"]): Deadlock
   }
 }
 
-function open(input: ByteReader): ByteReader {
-  if (input.u8() !== VERSION) throw new BytesError("the message has another version");
+function open(input: ByteReader, version: number = input.u8()): ByteReader {
+  if (version !== VERSION) throw new BytesError("the message has another version");
   return input;
 }
 

@@ -341,6 +341,7 @@ export interface WriteStatement extends PlainWrite {
  * Only in the process of the gateway.
  */
 export type Statement = ByteLimit &
+  UndecidedLimit &
   (
     | {
         readonly type: "read";
@@ -463,6 +464,14 @@ export type Statement = ByteLimit &
         readonly waitMs?: number;
       }
   );
+
+/** For the rows that a statement reads while their writer's outcome is not known. Only in the gateway's process. */
+export interface UndecidedLimit {
+  /** A longer wait for such a row is a lock timeout. Default: as for the statement's locks, if it takes any. */
+  readonly undecidedMs?: number | undefined;
+  /** READ COMMITTED: after a short wait, it reads the version before, and the row is `busy` or `changed` when locked. */
+  readonly skipsUndecided?: boolean | undefined;
+}
 
 export interface ByteLimit {
   /**

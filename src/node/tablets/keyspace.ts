@@ -288,7 +288,7 @@ export class Keyspace {
     const bufferBytesMax = Math.ceil(transactionBytesMax / 4);
     const flushBytes = Math.min(defaultTransactionOptions.flushBytes, bufferBytesMax);
     const buffer = { bufferRowsMax: writeBufferRowsMax, bufferBytesMax, flushBytes, kernels: ports.kernels };
-    const transaction = { limits, commit, pageRowsMax, ...buffer };
+    const transaction = { limits, commit, pageRowsMax, features: options.features, ...buffer };
     const isDiskFull = (addsData: boolean): boolean => this.#fullNodes[addsData ? "full" : "exhausted"]().length > 0;
     this.#gateway = new Gateway({ process, link, timestamps, clock, transaction, isDiskFull });
     scope.own(this.#gateway);

@@ -16,19 +16,29 @@ import type {
   RowLockState,
   RowPage,
   TransactionStep,
+  UndecidedLimit,
 } from "../../txn/transaction-service.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { type Producer, ProducerCursor } from "../producer.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import type { HeldLease, LeaseHold } from "./lease-hold.ts";
-import { readableRange } from "./row-keys.ts";
+import { readableRange, storageOfKey } from "./row-keys.ts";
 import type { ScanPrefetcher } from "./scan-prefetcher.ts";
-import type { LockWait, StatementScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
+import type {
+  LockWait,
+  ReadsForLock,
+  StatementScanOptions,
+  StatementWrites,
+  StoredRow,
+  StoredValues,
+} from "./statement-reads.ts";
 import { INSERT_STRENGTH, type StepSuccess, type WriteContext, WriteSet } from "./write-set.ts";
 import type { StreamContext } from "./write-stream.ts";
 
 /** A smaller page is no cheaper. */
 const PAGE_ROWS_MIN = 8;
+/** NOWAIT outwaits an ordinary commit, which may be of a row that the query does not lock. */
+const NOWAIT_UNDECIDED_MS = 1_000;
 
 export interface LockedReadOptions
   extends Pick<Extract<TransactionStep, { readonly type: "locked-read" }>, "lock" | "isClientVisible"> {
@@ -38,6 +48,7 @@ export interface LockedReadOptions
 type LockStates = readonly RowLockState[];
 
 interface StatementContext extends WriteContext {
+  readonly hasLockTimeout: boolean;
   /** `written`: how many writes of its own transaction the statement sees, if its snapshot is known. */
   readNow(read: PlainRead, written: number | undefined): ReadResponse | undefined;
   prefetcher(range: KeyRange, program: Uint8Array, snapshot: Snapshot): ScanPrefetcher | undefined;
@@ -68,6 +79,8 @@ export class SqlStatement implements StatementWrites {
   #writes: WriteSet | undefined;
   /** A function or trigger has run SQL, which sees the rows that this statement has written before. */
   hasNestedStatements = false;
+  /** Applies to the reads and scans that begin while it is set. */
+  readsForLock: ReadsForLock | undefined;
   /** The transaction's lock position before this statement locked its first row. */
   #lockPosition: number | undefined;
 
@@ -80,10 +93,22 @@ export class SqlStatement implements StatementWrites {
     if (this.#hasLong(keys)) return this.#getWithLong(keys);
     const now = this.#readNow({ type: "read", keys });
     if (now?.type === "values") return now.values;
+    const limit = this.#undecidedLimit(keys);
     return andThen(
-      this.#read((at) => ({ type: "read", keys, ...at })),
+      this.#read((at) => ({ type: "read", keys, ...at, ...limit })),
       valuesOf,
     );
+  }
+
+  /** How a read of these keys, or of ranges that begin with them, treats rows whose writer is undecided. */
+  #undecidedLimit(keys: readonly Uint8Array[]): UndecidedLimit | undefined {
+    const forLock = this.readsForLock;
+    const { hasLockTimeout, lockMs, isReadCommitted } = this.#context;
+    const undecidedMs = hasLockTimeout ? lockMs : undefined;
+    if (forLock === undefined) return hasLockTimeout ? { undecidedMs } : undefined;
+    if (forLock.wait === "nowait") return { undecidedMs: Math.min(lockMs, NOWAIT_UNDECIDED_MS) };
+    const isSkippable = (key: Uint8Array): boolean => forLock.storages.includes(storageOfKey(key));
+    return { undecidedMs, skipsUndecided: isReadCommitted && keys.every(isSkippable) };
   }
 
   #hasLong(keys: readonly Uint8Array[]): boolean {
@@ -106,6 +131,7 @@ export class SqlStatement implements StatementWrites {
     const { isReversed: reverse = false, limit = Number.POSITIVE_INFINITY } = options;
     if (limit <= 0) return;
     let remaining = limit;
+    const undecided = this.#undecidedLimit([range.from]);
     let { plainRows } = this.#context;
     let plainRemaining = options.isLarge === true ? Math.min(plainRows, PAGE_ROWS_MIN) : plainRows;
     const { firstPageRows, pageRows } = this.#context.batchSizes;
@@ -120,16 +146,18 @@ export class SqlStatement implements StatementWrites {
       const snapshot = await this.#snapshot;
       assert(snapshot !== undefined, "sql-txn/raw-rows-first: the first page has set the snapshot");
       if (!isDone) prefetcher ??= this.#context.prefetcher(rest, bytes, snapshot);
-      const found = (await prefetcher?.take(rest)) ?? (await this.#computedPage(rest, bytes, snapshot));
+      const found = (await prefetcher?.take(rest)) ?? (await this.#computedPage(rest, bytes, snapshot, undecided));
       if (found !== undefined) return found;
       plainRows *= 2; // sql-txn/raw-rows-first
       plainRemaining = plainRows;
-      return await this.#page(rest, reverse, size);
+      return await this.#page(rest, reverse, size, undecided);
     };
     const request = (rest: KeyRange): MaybePromise<RowPage> =>
-      plainRemaining <= 0 && program !== undefined ? computed(rest, program) : this.#page(rest, reverse, size);
+      plainRemaining <= 0 && program !== undefined
+        ? computed(rest, program)
+        : this.#page(rest, reverse, size, undecided);
     const { keyBytesMax } = this.#context;
-    let page = this.#page(readableRange(range, keyBytesMax), reverse, size);
+    let page = this.#page(readableRange(range, keyBytesMax), reverse, size, undecided);
     try {
       for (;;) {
         const { rows, rest } = page instanceof Promise ? yield* awaited(page) : page;
@@ -165,19 +193,20 @@ export class SqlStatement implements StatementWrites {
     const { keyBytesMax } = this.#context;
     const scans = requested.map(({ range, limit }) => ({ range: readableRange(range, keyBytesMax), limit }));
     const read = { type: "scan-ranges", scans, reverse, rowsMax } as const;
-    return andThen(this.#readNow(read) ?? this.#read((at) => ({ ...read, ...at })), (result) => {
+    const undecided = this.#undecidedLimit(scans.map(({ range }) => range.from));
+    return andThen(this.#readNow(read) ?? this.#read((at) => ({ ...read, ...at, ...undecided })), (result) => {
       assert(result.type === "pages", "a scan of ranges returns pages", { type: result.type });
       return result.pages;
     });
   }
 
-  #page(range: KeyRange, reverse: boolean, limit: number): MaybePromise<RowPage> {
+  #page(range: KeyRange, reverse: boolean, limit: number, undecided?: UndecidedLimit): MaybePromise<RowPage> {
     const now = this.#readNow({ type: "scan", range, reverse, limit });
-    return now?.type === "rows" ? now : runCoroutine(this.#nextPage(range, reverse, limit));
+    return now?.type === "rows" ? now : runCoroutine(this.#nextPage(range, reverse, limit, undecided));
   }
 
-  *#nextPage(range: KeyRange, reverse: boolean, limit: number): Coroutine<RowPage> {
-    const result = yield* awaited(this.#read((at) => ({ type: "scan", range, reverse, limit, ...at })));
+  *#nextPage(range: KeyRange, reverse: boolean, limit: number, undecided?: UndecidedLimit): Coroutine<RowPage> {
+    const result = yield* awaited(this.#read((at) => ({ type: "scan", range, reverse, limit, ...at, ...undecided })));
     assert(result.type === "rows", "a scan returns rows", { type: result.type });
     const { rows } = result;
     const last = rows.at(-1)?.[0];
@@ -185,8 +214,13 @@ export class SqlStatement implements StatementWrites {
     return { rows, rest: reverse ? { from: range.from, to: last } : { from: successor(last), to: range.to } };
   }
 
-  async #computedPage(range: KeyRange, program: Uint8Array, snapshot: Snapshot): Promise<RowPage | undefined> {
-    const result = await this.#context.run({ type: "compute", range, program, ...snapshot });
+  async #computedPage(
+    range: KeyRange,
+    program: Uint8Array,
+    snapshot: Snapshot,
+    undecided?: UndecidedLimit,
+  ): Promise<RowPage | undefined> {
+    const result = await this.#context.run({ type: "compute", range, program, ...snapshot, ...undecided });
     assert(result.type === "computed", "a program returns what it has computed", { type: result.type });
     return result.page;
   }

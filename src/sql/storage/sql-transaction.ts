@@ -190,6 +190,7 @@ export class SqlTransaction {
     const limitMs = typeof this.#lockTimeoutMs === "number" ? this.#lockTimeoutMs : this.#lockTimeoutMs();
     return new SqlStatement({
       lockMs: limitMs === 0 ? NO_LIMIT_MS : limitMs,
+      hasLockTimeout: limitMs !== 0,
       run: (step) => this.#run(step),
       readNow: (read, written) => this.#readNow(read, written),
       prefetcher: (range, program, snapshot) => this.#prefetcher(range, program, snapshot),

@@ -42,6 +42,12 @@ export interface StatementScanOptions {
 /** What to do if another transaction has locked a row: wait, fail with 55P03, or skip the row. */
 export type LockWait = "wait" | "nowait" | "skip";
 
+/** NOWAIT or SKIP LOCKED, for the reads that find the rows to lock. `storages`: those of the rows and their indexes. */
+export interface ReadsForLock {
+  readonly wait: Exclude<LockWait, "wait">;
+  readonly storages: readonly number[];
+}
+
 export interface StatementWrites extends StatementReads {
   /**
    * Locks rows that the statement has read. `changed`: another transaction has written or deleted the row since the

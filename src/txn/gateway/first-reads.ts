@@ -82,6 +82,6 @@ export class PrefetchedReads {
     if (predicted === undefined || response === undefined) return undefined;
     // A transaction that had no id yet had no writes at the tablet either.
     const sent = { ...predicted, at, transaction: predicted.transaction ?? request.transaction };
-    return equalBytes(encodeRequest(sent), encodeRequest(request)) ? response : undefined;
+    return equalBytes(encodeRequest(sent), encodeRequest({ ...request, wait: undefined })) ? response : undefined;
   }
 }

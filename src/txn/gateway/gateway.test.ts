@@ -512,3 +512,34 @@ describe.each(["unavailable", "unknown"] as const)("commit/contained-outage: a t
     expect(await valueOf(cluster, "a")).toBeUndefined();
   });
 });
+
+describe("a wait for a lock", () => {
+  async function waiting(waitMs: number) {
+    const cluster = new MemoryCluster();
+    cluster.link.readsNow = false;
+    await cluster.until(begin(cluster.gateway).run([], lock("a")));
+    const result = cluster.gateway.begin({ level: "read-committed", lockMs: 3_600_000 }).run([], lock("a", waitMs));
+    return { cluster, result };
+  }
+
+  it("ends if the tablet stops responding, and not while it responds", async () => {
+    const { cluster, result } = await waiting(3_600_000);
+    let isDone = false;
+    void result.then(() => (isDone = true));
+    await cluster.pass(35_000);
+    expect(isDone).toBe(false);
+    cluster.link.onSend = () => "lost";
+    await cluster.pass(35_000);
+    expect(isDone).toBe(true);
+    expect(await result).toMatchObject({ outcome: { why: { type: "statement-timeout" } } });
+  });
+
+  it("asks a new leader only for the rest of its time", async () => {
+    const { cluster } = await waiting(1_000);
+    await cluster.pass(600);
+    cluster.link.changeLeaders();
+    await cluster.pass(100);
+    const retry = cluster.link.sent.findLast((request) => request.type === "lock");
+    expect(retry?.waitMs).toBeLessThan(400);
+  });
+});

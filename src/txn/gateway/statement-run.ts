@@ -21,7 +21,14 @@ import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { type FinalResponse, RetriedKeysRequest, type SendEffect } from "../retried-request.ts";
 import type { LockGrant, LockStrength, RequestedLock, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
-import type { Row, RowLockState, Statement, StatementResult, WriteStatement } from "../transaction-service.ts";
+import type {
+  Row,
+  RowLockState,
+  Statement,
+  StatementResult,
+  TransactionOutcome,
+  WriteStatement,
+} from "../transaction-service.ts";
 import { MANY_LOCKS, TOO_MANY_BYTES, TOO_MANY_LOCKS, TOO_MANY_OWN_LOCKS } from "../txn-limits.ts";
 import { LockCheck } from "./lock-check.ts";
 import { LockSequence } from "./lock-sequence.ts";
@@ -32,10 +39,16 @@ import { pieceOf, restOf } from "./read-now.ts";
 import { ScanCursor } from "./scan-cursor.ts";
 import { done, fail, type StatementEffect } from "./statement-effects.ts";
 import type { TransactionState } from "./transaction-state.ts";
+import { UndecidedWait, wasIgnored } from "./undecided-wait.ts";
 
 type Stage =
   | { readonly type: "timing" }
-  | { readonly type: "locking"; readonly sequence: LockSequence; readonly untilMs: number }
+  | {
+      readonly type: "locking";
+      readonly sequence: LockSequence;
+      readonly waitUntilMs: number;
+      readonly untilMs: number;
+    }
   | { readonly type: "locked-read"; readonly run: LockedReadRun }
   /** The statement has its snapshot, and continues after the proof. */
   /** `isTiming`: the statement also waits for its snapshot, so that both share one round trip. */
@@ -52,6 +65,7 @@ const NOTHING: readonly StatementEffect[] = [];
 const NO_KEYS: readonly Uint8Array[] = [];
 const NOT_COMPUTED: StatementResult = { type: "computed", page: undefined };
 const DECLINED: StatementResult = { type: "declined" };
+const LOCK_TIMEOUT: TransactionOutcome = { type: "aborted", why: { type: "lock-timeout", holders: [] } };
 const TOO_LARGE: StatementResult = { type: "rejected", why: TOO_MANY_BYTES };
 /** Maximum concurrent lock requests of a statement with `bytesMax`, because each grant carries a value. */
 const LIMITED_LOCKS = 64;
@@ -66,6 +80,7 @@ export class StatementRun {
   readonly id: number;
   readonly #statement: Statement;
   readonly #state: TransactionState;
+  readonly #undecided: UndecidedWait | undefined;
   #untilMs: number;
   /** With `isLatest`: the statement's own snapshot. */
   #latest: Timestamp | undefined;
@@ -98,6 +113,7 @@ export class StatementRun {
     this.id = id;
     this.#statement = statement;
     this.#state = state;
+    this.#undecided = UndecidedWait.of(statement, state);
     this.#lockPosition = state.locks.position;
     this.#untilMs = nowMs + state.options.statementMs;
   }
@@ -151,6 +167,11 @@ export class StatementRun {
     const stage = this.#stage;
     if (stage.type === "locked-read") return stage.run.pendingLocks;
     return stage.type === "locking" ? stage.sequence.keys : [];
+  }
+
+  /** Adds the statement's limits to each of its requests. */
+  limited(send: SendEffect): SendEffect {
+    return this.#undecided?.limited(send) ?? send;
   }
 
   /** isolation/one-timestamp */
@@ -297,7 +318,7 @@ export class StatementRun {
     const waitMs = this.#excludesLockWait ? longestMs : Math.max(0, Math.min(longestMs, this.#untilMs - nowMs));
     // SKIP LOCKED does not wait for other transactions, but does wait for a new leader.
     const graceMs = this.#excludesLockWait ? options.statementMs : GRACE_MS;
-    this.#stage = { type: "locking", sequence, untilMs: nowMs + waitMs + graceMs };
+    this.#stage = { type: "locking", sequence, waitUntilMs: nowMs + waitMs, untilMs: nowMs + waitMs + graceMs };
     return sequence.startRound(waitMs);
   }
 
@@ -314,7 +335,7 @@ export class StatementRun {
     const isRetained = value === undefined || !this.#unlocksIfFound;
     if (strength !== "key-share" && usesLockedValues && isRetained && this.#statement.type !== "lock-rows")
       this.#storeValue(key, value);
-    const isTooOld = seen > snapshot && snapshot !== TIMESTAMP_ZERO;
+    const isTooOld = (seen > snapshot && snapshot !== TIMESTAMP_ZERO) || wasIgnored(this.#state, snapshot, seen);
     if (isTooOld && !wasLost && strength === "key-share" && (!this.#mayRestart || this.#ignoresWeakWrites)) {
       (this.#toValidate ??= []).push(key);
       return;
@@ -562,8 +583,10 @@ export class StatementRun {
 
   // Responses and timeouts
 
-  onResponse(id: number, response: TabletResponse, nowMs: number): readonly StatementEffect[] {
+  onResponse(id: number, received: TabletResponse, nowMs: number): readonly StatementEffect[] {
     const stage = this.#stage;
+    const response = this.#undecided?.onResponse(id, received, this.#snapshot, nowMs) ?? received;
+    if (response === "timeout") return fail(LOCK_TIMEOUT);
     switch (stage.type) {
       case "timing":
         return NOTHING;
@@ -671,9 +694,7 @@ export class StatementRun {
 
   tick(nowMs: number): readonly StatementEffect[] {
     const stage = this.#stage;
-    if (stage.type === "locking" && nowMs >= stage.untilMs) {
-      return fail({ type: "aborted", why: { type: "lock-timeout", holders: [] } });
-    }
+    if (stage.type === "locking" && nowMs >= stage.untilMs) return fail(LOCK_TIMEOUT);
     const isRejected = this.#rejectedAtMs - this.#rejectedFromMs >= this.#state.options.statementMs;
     const mayBeQueued = stage.type === "locking" && this.#excludesLockWait && !stage.sequence.isTryLock;
     if (mayBeQueued ? isRejected : nowMs >= this.#untilMs) {
@@ -685,7 +706,9 @@ export class StatementRun {
       case "computing":
         return NOTHING;
       case "locking":
-        return stage.sequence.open.flatMap(({ call }) => call.tick(nowMs));
+        return stage.sequence.open.flatMap(({ call }) =>
+          call.tick(nowMs).map((send) => withRestOfWait(send, stage.waitUntilMs - nowMs)),
+        );
       case "locked-read":
         return stage.run.tick(nowMs);
       case "proving":
@@ -711,6 +734,13 @@ export class StatementRun {
 
 const each = (keys: readonly Uint8Array[], strength: LockStrength): readonly RequestedLock[] =>
   keys.map((key) => ({ key, strength }));
+
+/** A lock request that is repeated, perhaps at another leader, does not begin its wait again. */
+function withRestOfWait(send: SendEffect, restMs: number): SendEffect {
+  const { request } = send;
+  if (request.type !== "lock" || request.waitMs === 0) return send;
+  return { ...send, request: { ...request, waitMs: Math.max(1, Math.ceil(restMs)) } };
+}
 
 function distinct(keys: readonly Uint8Array[]): readonly Uint8Array[] {
   if (keys.length < 2) return keys;

@@ -5,6 +5,7 @@
  */
 import { equalBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { strengthCovers, strengthsConflict } from "../lock-strength.ts";
@@ -45,6 +46,8 @@ export interface StatementOptions extends RetryBackoff {
   /** Time in a lock queue does not count towards `statementMs` (for SQL). Time until a tablet accepts it does. */
   readonly excludesLockWait?: boolean;
   readonly limits: StatementLimits;
+  /** Absent: every feature is active. */
+  readonly features?: FeatureGates;
   readonly pageRowsMax: number;
   /** Maximum ranges in the read set. Beyond it, adjacent ranges are merged. */
   readonly readSpansMax: number;
@@ -111,6 +114,8 @@ export class TransactionState {
   /** locked-read/kept-value: by key name. */
   keptValues: Map<string, Uint8Array> | undefined;
   keptBytes = 0;
+  /** undecided/skipped: for each snapshot, the timestamps of the writes that its reads have ignored. */
+  ignored: Map<Timestamp, readonly Timestamp[]> | undefined;
   /** The last key whose lock the transaction has waited for. */
   contended: Uint8Array | undefined;
   /** lock-table/unlock-epoch */

@@ -148,6 +148,8 @@ export class Transaction implements OwnLocks {
   #outcome: TransactionOutcome | undefined;
   #transfer: LockTransfer | undefined;
   #releasesSpare = false;
+  /** The unanswered heartbeats to the tablet where a statement waits for a lock, and when the first was sent. */
+  #unanswered: { readonly ids: Set<number>; readonly sinceMs: number } | undefined;
   /** The time of the last event that had one. */
   #nowMs = 0;
   /** Set while a transaction that has its outcome resolves its runs. After this time recovery does. */
@@ -298,6 +300,8 @@ export class Transaction implements OwnLocks {
         if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
         return phase.type === "running" ? this.#ran(phase, phase.run.timestamp(event.at, event.nowMs)) : NOTHING;
       case "response": {
+        if (this.#unanswered?.ids.delete(event.id) === true && event.response.type === "done")
+          this.#unanswered = undefined;
         if (this.#state.onUnlockResponse(event.id, event.response)) return NOTHING;
         const sends = this.#state.runs?.onResponse(event.id, event.response, event.nowMs);
         if (sends !== undefined) return [...sends, ...this.#afterRunRequest()];
@@ -353,6 +357,7 @@ export class Transaction implements OwnLocks {
   #run(run: Running["run"], next: Running["next"]): readonly TransactionEffect[] {
     const running: Running = { type: "running", run, next };
     this.#phase = running;
+    this.#unanswered = undefined;
     return this.#ran(running, run.start(this.#nowMs));
   }
 
@@ -368,8 +373,11 @@ export class Transaction implements OwnLocks {
         else
           for (const each of next === "commit" ? this.#commit(this.#nowMs) : this.#start(run.id, next)) all.push(each);
       } else if (effect.type === "failed") for (const each of this.#fail(running, effect.outcome)) all.push(each);
-      else
-        all.push(runs !== undefined && effect.type === "send" ? runs.withOwnRows(effect, run.visibleWrites) : effect);
+      else if (effect.type !== "send") all.push(effect);
+      else {
+        const send = run instanceof StatementRun ? run.limited(effect) : effect;
+        all.push(runs === undefined ? send : runs.withOwnRows(send, run.visibleWrites));
+      }
     }
     return all;
   }
@@ -413,7 +421,11 @@ export class Transaction implements OwnLocks {
     const transfer = this.#transfer === undefined ? NOTHING : this.#afterTransfer(this.#transfer.tick(nowMs));
     const sends =
       phase.type === "ended" ? heartbeats : [...this.#state.retryLostUnlocks(), ...retries, ...transfer, ...heartbeats];
-    return phase.type === "running" ? [...sends, ...this.#ran(phase, phase.run.tick(nowMs))] : sends;
+    if (phase.type !== "running") return sends;
+    if (phase.run.stage !== "locking") this.#unanswered = undefined;
+    // A wait for a lock may be long, but not one for a tablet that does not respond.
+    const isSilent = nowMs - (this.#unanswered?.sinceMs ?? nowMs) >= this.#options.statementMs;
+    return [...sends, ...this.#ran(phase, isSilent ? phase.run.cancel() : phase.run.tick(nowMs))];
   }
 
   /** Without heartbeats a tablet considers the gateway dead and releases the transaction's locks. */
@@ -423,9 +435,11 @@ export class Transaction implements OwnLocks {
     const { locks, spareKeys, runs, routing, ids } = this.#state;
     const pending = phase.type === "running" ? phase.run.pendingLocks : [];
     const keys = [...locks.keys, ...spareKeys, ...pending, ...(runs?.heartbeatKeys() ?? [])];
+    const awaited = pending[0] && routing.at(pending[0]).tablet;
     return keysByTablet(keys, routing).map(([anchor]) => {
-      const request = { type: "heartbeat", transaction: this.id, anchor } as const;
-      return { type: "send", id: ids.next(), key: anchor, request };
+      const [id, request] = [ids.next(), { type: "heartbeat", transaction: this.id, anchor } as const];
+      if (routing.at(anchor).tablet === awaited) (this.#unanswered ??= { ids: new Set(), sinceMs: nowMs }).ids.add(id);
+      return { type: "send", id, key: anchor, request };
     });
   }
 

@@ -76,12 +76,13 @@ export function mayHaveNewKeys(memory: LeaderMemory, range: KeyRange, after: Tim
   return false;
 }
 
-function valuesOf(memory: LeaderMemory, { at, keys, transaction }: RequestOf<"read">, own?: OwnRun): Found {
+function valuesOf(memory: LeaderMemory, { at, keys, transaction, wait }: RequestOf<"read">, own?: OwnRun): Found {
   const { state, limits, timestampCache, conflicts } = memory;
   if (!containsKeys(state.range, keys)) return wrongTablet(state);
   if (at < state.horizon) return FORBIDDEN;
-  const blockers: Blocker[] = [];
+  let blockers: Blocker[] = [];
   for (const key of keys) conflicts.addWriters(blockers, key, at, transaction);
+  if (wait !== undefined) blockers = blockers.filter((by) => by.at === undefined || !wait.ignored.includes(by.at));
   if (blockers.length > 0) return blockers;
 
   const values: (VersionedValue | undefined)[] = [];
@@ -107,7 +108,7 @@ function rowsOf(
   if (!containsRange(state.range, range)) return wrongTablet(state);
   if (at < state.horizon) return FORBIDDEN;
   const { rows, more, covered } = scanPage(own ?? deleted, scan, limits);
-  const blockers = conflicts.within(covered, at, transaction);
+  const blockers = conflicts.within(covered, at, transaction, scan.wait);
   if (blockers.length > 0) return blockers;
   timestampCache.raiseRange(covered, at);
   return { type: "rows", rows, more };
@@ -127,7 +128,7 @@ function pagesOf(memory: LeaderMemory, request: RequestOf<"scan-ranges">, own?: 
       { at, range, limit: Math.min(limit, remaining.rows), reverse, transaction },
       remaining,
     );
-    const writers = conflicts.within(page.covered, at, transaction);
+    const writers = conflicts.within(page.covered, at, transaction, request.wait);
     if (writers.length > 0) {
       // The caller may not need this range, so only the first one waits.
       if (pages.length === 0) return writers;

@@ -84,6 +84,8 @@ const command: fc.Arbitrary<TabletCommand<Write>> = fc.oneof(
   fc.record({ type: fc.constant("resolve" as const), transaction: id, decision, keys }),
   fc.record({ type: fc.constant("forbid" as const), transaction: id, attempt, at, keys }),
   fc.record({ type: fc.constant("collect" as const), horizon: at, forget: at }),
+  fc.record({ type: fc.constant("park" as const), term: attempt.map(term), rows: fc.array(fc.tuple(key, key)) }),
+  fc.record({ type: fc.constant("unpark" as const), term: attempt.map(term) }),
   fc.record({
     type: fc.constant("split" as const),
     at: key,

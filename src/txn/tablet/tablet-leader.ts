@@ -64,6 +64,7 @@ import type {
   WatchedKey,
   Write,
 } from "../tablet-protocol.ts";
+import { isRead } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
 import { STILL_READABLE, type TxnLimits } from "../txn-limits.ts";
 import { CommitPriority } from "./commit-priority.ts";
@@ -143,6 +144,8 @@ export class TabletLeader {
   readonly #deleted: DeletedRanges;
   readonly #memory: LeaderMemory;
   readonly #waiting = new TransactionWaitQueue<WaitingRequest>();
+  /** The waiting reads that have a `wait`. The first tick sets `untilMs`. */
+  readonly #limited = new Map<number, { waitMs: number; at: readonly Timestamp[]; untilMs?: number }>();
   readonly #watches = new KeyWatches();
   /** Proposals whose outcome is not known yet. */
   readonly #pending = new Map<number, Pending>();
@@ -235,6 +238,7 @@ export class TabletLeader {
         break;
       case "tick":
         this.#locks.tick(event.nowMs);
+        this.#endLimitedWaits(event.nowMs);
         for (const suspicion of this.#runs.tick(event.nowMs)) this.#effects.push({ type: "suspect", suspicion });
         for (const id of this.#watches.expired(event.nowMs)) this.#respond(id, NO_CHANGE);
         break;
@@ -692,6 +696,18 @@ export class TabletLeader {
     if (this.#waiting.size >= this.#limits.waitingMax) return this.#reject(id, request, BUSY);
     this.#waiting.add(id, request, new Set(by.map((blocker) => blocker.transaction)));
     this.#effects.push({ type: "blocked", id, transaction, by });
+    if (!isRead(request) || request.wait === undefined) return;
+    const at = [...new Set(by.flatMap((blocker) => blocker.at ?? []))];
+    this.#limited.set(id, { ...this.#limited.get(id), waitMs: request.wait.waitMs, at });
+  }
+
+  /** undecided/deadline */
+  #endLimitedWaits(nowMs: number): void {
+    for (const [id, limited] of this.#limited) {
+      if (nowMs < (limited.untilMs ??= nowMs + limited.waitMs) && this.#waiting.has(id)) continue;
+      this.#limited.delete(id);
+      if (this.#waiting.take(id) !== undefined) this.#respond(id, { type: "undecided", at: limited.at });
+    }
   }
 
   #wrongTablet(): TabletResponse {

@@ -12,6 +12,10 @@ export class TransactionWaitQueue<Request> {
     return this.#requests.size;
   }
 
+  has(id: number): boolean {
+    return this.#requests.has(id);
+  }
+
   add(id: number, request: Request, blockers: ReadonlySet<TransactionId>): void {
     this.#requests.set(id, { request, blockers });
     for (const blocker of blockers) {

@@ -9,7 +9,7 @@ import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { strengthsConflict } from "../lock-strength.ts";
 import { sealedWriter } from "../runs/run-records.ts";
-import type { CommitRequest, LockStrength, TransactionId } from "../tablet-protocol.ts";
+import type { CommitRequest, LockStrength, ReadWait, TransactionId } from "../tablet-protocol.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
 import { decodeIntent, intentOn } from "./transaction-records.ts";
 
@@ -20,6 +20,8 @@ export interface Blocker {
   readonly transaction: TransactionId;
   readonly key: Uint8Array;
   readonly anchor: Uint8Array | undefined;
+  /** The timestamp of a write that blocks a read, unless it is in a sealed run. */
+  readonly at?: Timestamp;
 }
 
 export interface InFlightConflict {
@@ -45,30 +47,30 @@ export class WriteConflicts {
   addWriters(blockers: Blocker[], key: Uint8Array, at: Timestamp, transaction: TransactionId | undefined): void {
     const intent = intentOn(this.#state, key);
     if (intent !== undefined && intent.at <= at && intent.transaction !== transaction) {
-      blockers.push({ transaction: intent.transaction, key, anchor: intent.anchor });
+      blockers.push({ transaction: intent.transaction, key, anchor: intent.anchor, at: intent.at });
     }
     if (this.#state.runs.length > 0) this.#addSealed(blockers, singleKeyRange(key), at, transaction);
     if (this.#inFlight.size === 0) return;
     const flight = this.#inFlight.on(this.#latin1(key));
     if (flight !== undefined && flight.at <= at && flight.transaction !== transaction) {
-      blockers.push({ transaction: flight.transaction, key, anchor: undefined });
+      blockers.push({ transaction: flight.transaction, key, anchor: undefined, at: flight.at });
     }
   }
 
   /** Transactions that write in `range` at or below `at`. At most `BLOCKERS_MAX` of them. */
-  within(range: KeyRange, at: Timestamp, transaction: TransactionId | undefined): readonly Blocker[] {
+  within(range: KeyRange, at: Timestamp, transaction: TransactionId | undefined, wait?: ReadWait): readonly Blocker[] {
     const blockers: Blocker[] = [];
     for (const [key, bytes] of this.#state.rows("intent", range)) {
       const intent = decodeIntent(bytes);
-      if (intent.at > at || intent.transaction === transaction) continue;
-      blockers.push({ transaction: intent.transaction, key, anchor: intent.anchor });
+      if (intent.at > at || intent.transaction === transaction || wait?.ignored.includes(intent.at)) continue;
+      blockers.push({ transaction: intent.transaction, key, anchor: intent.anchor, at: intent.at });
       if (blockers.length === BLOCKERS_MAX) return blockers;
     }
     if (this.#state.runs.length > 0) this.#addSealed(blockers, range, at, transaction);
     if (this.#inFlight.size === 0) return blockers;
     for (const [flight, key] of this.#inFlight.within(range)) {
-      if (flight.at > at || flight.transaction === transaction) continue;
-      blockers.push({ transaction: flight.transaction, key, anchor: undefined });
+      if (flight.at > at || flight.transaction === transaction || wait?.ignored.includes(flight.at)) continue;
+      blockers.push({ transaction: flight.transaction, key, anchor: undefined, at: flight.at });
       if (blockers.length === BLOCKERS_MAX) break;
     }
     return blockers;

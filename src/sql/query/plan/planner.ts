@@ -385,7 +385,7 @@ export class Planner implements Planning {
     const isStreamed = order === undefined || input.isOrdered;
     const limit = isStreamed ? required.limit : undefined;
     const mayStop = isStreamed && limit === undefined && rowGoal !== undefined;
-    const options = { limit, mayStop, isRepeated: frame !== undefined };
+    const options = { catalog: this.catalog, limit, mayStop, isRepeated: frame !== undefined };
     return { operator: lockRows(input.operator, node.locks, options, info), isOrdered: input.isOrdered };
   }
 

@@ -7,10 +7,13 @@
  *     restarts. Otherwise concurrent writers could make it read the table again for each batch.
  */
 import type { RowLockState } from "../../../txn/transaction-service.ts";
-import { awaited } from "../../maybe-promise.ts";
+import type { Catalog } from "../../catalog/catalog.ts";
+import { leavesOf } from "../../catalog/partitions.ts";
+import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../../maybe-promise.ts";
 import type { Producer } from "../../producer.ts";
 import { SqlError } from "../../sql-error.ts";
 import { defaultBatchSizes } from "../../storage/batch-sizes.ts";
+import type { ReadsForLock } from "../../storage/statement-reads.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { RowLock } from "../bound/bound-tree.ts";
 import { rowChanged } from "../query-plan.ts";
@@ -21,6 +24,7 @@ import type { Runtime } from "./runtime.ts";
 const lockBatchMax = 100;
 
 export interface LockOptions {
+  readonly catalog: Catalog;
   /** How many rows the consumer takes at most. */
   readonly limit: ((runtime: Runtime) => number) | undefined;
   /** The consumer may stop after any row, so rows are locked one at a time. */
@@ -32,13 +36,14 @@ export interface LockOptions {
 export function lockRows(
   input: Operator,
   locks: readonly RowLock[],
-  { limit, mayStop, isRepeated }: LockOptions,
+  { catalog, limit, mayStop, isRepeated }: LockOptions,
   info: OperatorInfo,
 ): Operator {
   const positions = locks.map(({ key }) => input.variables.findIndex(({ id }) => id === key.id));
   // A join is locked row by row, not table by table.
   const batchSize = locks.length > 1 ? 1 : lockBatchMax;
   const byKey = locks.length === 1 && input.isByKey === true && !isRepeated ? locks[0] : undefined;
+  const forLock = readsForLock(catalog, locks);
   function* run(runtime: Runtime): Producer<Batch> {
     const { writes, session } = runtime.execution;
     if (writes === undefined)
@@ -50,8 +55,10 @@ export function lockRows(
     let count = 0;
     let mustRestart = false;
     const cursor = open(input, runtime);
+    const next = (): MaybePromise<Batch | undefined> =>
+      forLock === undefined ? cursor.next() : runCoroutine(readForLock(forLock, runtime, () => cursor.next()));
     try {
-      for (let batch = yield* awaited(cursor.next()); batch !== undefined; batch = yield* awaited(cursor.next())) {
+      for (let batch = yield* awaited(next()); batch !== undefined; batch = yield* awaited(next())) {
         for (let at = 0; at < batch.length && remaining > 0; ) {
           let rows = batch.slice(at, at + Math.min(mayStop ? 1 : batchSize, remaining));
           at += rows.length;
@@ -91,4 +98,23 @@ export function lockRows(
     locksByKey: byKey !== undefined,
     open: (runtime) => fromProducer(run(runtime)),
   };
+}
+
+function readsForLock(catalog: Catalog, locks: readonly RowLock[]): ReadsForLock | undefined {
+  if (locks.some(({ wait }) => wait === "nowait")) return { wait: "nowait", storages: [] };
+  const tables = locks.flatMap(({ wait, table }) => (wait === "skip" ? leavesOf(catalog, table) : []));
+  const storages = tables.flatMap(({ rows, indexes }) => [rows, ...indexes].map(({ storage }) => storage));
+  return tables.length === 0 ? undefined : { wait: "skip", storages };
+}
+
+/** A row whose writer is undecided already blocks the read that finds it, so the clause applies there too. */
+function* readForLock<T>(forLock: ReadsForLock, { execution }: Runtime, read: () => MaybePromise<T>): Coroutine<T> {
+  const { statement } = execution;
+  const outer = statement?.readsForLock;
+  if (statement !== undefined) statement.readsForLock = forLock;
+  try {
+    return yield* awaited(read());
+  } finally {
+    if (statement !== undefined) statement.readsForLock = outer;
+  }
 }
