@@ -14,7 +14,7 @@ import type { DatabaseStatistics, Oid, Table, View } from "../catalog/relation.t
 import type { Volatility } from "../functions/resolved-call.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
-import type { LockWait, StatementReads, StatementWrites, StoredRow } from "../storage/statement-reads.ts";
+import type { LockWait, ReadsForLock, StatementReads, StatementWrites, StoredRow } from "../storage/statement-reads.ts";
 import type { CompositeField } from "../values/record-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
@@ -168,7 +168,7 @@ export interface Execution {
   /** Absent if there are no schema changes. */
   readonly session?: TableLocks;
   /** Once a function has run SQL, rows are returned one by one, so that it sees what was done with earlier ones. */
-  readonly statement?: { readonly hasNestedStatements: boolean };
+  readonly statement?: { readonly hasNestedStatements: boolean; readsForLock?: ReadsForLock | undefined };
   /** Calls user-defined routines. Absent outside a session. */
   readonly routines?: RoutineCalls<Execution>;
   /** As `SessionContext.buckets`. Absent outside a session. */
