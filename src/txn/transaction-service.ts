@@ -215,7 +215,8 @@ export interface ReadBefore {
 export interface PlainTransaction {
   /**
    * Steps run one after the other, in the order of the calls. Fails with AlthingError, and has then done nothing:
-   * CLOSED, REQUEST_INVALID (the transaction had ended already), or an error of the timestamp oracle.
+   * CLOSED, REQUEST_INVALID (the transaction had ended already), or an error of the timestamp oracle. After a malformed
+   * request it fails with REQUEST_INVALID or REQUEST_TOO_LARGE, and the transaction has been rolled back.
    */
   run(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult>;
   /** Like `run`, but returns a promise only if the step waits or fails. Absent in clients of a remote gateway. */

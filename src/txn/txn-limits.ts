@@ -47,6 +47,8 @@ export interface TxnLimits extends Pick<Limits, "keyBytesMax" | "valueBytesMax" 
 export const TOO_MANY_LOCKS = "too many row locks in this tablet";
 /** The `unavailable` reason for a write that would use the reserved space of the leader's disk. */
 export const LEADER_DISK_FULL = "the disk of the tablet's leader is full";
+/** The start of the `unavailable` reason for a request that can never succeed (gateway-txn/malformed-is-final). */
+export const MALFORMED = "malformed: ";
 /** The `unavailable` reason for a range that cannot be cleared yet (clear-range/after-horizon). */
 export const STILL_READABLE = "older snapshots may still read the range";
 /** The rejection reason for a statement that exceeds `bytesMax`. */

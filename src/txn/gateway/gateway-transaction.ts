@@ -11,6 +11,8 @@
  *     with it: so a transaction that only writes calls the oracle once. A locked read, and a step that brings its own
  *     timestamp, need no snapshot, so the id may have an older timestamp.
  * gateway-txn/sent-once. Each request of the state machine is sent once. Only the state machine retries requests.
+ * gateway-txn/malformed-is-final. A request that a tablet calls malformed is not retried. The transaction ends as after
+ *     any final rejection, and its call fails with an error that no client retries.
  * gateway-txn/effects-first. Synchronous responses are delivered after all effects of the same step, like asynchronous
  *     ones. They are delivered in a loop, because the thousands of requests of one statement would overflow the stack.
  */
@@ -20,7 +22,7 @@ import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
-import type { ReadRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
+import type { ReadRequest, TabletRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import type {
   Ingest,
   LockStatus,
@@ -33,6 +35,7 @@ import type {
   TransactionOutcome,
   TransactionStep,
 } from "../transaction-service.ts";
+import { MALFORMED } from "../txn-limits.ts";
 import { firstReads, type PrefetchedReads } from "./first-reads.ts";
 import type { LocalAccess } from "./statement-now.ts";
 import type { Transaction, TransactionEffect, TransactionEvent, TransactionOptions } from "./transaction.ts";
@@ -79,6 +82,7 @@ type Call = StepCall | CommitCall;
 type Failure = Extract<StatementResult, { readonly type: "failed" }>;
 
 const ROLLED_BACK: TransactionOutcome = { type: "aborted", why: { type: "rollback" } };
+const FORBIDDEN: TabletResponse = { type: "no", rejection: { type: "forbidden" } };
 const DONE: StepResult = { type: "done" };
 /** Delay before an oracle request is retried for a commit in progress. */
 const ORACLE_PAUSE_MS = 100;
@@ -105,6 +109,8 @@ export class GatewayTransaction implements PlainTransaction {
   #oracleAtMs = Number.POSITIVE_INFINITY;
   #outcome: TransactionOutcome | undefined;
   #failure: Failure | undefined;
+  /** gateway-txn/malformed-is-final */
+  #malformed: AlthingError | undefined;
   /** In the order of their creation. A remote client chooses the numbers, so they may be in any order, or repeat. */
   #savepoints: Map<number, Savepoint> | undefined;
   /** Functions that cancel pending lock requests, by request id. */
@@ -393,8 +399,10 @@ export class GatewayTransaction implements PlainTransaction {
     else this.#oracleAtMs = this.#gateway.nowMs() + ORACLE_PAUSE_MS;
   }
 
-  onResponse(id: number, response: TabletResponse): void {
-    const effects = this.#effectsOf(id, response);
+  onResponse(id: number, request: TabletRequest, response: TabletResponse): void {
+    const isMalformed = response.type === "unavailable" && response.why.startsWith(MALFORMED) && !isCleanup(request);
+    if (isMalformed) this.#malformed = malformed(response.why.slice(MALFORMED.length));
+    const effects = this.#effectsOf(id, isMalformed ? FORBIDDEN : response);
     if (effects !== undefined) this.#runEffects(effects);
   }
 
@@ -528,7 +536,9 @@ export class GatewayTransaction implements PlainTransaction {
     this.#call = undefined;
     this.#snapshot = undefined;
     this.#prefetched = undefined;
-    call.resolve(result);
+    const isRejected = result.type === "failed" && result.outcome.type === "retry";
+    if (isRejected && this.#malformed !== undefined) call.reject(this.#malformed);
+    else call.resolve(result);
     this.#runNext();
   }
 
@@ -538,12 +548,22 @@ export class GatewayTransaction implements PlainTransaction {
     assert(call?.type === "commit", "gateway-txn/call-ends-once: an outcome is a commit's");
     this.#outcome = outcome;
     this.#call = undefined;
-    call.resolve(outcome);
+    if (outcome.type === "retry" && this.#malformed !== undefined) call.reject(this.#malformed);
+    else call.resolve(outcome);
   }
 }
 
 const endedBefore = (): AlthingError =>
   new AlthingError("REQUEST_INVALID", "Cannot continue the transaction: it has already ended; begin a new one");
+
+/** These requests end a transaction, so a rejection says nothing about its outcome. */
+const isCleanup = ({ type }: TabletRequest): boolean =>
+  type === "decide" || type === "resolve" || type === "resolve-run" || type === "forbid" || type === "unlock";
+
+function malformed(why: string): AlthingError {
+  const text = `Cannot continue the transaction: a tablet has rejected its request, because ${why}; nothing was changed`;
+  return new AlthingError(why.includes("over the limit") ? "REQUEST_TOO_LARGE" : "REQUEST_INVALID", text);
+}
 
 function tooLarge(result: StatementResult): AlthingError {
   const why = result.type === "rejected" ? result.why : result.type;

@@ -9,7 +9,7 @@ import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { RecoveryDriver } from "../recovery/recovery-driver.ts";
 import type { IsolationLevel, PlainTransaction, PlainWrite, TransactionStep } from "../transaction-service.ts";
-import { defaultTxnLimits, MANY_LOCKS, TOO_MANY_LOCKS } from "../txn-limits.ts";
+import { defaultTxnLimits, MALFORMED, MANY_LOCKS, TOO_MANY_LOCKS } from "../txn-limits.ts";
 import { defaultCoordinatorOptions } from "./coordinator.ts";
 import type { Gateway } from "./gateway.ts";
 
@@ -541,5 +541,35 @@ describe("a wait for a lock", () => {
     await cluster.pass(100);
     const retry = cluster.link.sent.findLast((request) => request.type === "lock");
     expect(retry?.waitMs).toBeLessThan(400);
+  });
+});
+
+describe("gateway-txn/malformed-is-final", () => {
+  const scan = { type: "scan", range: { from: utf8("a"), to: undefined }, reverse: false, limit: 10 } as const;
+  const rejecting = (cluster: MemoryCluster, ...types: readonly string[]): void => {
+    cluster.link.onSend = ({ type }) =>
+      types.includes(type) ? { type: "unavailable", why: `${MALFORMED}it names no key` } : undefined;
+  };
+
+  it.each([read("a"), lock("a"), scan])("a $type is sent once", async (step) => {
+    const cluster = new MemoryCluster();
+    rejecting(cluster, step.type);
+    await expect(cluster.until(begin(cluster.gateway).run([], step))).rejects.toMatchObject({
+      code: "REQUEST_INVALID",
+    });
+    expect(typesOf(cluster).filter((type) => type === step.type)).toHaveLength(1);
+  });
+
+  it("a commit in two tablets leaves nothing behind", async () => {
+    const cluster = new MemoryCluster(["m"]);
+    const writes = [put("a", "1"), put("z", "1")];
+    cluster.link.onSend = (request) =>
+      request.type === "prepare" && request.work.writes.some(({ key }) => fromUtf8(key) === "z")
+        ? { type: "unavailable", why: `${MALFORMED}the transaction is over the limit` }
+        : undefined;
+    const committing = cluster.until(begin(cluster.gateway).commit(writes));
+    await expect(committing).rejects.toMatchObject({ code: "REQUEST_TOO_LARGE", retry: "never" });
+    expect(typesOf(cluster).filter((type) => type === "prepare")).toHaveLength(2);
+    expect(await valueOf(cluster, "a")).toBeUndefined();
   });
 });

@@ -429,7 +429,7 @@ export class Gateway implements TransactionService {
         // The transaction itself repeats a partial unlock, unless its keys have moved.
         if (request.type === "unlock" && (request.partial === undefined || response.type === "wrong-tablet"))
           retryUnlock(request, response, { ...this.#options, timeoutMs, isClosed: () => this.#isClosed });
-        transaction.onResponse(id, response);
+        transaction.onResponse(id, request, response);
       });
       return () => {
         this.#mayWait.delete(request);

@@ -66,7 +66,7 @@ import type {
 } from "../tablet-protocol.ts";
 import { isRead } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
-import { STILL_READABLE, type TxnLimits } from "../txn-limits.ts";
+import { MALFORMED, STILL_READABLE, type TxnLimits } from "../txn-limits.ts";
 import { CommitPriority } from "./commit-priority.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
 import { type InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
@@ -262,7 +262,7 @@ export class TabletLeader {
 
   #request(id: number, request: TabletRequest, nowMs: number): void {
     const error = requestError(request, this.#limits);
-    if (error !== undefined) return this.#respond(id, { type: "unavailable", why: `malformed: ${error}` });
+    if (error !== undefined) return this.#respond(id, { type: "unavailable", why: MALFORMED + error });
     if (this.#phase !== "open") return this.#reject(id, request, this.#closedResponse());
     if (this.#handover.isSuspended && changesLocks(request)) return this.#respond(id, SUSPENDED);
     if (!this.#priority.admits(request, nowMs)) return this.#reject(id, request, YIELDING);
@@ -491,7 +491,7 @@ export class TabletLeader {
         exists = true;
         if (decision.type === "aborted" || (intent.attempt === decision.attempt && intent.at === decision.at)) continue;
         // In the log, this wrong decision would stop every replica (participant/version-origin).
-        const why = "malformed: the decision is about another attempt than the prepared one";
+        const why = `${MALFORMED}the decision is about another attempt than the prepared one`;
         return this.#respond(id, { type: "unavailable", why });
       }
       // A resolve without keys changes nothing, and always goes into the log. Once it is applied, every entry that was

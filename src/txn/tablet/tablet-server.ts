@@ -59,7 +59,7 @@ import type {
 } from "../tablet-protocol.ts";
 import { isRead } from "../tablet-protocol.ts";
 import { processOf, transactionId } from "../transaction-id.ts";
-import { defaultTxnLimits, LEADER_DISK_FULL, type TxnLimits } from "../txn-limits.ts";
+import { defaultTxnLimits, LEADER_DISK_FULL, MALFORMED, type TxnLimits } from "../txn-limits.ts";
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
 import { type FreshTimestamps, LeaderLifecycle } from "./leader-lifecycle.ts";
 import { STOPPED, UNKNOWN } from "./leader-responses.ts";
@@ -688,7 +688,7 @@ function endOf(outcome: Outcome<TabletResult>): ProposalOutcome {
 const rejections: Readonly<Record<RejectReason, string>> = {
   "no-leader": "the tablet has no leader",
   overloaded: "too many writes wait in the tablet",
-  "too-large": "the command is over the limit of the tablet's log",
+  "too-large": `${MALFORMED}the command is over the limit of the tablet's log`,
   "disk-full": LEADER_DISK_FULL,
   closed: "the tablet is closed on this node",
 };
