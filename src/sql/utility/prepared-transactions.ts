@@ -9,14 +9,23 @@
  *     ACCESS SHARE mode. So it need not lock the catalog, and DDL on other tables continues.
  * sql-prepared/own-database. Only reads of those tables stay locked. A large read set also covers the keys between its
  *     reads, which may belong to sequences or to other databases.
+ * sql-prepared/needs-permission. A prepared transaction outlives its session and its role. So only a role that may
+ *     change all data of the database, or a member of `PREPARING_ROLE`, can prepare one.
+ * sql-prepared/no-reader-locks. A transaction is not prepared if it would keep a lock on a table that its role may
+ *     only read. Serializability needs those locks, so they cannot be dropped instead.
  */
+import { DATABASE_OWNER } from "../../access/role-oids.ts";
 import { equalBytes, utf8 } from "../../base/bytes.ts";
+import { isWithinShare } from "../../base/ledger.ts";
 import { intersectRanges } from "../../keyspace/key-range.ts";
+import type { Catalog } from "../catalog/catalog.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
+import { ancestorsOf } from "../catalog/partitions.ts";
 import { isTemporary, type Table } from "../catalog/relation.ts";
 import { cancellable, ownerOfPrepared, preparedTransactions } from "../execution/prepared-lookup.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
+import { quoteIdentifier } from "../functions/quote.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import {
@@ -33,11 +42,16 @@ const GID_BYTES_MAX = 199;
 /** Recovery frees the name of a transaction whose node died during PREPARE within this time. */
 const NAME_LOCK_MS = 15_000;
 
+/** An ordinary role, which an administrator creates. */
+const PREPARING_ROLE = "althing_prepare";
+const WRITE_PRIVILEGES = ["a", "w", "d", "D"] as const;
+
 /** The deferred constraints have been checked. If it fails, the caller rolls back. */
 export async function prepareTransaction(session: SessionContext, block: TransactionBlock, gid: string): Promise<void> {
   const { services, database, roles, user } = session;
   const { transaction } = block;
   roles.requireClass("write", database.name);
+  requirePermission(session);
   const read = transaction.hasWritten ? await tablesRead(session, block) : [];
   const reason = unsupportedIn(session, block, read);
   if (reason !== undefined) {
@@ -47,6 +61,7 @@ export async function prepareTransaction(session: SessionContext, block: Transac
   }
   if (utf8(gid).length > GID_BYTES_MAX)
     throw new SqlError("22023", `transaction identifier "${gid.slice(0, 1_000)}" is too long`);
+  await checkLockedTables(session, block, read);
   await lockName(session, block, gid);
   // sql-prepared/read-tables-stay
   for (const { rows } of read) await transaction.statement().lockKey(storagePrefix(rows.storage), "access-share");
@@ -76,6 +91,46 @@ export async function prepareTransaction(session: SessionContext, block: Transac
   if (block.changedRows !== undefined) services.analyzer.committed(database.oid, block.changedRows);
 }
 
+/** sql-prepared/needs-permission */
+function requirePermission({ roles, database, user }: SessionContext): void {
+  const { authority, catalog } = roles;
+  if (authority.ownsAll || catalog.holds(user, "write", database.name)) return;
+  if ([DATABASE_OWNER, "pg_write_all_data", PREPARING_ROLE].some((role) => authority.inherited.has(role))) return;
+  const create = catalog.role(PREPARING_ROLE) === undefined ? `CREATE ROLE ${PREPARING_ROLE}; ` : "";
+  throw new SqlError("42501", "permission denied to prepare a transaction", {
+    hint: `The transaction was rolled back. An administrator can run: ${create}GRANT ${PREPARING_ROLE} TO ${quoteIdentifier(user)}`,
+  });
+}
+
+const catalogOf = async ({ runner }: SessionContext, block: TransactionBlock): Promise<Catalog> =>
+  runner.setup.knownCatalog(block) ?? (await runner.setup.current(block));
+
+/** sql-prepared/no-reader-locks */
+async function checkLockedTables(
+  session: SessionContext,
+  block: TransactionBlock,
+  read: readonly Table[],
+): Promise<void> {
+  const { authority } = session.roles;
+  const { lockedTables: written, explicitLocks = [] } = block.state;
+  if (authority.ownsAll || read.length + explicitLocks.length === 0) return;
+  const catalog = await catalogOf(session, block);
+  const mayWrite = (table: Table): boolean =>
+    WRITE_PRIVILEGES.some((privilege) => authority.has(table, privilege)) ||
+    table.columns.some(
+      (column) => authority.hasOnColumn(table, column, "a") || authority.hasOnColumn(table, column, "w"),
+    );
+  // A table that it has written through a view, a trigger or a function counts as its own.
+  const foreign = [...read, ...explicitLocks.flatMap(({ table }) => catalog.tableOf(table) ?? [])].find(
+    (table) => !written.has(table.rows.storage) && ![table, ...ancestorsOf(catalog, table)].some(mayWrite),
+  );
+  if (foreign === undefined) return;
+  throw new SqlError("42501", `permission denied to prepare a transaction that locks table ${foreign.name}`, {
+    detail: `Role "${session.user}" may not write the table. The locks of SERIALIZABLE and of LOCK TABLE would block those who may.`,
+    hint: "The transaction was rolled back. Use REPEATABLE READ without LOCK TABLE, or grant the role UPDATE on the table.",
+  });
+}
+
 /** sql-prepared/self-contained */
 function unsupportedIn(session: SessionContext, block: TransactionBlock, read: readonly Table[]): string | undefined {
   const { notifications, channels, temporary, lockedTables, sagaWrites, roles, advisoryPins = 0 } = block.state;
@@ -95,7 +150,7 @@ function unsupportedIn(session: SessionContext, block: TransactionBlock, read: r
 }
 
 /** The tables with a row or an index entry in the read set, which only SERIALIZABLE has. */
-async function tablesRead({ runner }: SessionContext, block: TransactionBlock): Promise<readonly Table[]> {
+async function tablesRead(session: SessionContext, block: TransactionBlock): Promise<readonly Table[]> {
   const lastOfFirst = new Map<number, number>();
   for (const range of block.transaction.readRanges) {
     const { from, to } = intersectRanges(range, ALL_STORAGES) ?? {};
@@ -107,7 +162,7 @@ async function tablesRead({ runner }: SessionContext, block: TransactionBlock): 
   const intervals = [...lastOfFirst];
   const isRead = ({ storage }: Table["rows"]): boolean =>
     intervals.some(([first, last]) => first <= storage && storage <= last);
-  const tables = (runner.setup.knownCatalog(block) ?? (await runner.setup.current(block))).tables();
+  const tables = (await catalogOf(session, block)).tables();
   return tables.filter(({ rows, indexes }) => isRead(rows) || indexes.some(isRead));
 }
 
@@ -124,10 +179,17 @@ async function lockName(session: SessionContext, { transaction }: TransactionBlo
     const holders = (await transactions.prepared?.holders(PREPARED_NAMES, signal)) ?? [];
     const same = holders.filter(({ key }) => equalBytes(key, name));
     if ((await describeHolders(transactions, same, signal)).length > 0) throw inUse();
-    if (holders.length >= limit) {
-      const hint = `Finish some of those in pg_prepared_xacts, or raise the setting sql.max_prepared_transactions (currently ${limit}).`;
-      throw new SqlError("53200", "maximum number of prepared transactions reached", { hint });
-    }
+    const used = holders.length + 1;
+    if (isWithinShare(used, used, limit)) return; // even if this role holds all
+    const all = used > limit ? [] : await describeHolders(transactions, holders, signal);
+    // A user must not get another share from SET ROLE.
+    const { memberships } = session.roles.authorityOf(session.roles.login);
+    const held = all.filter(({ owner }) => owner === session.user || memberships.has(owner)).length;
+    if (isWithinShare(held + 1, used, limit)) return;
+    throw new SqlError("53200", "maximum number of prepared transactions reached", {
+      detail: used > limit ? undefined : `Role "${session.user}" has ${held}, and the rest is kept for other roles.`,
+      hint: `Finish some of those in pg_prepared_xacts, or raise the setting sql.max_prepared_transactions (currently ${limit}).`,
+    });
   });
   try {
     await transaction.statement().lockKey(name, "update", NAME_LOCK_MS);
