@@ -14,6 +14,8 @@ export interface SessionReport {
   readonly database: { readonly oid: number; readonly name: string };
   /** The user who logged in. */
   readonly user: string;
+  /** Its token allows neither writes nor DDL in its database. Absent in the reports of cluster version 2. */
+  readonly hasReadOnlyToken?: boolean;
   readonly application: string;
   readonly client: ClientConnection;
   /** As in `pg_stat_activity`. */

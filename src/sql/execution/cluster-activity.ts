@@ -6,6 +6,8 @@
  * activity/own-sessions. A role sees the statements of a session, and may signal it, only if it has the privileges of
  *     that session's user or is an administrator. This applies only to the databases that the client may connect to or
  *     drop, also for a superuser.
+ * activity/read-only-signals. A token that may only read signals only the sessions that its user has opened with such a
+ *     token. Some drivers cancel a statement that way, from a second connection.
  */
 import { fromBase64 } from "../../base/base64.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -14,7 +16,7 @@ import { SqlError } from "../sql-error.ts";
 import { nameOfKey } from "./key-reports.ts";
 import { warn } from "./notices.ts";
 import type { SessionContext, SharedServices } from "./session-context.ts";
-import { reportOf } from "./session-reports.ts";
+import { hasReadOnlyToken, reportOf } from "./session-reports.ts";
 
 export type Signal = Extract<ActivityRequest, { readonly type: "signal" }>["signal"];
 
@@ -99,7 +101,15 @@ export function accessTo(
 }
 
 /** Fails with 42501. */
-export function checkSignal(session: SessionContext, { user, database }: SessionReport, signal: Signal): void {
+export function checkSignal(session: SessionContext, target: SessionReport, signal: Signal): void {
+  const { user, database } = target;
+  const isPeer = target.hasReadOnlyToken === true && user === session.roles.login;
+  // activity/read-only-signals
+  if (!isPeer && hasReadOnlyToken(session.permissions, database.name)) {
+    throw new SqlError("42501", `permission denied to ${signal} this session with a read-only token`, {
+      hint: "Use a token that includes the permission write on its database.",
+    });
+  }
   const access = accessTo(session, user, database.name, "pg_signal_backend");
   if (access === "owner" || access === "administrator") return;
   const [ofSuperuser, ofRole] =
