@@ -6,20 +6,50 @@
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { type Context, createContext, runInNewContext, Script } from "node:vm";
 import type { Watchdog } from "../ports/watchdog.ts";
+import type { Heap, SharedHeap } from "./shared-heaps.ts";
 
 /** V8 collects garbage before the heap is halfway to its limit, so above this share most of it is in use. */
 const HEAP_SHARE_MAX = 0.7;
+/** A collection that frees less would have to be repeated at once. */
+const COLLECTED_SHARE_MAX = 0.9;
+/** A heap of this size is collected in about 0.1 s, and ordinary garbage can fill it. So any thread collects it. */
+const SMALL_HEAP_BYTES = 384 * 2 ** 20;
 
-export const heapBytesMax = (): number => getHeapStatistics().heap_size_limit;
+let collect: (() => void) | undefined;
+
+/** The heap of this thread, with its buffers. */
+export const threadHeap: Heap = {
+  usedBytes() {
+    const heap = getHeapStatistics();
+    return heap.used_heap_size + heap.external_memory;
+  },
+  collect() {
+    collect ??= garbageCollector();
+    collect();
+    collect(); // the buffers that the first one found are freed concurrently, and at the latest now
+  },
+};
+
+export interface WatchdogOptions {
+  /** The thread may block for a full garbage collection. A few large values can fill a small heap. */
+  readonly mayCollect?: boolean;
+  /** A lower limit than that of V8. */
+  readonly heapBytesMax?: number;
+  /** A limit that the heap shares with those of other threads. */
+  readonly shared?: SharedHeap;
+}
 
 export class NodeWatchdog implements Watchdog {
   #sandbox: { readonly context: Context; readonly script: Script } | undefined;
   readonly #mayCollect: boolean;
-  #collect: (() => void) | undefined;
+  readonly #shared: SharedHeap | undefined;
+  readonly #lowBytes: number;
 
-  /** `mayCollect`: the thread may block for a full garbage collection. A few large values can fill a small heap. */
-  constructor({ mayCollect = false }: { readonly mayCollect?: boolean } = {}) {
-    this.#mayCollect = mayCollect;
+  constructor({ mayCollect = false, heapBytesMax = Number.POSITIVE_INFINITY, shared }: WatchdogOptions = {}) {
+    const limitBytes = Math.min(heapBytesMax, getHeapStatistics().heap_size_limit);
+    this.#mayCollect = mayCollect || limitBytes <= SMALL_HEAP_BYTES;
+    this.#shared = shared;
+    this.#lowBytes = HEAP_SHARE_MAX * limitBytes;
   }
 
   cpuMs(): number {
@@ -44,18 +74,12 @@ export class NodeWatchdog implements Watchdog {
   }
 
   isHeapLow(): boolean {
-    if (!isAboveShare()) return false;
+    if (this.#shared?.isFull() === true) return true;
+    if (threadHeap.usedBytes() <= this.#lowBytes) return false;
     if (!this.#mayCollect) return true;
-    this.#collect ??= garbageCollector();
-    this.#collect();
-    this.#collect(); // the buffers that the first one found are freed concurrently, and at the latest now
-    return isAboveShare();
+    threadHeap.collect();
+    return threadHeap.usedBytes() > COLLECTED_SHARE_MAX * this.#lowBytes;
   }
-}
-
-function isAboveShare(): boolean {
-  const heap = getHeapStatistics();
-  return heap.used_heap_size + heap.external_memory > HEAP_SHARE_MAX * heap.heap_size_limit;
 }
 
 function garbageCollector(): () => void {

@@ -14,6 +14,7 @@ import { fileURLToPath } from "node:url";
 import { deserialize } from "node:v8";
 import { SqlError } from "../sql/sql-error.ts";
 import type { PackedStatements, StatementParser } from "../sql/syntax/packed-statements.ts";
+import type { MemoryBudget } from "./memory-budget.ts";
 import { receiveMessages, sendMessage } from "./parser-pipe.ts";
 import { siblingModule } from "./sibling-module.ts";
 import type { ParserReply } from "./statement-parser-main.ts";
@@ -23,6 +24,8 @@ export interface ParserOptions {
   readonly parseMs?: number;
   /** The heap of the process, without the memory of the parser itself. */
   readonly heapMbMax?: number;
+  /** Lowers the default of `heapMbMax`. */
+  readonly memory?: MemoryBudget;
 }
 
 const PARSE_MS = 120_000;
@@ -50,9 +53,10 @@ export class ChildStatementParser implements StatementParser {
   /** The timeout of the running text, or the idle timeout. */
   #timer: NodeJS.Timeout | undefined;
 
-  constructor({ parseMs = PARSE_MS, heapMbMax = HEAP_MB_MAX }: ParserOptions = {}) {
+  constructor({ parseMs = PARSE_MS, heapMbMax, memory }: ParserOptions = {}) {
     this.#parseMs = parseMs;
-    this.#heapMbMax = heapMbMax;
+    this.#heapMbMax =
+      heapMbMax ?? Math.min(HEAP_MB_MAX, Math.ceil((memory?.partBytesMax ?? Number.POSITIVE_INFINITY) / 2 ** 20));
   }
 
   parse(text: string, signal: AbortSignal): Promise<PackedStatements> {

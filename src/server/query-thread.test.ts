@@ -10,7 +10,10 @@ import { TestPort } from "../protocols/pg/testing/raw-client.ts";
 const HEAP_MB = 64;
 
 test("a thread returns text and binary rows, and only its query fails when its heap is full", async () => {
-  const start = nodeQueryThreads(siblingModule(import.meta.url, "query-thread"), HEAP_MB);
+  const start = nodeQueryThreads(siblingModule(import.meta.url, "query-thread"), {
+    threadsMax: 1,
+    heapBytesMax: HEAP_MB * 2 ** 20,
+  });
   // The real clock, because the threads' timeouts are in real time. No pool limits the memory of a statement.
   const options = { clock: new NodeClock(), queryThreads: { start, threadsMax: 1, heavySlices: 0 } };
   await using port = new TestPort({}, options);

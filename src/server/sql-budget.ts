@@ -1,36 +1,72 @@
-/** The limits of SQL on this node, from its configuration (ADR 60, ADR 97). */
+/** The limits of SQL on this node, from its configuration and its memory (ADR 60, ADR 97). */
 import { availableParallelism } from "node:os";
+import type { Ledger } from "../base/ledger.ts";
 import type { Limits, Timings } from "../config/limits.ts";
-import { heapBytesMax, NodeWatchdog } from "../host/node-watchdog.ts";
+import { type MemoryBudget, memoryBudget } from "../host/memory-budget.ts";
+import { NodeWatchdog } from "../host/node-watchdog.ts";
 import { nodeQueryThreads } from "../host/query-thread-handle.ts";
 import { siblingModule } from "../host/sibling-module.ts";
-import type { StepLimits } from "../sql/budget/budget.ts";
 import { MemoryPool } from "../sql/budget/memory-pool.ts";
-import type { QueryThreadOptions } from "../sql/contract/query-threads.ts";
+import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 
-/** The heap of a query thread beyond three times the memory of a statement, whose sizes are only estimates. */
-const THREAD_BASE_MB = 256;
+const MB = 2 ** 20;
+/** The heap of an idle query thread, and what one needs to be useful. */
+const IDLE_THREAD_BYTES = 64 * MB;
+const QUERY_THREAD_BYTES = 96 * MB;
+const SCAN_THREAD_BYTES = 32 * MB;
 
 const or = (given: number, otherwise: number): number => (given > 0 ? given : Math.floor(otherwise));
+const threadsIn = (bytes: number, threadBytes: number): number => Math.max(1, Math.floor(bytes / threadBytes));
 
-export const scanThreadsOf = (limits: Limits): number => or(limits.scanThreadsMax, Math.min(8, availableParallelism()));
+export interface SqlSizes {
+  readonly bytesMax: number;
+  readonly statementBytesMax: number;
+  /** The heaps of all query threads together. */
+  readonly threadHeapBytesMax: number;
+  readonly queryThreads: number;
+  readonly scanThreads: number;
+}
+
+/** Divides the node's memory. Query threads get about a third of it, and scan threads an eighth. */
+export function sqlSizes(
+  limits: Limits,
+  { totalBytes, heapBytes }: MemoryBudget = memoryBudget(limits.memoryBytesMax),
+  cores: number = availableParallelism(),
+): SqlSizes {
+  const bytesMax = or(limits.sqlMemoryBytesMax, heapBytes / 4);
+  const statementBytesMax = or(limits.sqlStatementBytesMax, bytesMax / 2);
+  // The sizes of statements are estimates, and may be a third of the real ones.
+  const neededBytes =
+    Math.max(1, limits.queryThreadsMax) * IDLE_THREAD_BYTES + 3 * Math.max(statementBytesMax, bytesMax / 2);
+  const threadHeapBytesMax = Math.ceil(Math.max(totalBytes / 3, neededBytes));
+  return {
+    bytesMax,
+    statementBytesMax,
+    threadHeapBytesMax,
+    // A query thread often waits for rows or for its client.
+    queryThreads: or(
+      limits.queryThreadsMax,
+      Math.min(16, 2 * cores, threadsIn(threadHeapBytesMax, QUERY_THREAD_BYTES)),
+    ),
+    scanThreads: or(limits.scanThreadsMax, Math.min(8, cores, threadsIn(totalBytes / 8, SCAN_THREAD_BYTES))),
+  };
+}
+
+export const scanThreadsOf = (limits: Limits): number => sqlSizes(limits).scanThreads;
 
 export function sqlBudget(
-  { limits, timings }: { readonly limits: Limits; readonly timings: Timings },
+  { limits, timings, ledger }: { readonly limits: Limits; readonly timings: Timings; readonly ledger: Ledger },
   memberCount: () => number,
-): { readonly pool: MemoryPool; readonly steps: StepLimits; readonly queryThreads: QueryThreadOptions } {
-  const bytesMax = or(limits.sqlMemoryBytesMax, heapBytesMax() / 4);
-  const statementBytesMax = or(limits.sqlStatementBytesMax, bytesMax / 2);
-  const heapMbMax = THREAD_BASE_MB + Math.ceil((3 * statementBytesMax) / 2 ** 20);
+): Required<Pick<SqlServerOptions, "ledger" | "pool" | "steps" | "queryThreads">> {
+  const memory = memoryBudget(limits.memoryBytesMax);
+  const { bytesMax, statementBytesMax, threadHeapBytesMax, queryThreads: threadsMax } = sqlSizes(limits, memory);
+  const module = siblingModule(import.meta.url, "query-thread");
   return {
-    pool: new MemoryPool({ bytesMax, statementBytesMax }),
-    queryThreads: {
-      start: nodeQueryThreads(siblingModule(import.meta.url, "query-thread"), heapMbMax),
-      // A thread often waits for rows or for its client.
-      threadsMax: or(limits.queryThreadsMax, Math.min(16, 2 * availableParallelism())),
-    },
+    ledger,
+    pool: new MemoryPool({ bytesMax, statementBytesMax }, ledger),
+    queryThreads: { start: nodeQueryThreads(module, { threadsMax, heapBytesMax: threadHeapBytesMax }), threadsMax },
     steps: {
-      watchdog: new NodeWatchdog(),
+      watchdog: new NodeWatchdog({ heapBytesMax: memory.heapBytes }),
       stepMsMax: () => or(timings.sqlStepMs, timings.electionMs * (memberCount() > 1 ? 0.8 : 2)),
     },
   };
