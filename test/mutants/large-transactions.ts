@@ -135,7 +135,7 @@ export const largeTransactionMutants: readonly Mutant[] = [
     test: "src/sql/query/run/spilling.test.ts",
     invariant: "temporary-files/leave-reserve",
     edits: [
-      { file: "src/sql/query/run/temporary-files.ts", find: "await this.#checkSpace(bytes.length);", replace: "" },
+      { file: "src/sql/query/run/temporary-files.ts", find: "- RESERVES_LEFT * this.#reserveBytes", replace: "" },
     ],
     why: "a sort fills the disk to the last byte, and the node cannot write its log",
   },

@@ -1,5 +1,6 @@
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
+import { userAccount } from "../../base/ledger.ts";
 import { type ClientMessage, MessageReader } from "./client-messages.ts";
 import { ClientStream } from "./client-stream.ts";
 import { PgLoad } from "./pg-load.ts";
@@ -37,7 +38,7 @@ test("MessageReader does not decode a huge name", () => {
 test("a long message stays charged while it is processed, even if it was read ahead", async () => {
   const [socket, load] = [new PassThrough(), new PgLoad()];
   const stream = new ClientStream(socket, load, () => undefined);
-  stream.trust();
+  stream.trust(userAccount("ada"));
   socket.emit("data", message("d", Buffer.alloc(4_000_000)));
   expect(stream.needsMore).toBe(false);
   expect([(await stream.next())?.type, load.received.used]).toEqual(["copy-data", 4_000_005]);

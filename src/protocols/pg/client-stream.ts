@@ -4,8 +4,8 @@
  *
  * pg-stream/output-backpressure. A client that does not read blocks its own work: `flush` and `flushAndYield` wait for
  *     it.
- * pg-stream/bounded-input. Reading from a client pauses while `UNREAD_BYTES_MAX` of its input are unprocessed. Long
- *     messages of all clients share a budget.
+ * pg-stream/bounded-input. Reading from a client pauses while `UNREAD_BYTES_MAX` of its input are unprocessed. They
+ *     are charged to its user, or before the login to its address. Above the share, a long message is fatal.
  * pg-stream/stop-at-disconnect. No message of a client is processed after it has disconnected.
  * pg-stream/detect-disconnect. A disconnect is detected within a second, even while reading is paused. The OS does not
  *     report it then, so the client is probed periodically with a harmless message: the write fails if the client is
@@ -14,14 +14,20 @@
 
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { SqlError } from "../../sql/sql-error.ts";
+import { setImmediate } from "node:timers/promises";
+import { type Account, addressAccount, Holding } from "../../base/ledger.ts";
+import { shareError } from "../../sql/budget/share-error.ts";
+import type { SqlError } from "../../sql/sql-error.ts";
 import type { Piece } from "../../sql/values/long-output.ts";
 import { type ClientMessage, MessageReader } from "./client-messages.ts";
 import type { PgLoad } from "./pg-load.ts";
 import { MessageWriter } from "./server-messages.ts";
+import type { UnreadOutput } from "./unread-output.ts";
 
 /** pg-stream/bounded-input */
 const UNREAD_BYTES_MAX = 1024 * 1024;
+/** Less input than this is accepted whatever the other connections hold. */
+const FREE_BYTES = 64 * 1024;
 /** Longer COPY messages are not worth copying into a batch. */
 const BATCHED_BYTES_MAX = 4_096;
 /** pg-stream/detect-disconnect: the first probe triggers the reset, and the next one detects it. */
@@ -65,8 +71,10 @@ export class ClientStream {
   #serveNow: (() => boolean) | undefined;
   /** Messages that were read ahead. */
   #lookahead: ClientMessage[] = [];
-  /** The bytes that this client has charged to the shared budget, including the message in progress. */
-  #charged = 0;
+  /** The unprocessed input, including the message in progress. */
+  #charged: Holding;
+  /** Set at the login. */
+  unread: UnreadOutput | undefined;
   /** The bytes of long messages in `#lookahead`. They have left the reader, but have not been processed. */
   #peekedBytes = 0;
   #isDisconnected = false;
@@ -83,15 +91,48 @@ export class ClientStream {
     this.#socket = socket;
     this.#load = load;
     this.#onDisconnect = onDisconnect;
+    this.#charged = new Holding(load.received, addressAccount((socket as Partial<Socket>).remoteAddress));
     socket.once("close", () => this.#disconnect());
     socket.once("end", () => this.#disconnect());
-    socket.on("drain", () => this.#drained?.());
+    socket.on("drain", () => {
+      this.unread?.resume();
+      this.#drained?.();
+    });
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
   }
 
   /** The client has authenticated. */
-  trust(): void {
+  trust(account: Account, unread?: UnreadOutput): void {
+    const { used } = this.#charged;
+    this.#charged.close();
+    this.#charged = new Holding(this.#load.received, account);
+    this.#charged.charge(used);
     this.reader.isTrusted = true;
+    this.unread = unread;
+  }
+
+  /** Runs `serve`, and charges its time to the client. Its statements charge their own long steps. */
+  timed<T>(serve: () => T): T {
+    const { time } = this.#load;
+    if (time === undefined) return serve();
+    const [beganMs, usedMs] = [performance.now(), time.usedMs];
+    const result = serve();
+    time.record(this.#charged.account, Math.max(0, performance.now() - beganMs - (time.usedMs - usedMs)));
+    return result;
+  }
+
+  /**
+   * Undefined: the client may use the main thread now (thread-time/pauses). Otherwise the caller waits and asks again.
+   * Each connection resumes in a task of its own, so that the statement of the previous one has been charged.
+   */
+  turn(): Promise<void> | undefined {
+    return this.#load.time?.turn(this.#charged.account)?.then(() => setImmediate());
+  }
+
+  /** pg-stream/bounded-input */
+  get #isAboveShare(): boolean {
+    const { used, resource, account } = this.#charged;
+    return used > FREE_BYTES && !resource.fits(account, 0);
   }
 
   get isDisconnected(): boolean {
@@ -107,8 +148,9 @@ export class ClientStream {
     if (this.#isDisconnected) return;
     this.#isDisconnected = true;
     clearInterval(this.#probeTimer);
-    this.#load.received.release(this.#charged);
-    this.#charged = 0;
+    this.#charged.close();
+    this.unread?.resume();
+    this.unread?.queue(0);
     // They are no longer charged to a budget, and the lingering socket would retain them
     this.reader.skip(this.reader.pendingBytes);
     this.#onDisconnect();
@@ -118,8 +160,8 @@ export class ClientStream {
 
   #onData(chunk: Buffer): void {
     if (this.#isDisconnected) return;
-    this.#load.received.charge(chunk.length);
-    this.#charged += chunk.length;
+    this.#charged.charge(chunk.length);
+    if (!this.reader.isTrusted && this.#isAboveShare) return this.destroy();
     this.reader.push(chunk);
     if (this.reader.pendingBytes > UNREAD_BYTES_MAX && this.#wake === undefined) {
       this.#isPaused = true;
@@ -174,7 +216,7 @@ export class ClientStream {
     if (
       message === undefined ||
       (message.type === "invalid" && message.isLast) ||
-      (checksTime && !this.#load.hasTime())
+      (checksTime && (!this.#load.hasTime() || this.#load.time?.turn(this.#charged.account) !== undefined))
     )
       return undefined;
     this.#lookahead.shift();
@@ -189,10 +231,8 @@ export class ClientStream {
   /** Releases the budget of the messages that were processed. */
   #releaseProcessed(): void {
     if (this.#lookahead.length === 0) this.#peekedBytes = 0;
-    const done = this.#charged - this.reader.pendingBytes - this.#peekedBytes;
-    if (done <= 0) return;
-    this.#load.received.release(done);
-    this.#charged -= done;
+    const done = this.#charged.used - this.reader.pendingBytes - this.#peekedBytes;
+    if (done > 0) this.#charged.release(done);
   }
 
   /** The next message, or the one after `skipped` others, if it has already arrived. */
@@ -226,14 +266,10 @@ export class ClientStream {
    * first, from the socket's event, and must not throw. If it serves all input and returns true, the wait continues.
    */
   more(timeout?: IdleTimeout, serveNow?: () => boolean): Promise<void> {
-    if (this.#charged > UNREAD_BYTES_MAX && this.#load.received.isExhausted) {
-      throw new Fatal(
-        new SqlError("53200", "out of memory for messages", {
-          detail:
-            "This node is receiving too many large messages concurrently. This one was discarded and had no effect.",
-          hint: "Send it again later, or in parts.",
-        }),
-      );
+    if (this.#isAboveShare) {
+      const { resource, account } = this.#charged;
+      resource.refusals++;
+      throw new Fatal(shareError("53200", "out of memory for messages", resource, account));
     }
     if (this.#isPaused) {
       this.#isPaused = false;
@@ -263,7 +299,9 @@ export class ClientStream {
   flush(): Promise<void> | undefined {
     if (this.writer.length === 0) return undefined;
     const bytes = this.writer.take();
-    return this.#isDisconnected || this.#socket.write(bytes) ? undefined : this.#untilDrained();
+    if (this.#isDisconnected || this.#socket.write(bytes)) return undefined;
+    this.unread?.stall(this.#socket.writableLength);
+    return this.#untilDrained();
   }
 
   async #untilDrained(): Promise<void> {

@@ -54,7 +54,7 @@ import { ClientStream, Fatal, type IdleTimeout } from "./client-stream.ts";
 import { receiveCopy } from "./copy-in.ts";
 import { AUTH, exchangeScram, receiveStart, type Start } from "./handshake.ts";
 import { readLongText, sendLongLine, sendLongRow } from "./long-messages.ts";
-import type { PgLoad } from "./pg-load.ts";
+import type { PgLoad, PgLoadOptions } from "./pg-load.ts";
 import { authenticate } from "./pg-login.ts";
 import { parseReplicationCommand, type ReplicationCommand } from "./replication-commands.ts";
 import { runReplicationCommand } from "./replication-sender.ts";
@@ -62,8 +62,9 @@ import { ScramExchange } from "./scram-exchange.ts";
 import { SessionPermissions } from "./sql-permissions.ts";
 import { isReplication, POOLED_PARAMETER, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
 import { limitsOf, readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
+import { UnreadOutput } from "./unread-output.ts";
 
-export interface PgConnectionOptions {
+export interface PgConnectionOptions extends PgLoadOptions {
   readonly sql: SqlServer;
   /** `in-process`: the clients are the application that embeds the node, and have all permissions. */
   readonly authenticator: Authenticator | "in-process";
@@ -75,8 +76,6 @@ export interface PgConnectionOptions {
   readonly traffic?: Traffic | undefined;
 }
 
-/** A client with more queued notifications is disconnected, and so knows that it has missed some. */
-const NOTIFICATION_BYTES_MAX = 8 * 1024 * 1024;
 const LATEST_MINOR = 2;
 
 type Message<T extends ClientMessage["type"]> = Extract<ClientMessage, { readonly type: T }>;
@@ -110,6 +109,7 @@ export class PgConnection {
     this.#options = options;
     this.#load = load;
     this.#socket = socket;
+    socket.on("drain", () => this.#stream.unread?.queue(this.#notificationBytes));
     this.#stream = new ClientStream(socket, load, () => void this.#session?.close()); // pg-wire/close-on-disconnect
   }
 
@@ -135,7 +135,6 @@ export class PgConnection {
       const start = await receiveStart(stream, this.#options.sql);
       if (start === undefined) return;
       await this.#login(start, () => clearTimeout(timer));
-      stream.trust();
       await this.#serveMessages();
     } catch (error) {
       stream.writer.error(this.#sqlErrorOf(error), "FATAL");
@@ -189,6 +188,11 @@ export class PgConnection {
     });
     this.#session = session;
     if (this.#replication !== undefined) session.replication.authorize();
+    const { budget } = session.environment;
+    this.#stream.trust(
+      budget.account,
+      new UnreadOutput(budget, this.#load.notifications, () => this.#stream.destroy()),
+    );
     this.#stream.acceptsProbes = true;
     this.#stream.writer.backendKey(session.processId, session.cancelKey);
     await this.#ready(session);
@@ -219,7 +223,11 @@ export class PgConnection {
 
   #ready(session: SqlSession): Promise<void> | undefined {
     const { transaction } = session;
-    if (transaction === "none") this.#sendNotifications();
+    this.#stream.unread?.retain();
+    if (transaction === "none" && this.#notifications.length > 0) {
+      this.#sendNotifications();
+      this.#stream.unread?.queue(0); // from here on they are a part of the result
+    }
     if (transaction === "none" && this.#isPooled && session.endPooledUse())
       this.#stream.writer.parameterStatus(POOLED_PARAMETER, "has state");
     this.#stream.writer.ready(transaction);
@@ -246,11 +254,16 @@ export class PgConnection {
     if (this.#stream.isDisconnected) return;
     this.#notifications.push(notification);
     this.#notificationBytes += notification.channel.length + notification.payload.length + 100;
-    if (this.#notificationBytes + this.#stream.unsentBytes > NOTIFICATION_BYTES_MAX) this.#stream.destroy();
-    else if (this.#isIdle && this.#session?.transaction === "none") {
+    if (this.#isIdle && this.#session?.transaction === "none") {
       this.#sendNotifications();
       this.#stream.send();
     }
+    this.#chargeNotifications();
+  }
+
+  #chargeNotifications(): void {
+    const stream = this.#stream;
+    if (!stream.isDisconnected) stream.unread?.queue(this.#notificationBytes + stream.unsentBytes);
   }
 
   #sendNotifications(): void {
@@ -276,6 +289,8 @@ export class PgConnection {
       else {
         const message = arrived ?? (await stream.next());
         if (message === undefined) return;
+        for (let turn = stream.turn(); turn !== undefined; turn = stream.turn()) await turn;
+        if (stream.isDisconnected) return; // pg-stream/stop-at-disconnect
         suspended = this.#serveArrived(session, message);
       }
       while (suspended instanceof Promise) {
@@ -287,9 +302,23 @@ export class PgConnection {
 
   /** Serves messages until one has to wait, none is left, or the time slice is over. An error is a rejected promise. */
   #serveArrived(session: SqlSession, first?: ClientMessage): MaybePromise<void> {
+    const message = first ?? this.#nextNow();
+    if (message instanceof Promise || message === undefined) return message;
+    return this.#stream.timed(() => this.#serveFrom(session, message));
+  }
+
+  #nextNow(): ClientMessage | undefined | Promise<never> {
+    try {
+      return this.#stream.nextNow();
+    } catch (error) {
+      return rejected(error);
+    }
+  }
+
+  #serveFrom(session: SqlSession, first: ClientMessage): MaybePromise<void> {
     const stream = this.#stream;
     try {
-      for (let message = first ?? stream.nextNow(); message !== undefined; ) {
+      for (let message: ClientMessage | undefined = first; message !== undefined; ) {
         if (message.type === "terminate") {
           this.#hasTerminated = true;
           return;
@@ -513,6 +542,7 @@ export class PgConnection {
   ): Promise<void> | undefined {
     const { writer } = this.#stream;
     const { columns, rows, environment } = response;
+    this.#stream.unread?.retain(rows);
     for (let i = from; i < rows.length; i++) {
       const { budget } = environment;
       const pause = writer.isFull ? this.#stream.flushAndYield() : budget.isDue ? budget.pause() : undefined;
@@ -605,6 +635,7 @@ export class PgConnection {
         if (!isExtended) writer.rowDescription(columns, formats);
         const { environment } = this.#session as SqlSession; // results come from it
         for (let rows = await result.next(); rows !== undefined; rows = await result.next()) {
+          this.#stream.unread?.retain(rows);
           for (const row of rows) {
             if (environment.budget.isDue) await environment.budget.pause();
             const sent = this.#sendRow(row, columns, formats, environment);

@@ -1,21 +1,53 @@
-/** The resources that all PostgreSQL clients of a node share: memory for messages, and event-loop time. */
+/** What the PostgreSQL clients of a node share: memory for messages and notifications, and event-loop time. */
 
-import { ByteBudget } from "../../base/byte-budget.ts";
+import { type Ledger, Resource, type ResourceSpec } from "../../base/ledger.ts";
+import type { ThreadTime } from "../../base/thread-time.ts";
+import { defaultLimits, type Limits } from "../../config/limits.ts";
+import { memoryBudget } from "../../host/memory-budget.ts";
 import { MESSAGE_BYTES_MAX } from "./client-messages.ts";
 
-/** One message of the largest size, and space for the other clients. */
-const RECEIVED_BYTES_MAX = MESSAGE_BYTES_MAX + 32 * 1024 * 1024;
+/** The share of one user holds one message of the largest size, and those of its other clients. */
+const RECEIVED_BYTES_MAX = (9 / 8) * (MESSAGE_BYTES_MAX + 32 * 1024 * 1024);
+const ANONYMOUS_BYTES_MAX = 8 * 1024 * 1024;
 /** The longest time that clients with many pipelined messages can delay the node's heartbeats. */
 const SLICE_MS = 5;
+
+export interface PgLoadOptions {
+  readonly ledger?: Ledger;
+  readonly limits?: Limits;
+}
 
 export class PgLoad {
   /** The node shuts down, so each session ends with its transaction. */
   endsSessions = false;
   /** Bytes that were received and not yet processed. */
-  readonly received: ByteBudget = new ByteBudget(RECEIVED_BYTES_MAX);
+  readonly received: Resource;
+  /** Bytes of notifications that clients have not read. */
+  readonly notifications: Resource;
+  /** Undefined: the clients are the application that embeds the node, and are not delayed between messages. */
+  readonly time: ThreadTime | undefined;
   /** After this time, messages wait for the next iteration. That is cheaper than detecting each iteration's end. */
   #untilMs = 0;
   #nextSlice: Promise<void> | undefined;
+
+  constructor({ ledger, limits = defaultLimits }: PgLoadOptions = {}) {
+    const resource = (spec: ResourceSpec): Resource => ledger?.resource(spec) ?? new Resource(spec);
+    this.time = ledger?.time;
+    this.received = resource({
+      name: "sql_message_bytes",
+      unit: "bytes of unprocessed messages",
+      max: Math.min(RECEIVED_BYTES_MAX, memoryBudget(limits.memoryBytesMax).partBytesMax),
+      anonymousMax: ANONYMOUS_BYTES_MAX,
+      next: "send this one again later, or in parts",
+    });
+    this.notifications = resource({
+      name: "sql_notification_bytes",
+      unit: "bytes of unread notifications",
+      max: limits.unreadBytesMax,
+      setting: "limits.unreadBytesMax",
+      next: "read them sooner",
+    });
+  }
 
   /**
    * Called before each message. A client may pipeline 100,000, and statements served from memory never yield: without

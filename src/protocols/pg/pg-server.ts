@@ -6,11 +6,12 @@ import { PgLoad } from "./pg-load.ts";
 export class PgServer {
   readonly #options: PgConnectionOptions;
   readonly #connections = new Map<Duplex, PgConnection>();
-  readonly #load: PgLoad = new PgLoad();
+  readonly #load: PgLoad;
   #isDraining = false;
 
   constructor(options: PgConnectionOptions) {
     this.#options = options;
+    this.#load = new PgLoad(options);
   }
 
   /** Takes over a connection whose first bytes were pushed back. */

@@ -311,7 +311,7 @@ describe("sql-budget/memory-limit: memory", () => {
   });
 
   test("a release after the end of its session frees nothing of other sessions", () => {
-    const pool = new MemoryPool({ bytesMax: 10, statementBytesMax: 10 });
+    const pool = new MemoryPool({ bytesMax: 11, statementBytesMax: 10 });
     const [a, b] = [new Budget({ pool }), new Budget({ pool })];
     a.hold(4);
     b.hold(6);

@@ -4,20 +4,22 @@
  * A step is the work of a statement in one event-loop iteration. Work is counted in units of about a nanosecond. It is
  * an estimate that only decides when to read the CPU clock, so overestimating is cheap.
  *
- * sql-budget/memory-limit. A session's memory stays within the statement limit, and the total of all sessions within
- *     the pool (53200).
+ * sql-budget/memory-limit. A session's memory stays within the statement limit, and the total of its user's sessions
+ *     within that user's share of the pool (53200).
  * sql-budget/time-slice. After `SLICE_MS` of work or `BATCH_BYTES` of new values the budget is due: row loops end their
- *     batch and pause.
+ *     batch and pause. The step is charged to the user, who waits longer after taking much time from others.
  * sql-budget/step-timeout. A step is aborted at the statement timeout (57014), and after `stepMsMax` of CPU time
  *     (54000). A potentially long call runs under the watchdog, so this also holds inside a function that checks
  *     nothing.
  */
 
+import { type Account, type Ledger, userAccount } from "../../base/ledger.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Watchdog } from "../../ports/watchdog.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { JoinedStrings } from "./joined-strings.ts";
 import { MemoryPool } from "./memory-pool.ts";
+import { shareError } from "./share-error.ts";
 import { checkLength, valueTooLarge } from "./size-limits.ts";
 
 /** Work units for reading or writing one byte of a value. */
@@ -47,8 +49,13 @@ const RESTARTS_MAX = 2;
 /** Each level of a nested value escapes the text of the inner ones again. */
 export const ESCAPES_PER_CHARACTER = 16;
 
+/** For the work of the node itself, such as a restore. */
+const NODE_ACCOUNT = userAccount("(node)");
+
 export interface BudgetOptions {
   readonly pool?: MemoryPool | undefined;
+  /** Absent: time is not charged. */
+  readonly ledger?: Pick<Ledger, "time"> | undefined;
   /** Absent: steps end only with `pause`, and there is no timeout. */
   readonly clock?: Clock | undefined;
   /** Absent: steps have no time limit, and the estimate alone decides when to pause. */
@@ -82,9 +89,13 @@ export class Budget {
   /** The size of the values that all steps so far have created. */
   createdBytes = 0;
   readonly strings: JoinedStrings;
-  readonly #pool: MemoryPool;
+  readonly pool: MemoryPool;
+  /** The user whom the session's resources are charged to. */
+  readonly account: Account;
   readonly #options: BudgetOptions;
   #heldBytes = 0;
+  /** `#heldBytes` as a whole number, so that the sums of the ledger are exact. */
+  #chargedBytes = 0;
   #isClosed = false;
   #work = 0;
   #stepWork = 0;
@@ -98,10 +109,11 @@ export class Budget {
   #isCommitted = false;
   #escapesLeft = Number.POSITIVE_INFINITY;
 
-  constructor(options: BudgetOptions = {}) {
+  constructor(options: BudgetOptions = {}, account: Account = NODE_ACCOUNT) {
+    this.account = account;
     this.#options = options;
-    this.#pool = options.pool ?? MemoryPool.unlimited();
-    this.strings = options.strings ?? new JoinedStrings(this.#pool.joinedStrings);
+    this.pool = options.pool ?? MemoryPool.unlimited();
+    this.strings = options.strings ?? new JoinedStrings(this.pool.joinedStrings);
   }
 
   /** Starts a statement. A timeout of 0 means none. */
@@ -132,14 +144,14 @@ export class Budget {
 
   /** Whether an operator that can spill may hold more. Half of each limit is reserved for those that cannot. */
   hasCapacity(bytes: number): boolean {
-    const pool = this.#pool;
+    const pool = this.pool;
     return 2 * (this.#heldBytes + bytes) <= pool.statementBytesMax && 2 * (pool.heldBytes + bytes) <= pool.bytesMax;
   }
 
   /** sql-budget/memory-limit. Fails with 53200 unless this much more would fit. */
   checkCapacity(bytes: number): void {
     if (this.#isCommitted) return;
-    const pool = this.#pool;
+    const pool = this.pool;
     if (this.#heldBytes + bytes > pool.statementBytesMax) {
       pool.rejections["statement-memory"]++;
       throw new SqlError("53200", "out of memory", {
@@ -147,15 +159,16 @@ export class Budget {
         hint: "Process fewer or smaller values per statement, close open cursors, or raise limits.sqlStatementBytesMax.",
       });
     }
-    if (pool.heldBytes + bytes > pool.bytesMax) {
-      throw this.#nodeIsFull(`The statements on this node together need more than ${pool.bytesMax} bytes.`);
-    }
+    if (pool.statements.fits(this.account, bytes)) return;
+    pool.rejections["node-memory"]++;
+    pool.statements.refusals++;
+    throw shareError("53200", "out of memory", pool.statements, this.account);
   }
 
-  #nodeIsFull(detail: string): SqlError {
-    this.#pool.rejections["node-memory"]++;
+  #heapIsFull(): SqlError {
+    this.pool.rejections["node-memory"]++;
     return new SqlError("53200", "out of memory", {
-      detail,
+      detail: "The heap of this node is nearly full.",
       hint: "Retry when other statements have ended, or process fewer or smaller values per statement.",
     });
   }
@@ -164,15 +177,20 @@ export class Budget {
   hold(bytes: number): void {
     if (this.#isClosed) return;
     if (bytes > 0) this.checkCapacity(bytes);
-    this.#heldBytes += bytes;
-    this.#pool.heldBytes += bytes;
+    this.#setHeld(this.#heldBytes + bytes);
   }
 
   /** Without an argument, releases everything, because the session has no statement or cursor left. */
   release(bytes: number = this.#heldBytes): void {
-    const released = Math.min(bytes, this.#heldBytes); // an operator may close after its session
-    this.#heldBytes -= released;
-    this.#pool.heldBytes -= released;
+    this.#setHeld(this.#heldBytes - bytes);
+  }
+
+  #setHeld(bytes: number): void {
+    this.#heldBytes = bytes > 0 ? bytes : 0; // an operator may close after its session
+    const change = Math.round(this.#heldBytes) - this.#chargedBytes;
+    if (change === 0) return;
+    this.#chargedBytes += change;
+    this.pool.statements.charge(this.account, change);
   }
 
   /** Releases everything, and charges nothing more: a statement may produce another batch after its session's end. */
@@ -255,12 +273,31 @@ export class Budget {
 
   /** sql-budget/time-slice. Yields to the event loop. */
   pause(): Promise<void> | undefined {
-    const { clock, pause } = this.#options;
+    const { clock, pause, ledger } = this.#options;
+    if (ledger !== undefined && this.#stepStartMs !== undefined) this.chargeTime(this.#stepMs());
     this.#endStep();
     const sleepMs = this.#sleepMs;
     this.#sleepMs = 0;
-    if (clock === undefined || sleepMs === 0) return pause?.();
-    return new Promise<void>((resolve) => clock.timer(sleepMs, resolve)).then(pause);
+    const wait =
+      ledger?.time.turn(this.account) ??
+      (clock === undefined || sleepMs === 0
+        ? undefined
+        : new Promise<void>((resolve) => clock.timer(sleepMs, resolve)));
+    return wait === undefined ? pause?.() : this.#resumeAfter(wait);
+  }
+
+  /** Another statement of the user may have run first. */
+  async #resumeAfter(first: Promise<void>): Promise<void> {
+    const { pause, ledger } = this.#options;
+    for (let wait: Promise<void> | undefined = first; wait !== undefined; wait = ledger?.time.turn(this.account)) {
+      await wait;
+      await pause?.();
+    }
+  }
+
+  /** sql-budget/time-slice. For work that has just held the main thread. */
+  chargeTime(ms: number): void {
+    if (ms > 0) this.#options.ledger?.time.record(this.account, ms);
   }
 
   #checkpoint(): void {
@@ -284,7 +321,7 @@ export class Budget {
     this.checkCapacity(this.stepBytes);
     if (this.createdBytes - this.#inspectedBytes < HEAP_CHECK_BYTES) return;
     this.#inspectedBytes = this.createdBytes;
-    if (steps?.watchdog.isHeapLow() === true) throw this.#nodeIsFull("The heap of this node is nearly full.");
+    if (steps?.watchdog.isHeapLow() === true) throw this.#heapIsFull();
   }
 
   /** Returns the CPU time of the step. */
@@ -321,7 +358,7 @@ export class Budget {
   }
 
   stepTooLong(): SqlError {
-    this.#pool.rejections["step-time"]++;
+    this.pool.rejections["step-time"]++;
     const limitMs = Math.round(this.#options.steps?.stepMsMax() ?? 0);
     return new StepTooLong("54000", "computing a single value or row takes too long", {
       detail: `It needs more than ${limitMs} ms of CPU time, during which the node cannot serve other requests.`,

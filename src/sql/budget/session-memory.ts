@@ -1,13 +1,14 @@
 /**
- * Accounts for the memory that a session retains between transactions: prepared statements and settings. All sessions
- * of a node share one limit. It is separate from the statement limit, so idle sessions cannot take the memory that
- * queries need.
+ * Accounts for the memory that a session retains between transactions: prepared statements and settings. Each user has
+ * a share of one limit. It is separate from the statement limit, so idle sessions cannot take the memory that queries
+ * need.
  */
 
-import { SqlError } from "../sql-error.ts";
+import { Holding } from "../../base/ledger.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { Budget } from "./budget.ts";
-import { MemoryPool } from "./memory-pool.ts";
+import type { MemoryPool } from "./memory-pool.ts";
+import { shareError } from "./share-error.ts";
 import { LONG_VALUE_LENGTH } from "./steps.ts";
 
 /** Ordinary settings are not charged, so SET works with a full pool. */
@@ -15,27 +16,23 @@ const FREE_SETTINGS_BYTES = 16 * 1024;
 
 export class SessionMemory {
   readonly #pool: MemoryPool;
-  #bytes = 0;
+  readonly #held: Holding;
   #settingsBytes = 0;
   #isClosed = false;
 
-  constructor(pool: MemoryPool = MemoryPool.unlimited()) {
+  constructor({ pool, account }: Pick<Budget, "pool" | "account">) {
     this.#pool = pool;
+    this.#held = new Holding(pool.sessions, account);
   }
 
   /** A negative amount frees memory. Charges nothing if it fails with 53200. */
   add(bytes: number): void {
     if (this.#isClosed) return; // a statement may finish after its session
-    const pool = this.#pool;
-    if (bytes > 0 && pool.sessionBytes + bytes > pool.bytesMax) {
-      pool.rejections["node-memory"]++;
-      throw new SqlError("53200", "out of memory", {
-        detail: `The prepared statements and settings on this node together need more than ${pool.bytesMax} bytes.`,
-        hint: "Deallocate prepared statements, close idle connections, or raise limits.sqlMemoryBytesMax.",
-      });
-    }
-    this.#bytes += bytes;
-    pool.sessionBytes += bytes;
+    const held = this.#held;
+    if (bytes <= 0) return held.release(Math.min(-bytes, held.used));
+    if (held.tryAcquire(bytes)) return;
+    this.#pool.rejections["node-memory"]++;
+    throw shareError("53200", "out of memory", held.resource, held.account);
   }
 
   /** Records the current size of the settings. The peak stays charged, because a rollback may restore them. */
@@ -46,7 +43,7 @@ export class SessionMemory {
   }
 
   close(): void {
-    this.add(-this.#bytes);
+    this.#held.close();
     this.#isClosed = true;
   }
 }

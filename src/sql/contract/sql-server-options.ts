@@ -1,6 +1,7 @@
 /** The dependencies of the SQL layer on its node. Types only. */
 
 import type { SqlRoleStore } from "../../access/sql-roles.ts";
+import type { Ledger } from "../../base/ledger.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { PageLimits } from "../../database/changes/log-sequencer.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
@@ -32,7 +33,7 @@ export interface SqlServerOptions {
   readonly random: Random;
   /** For spilling rows that do not fit in memory, in a dedicated directory. If absent, such queries fail with 53200. */
   readonly disk?: Disk;
-  /** Spilling fails with 53100 once the disk has less free space than this. Default 0. */
+  /** Temporary files leave more than twice this much of the disk free. Default 0: they have no limit. */
   readonly diskReserveBytes?: number;
   readonly kernels: Kernels;
   readonly timeZones: TimeZones;
@@ -48,6 +49,8 @@ export interface SqlServerOptions {
   readonly firstDatabase: { readonly name: string; readonly owner: string };
   /** Yields to the event loop. Resolves when the next few milliseconds of work may begin. */
   readonly pause?: () => Promise<void>;
+  /** Charges time, advisory locks and temporary files to users. If absent, the first two have no limit. */
+  readonly ledger?: Ledger;
   /** The memory pool shared by all statements. If absent, only `work_mem` limits them. */
   readonly pool?: MemoryPool;
   /** Limits how long a statement may compute without yielding. If absent, function calls are not interrupted. */

@@ -5,7 +5,7 @@ import { assert } from "../../base/assert.ts";
 import { ancestorsOf } from "../catalog/partitions.ts";
 import { andThen } from "../maybe-promise.ts";
 import { checkNames } from "../query/bind/qualified-names.ts";
-import { withinSteps } from "../query/bound/planning-steps.ts";
+import { withinChargedSteps } from "../query/bound/planning-steps.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
 import { parameterTypesOf } from "../query/plan-query.ts";
 import type { ChangePlan, ChangePlanner, PlanContext, QueryPlan } from "../query/query-plan.ts";
@@ -36,7 +36,7 @@ export const isChange = (node: Node): boolean =>
   "InsertStmt" in node || "UpdateStmt" in node || "DeleteStmt" in node || "MergeStmt" in node;
 
 export const planChange = (statement: ParsedStatement, context: PlanContext): StatementChange =>
-  withinSteps(() => planWithinSteps(statement, context));
+  withinChargedSteps(context.environment.budget, () => planWithinSteps(statement, context));
 
 function planWithinSteps({ node, text, more }: ParsedStatement, context: PlanContext): StatementChange {
   const outer = { ...context, changes: changesInWith(text) };

@@ -15,7 +15,7 @@ import { Binding, type BoundQuery } from "./bind/binding.ts";
 import { bindQuery } from "./bind/select.ts";
 import type { Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 import { mapSubqueries } from "./bound/expression.ts";
-import { withinSteps } from "./bound/planning-steps.ts";
+import { withinChargedSteps, withinSteps } from "./bound/planning-steps.ts";
 import { idsOf } from "./bound/query-node.ts";
 import { hidesRows, withoutIdleBarriers } from "./plan/barriers.ts";
 import { inlineCtes } from "./plan/inline-ctes.ts";
@@ -33,7 +33,9 @@ const columnsMax = 1664;
 /** Error positions refer to `text`. */
 export function planQuery(statement: SelectStmt, text: string, context: PlanContext): OperatorPlan {
   const binding = new Binding(context, text, binders);
-  return withinSteps(() => planBound(binding, bindQuery(binding, undefined, statement, { consumer: "client" })));
+  return withinChargedSteps(context.environment.budget, () =>
+    planBound(binding, bindQuery(binding, undefined, statement, { consumer: "client" })),
+  );
 }
 
 /** A query that several tasks of a job compute, each for a range of keys. */

@@ -24,9 +24,11 @@
  *     would release two.
  */
 import { hexOf } from "../../base/bytes.ts";
+import { type Account, Holding, type Ledger, type ResourceSpec } from "../../base/ledger.ts";
 import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { PlainTransaction, TransactionService } from "../../txn/transaction-service.ts";
+import { shareError } from "../budget/share-error.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import type { SessionSettings } from "../state/settings.ts";
@@ -82,7 +84,13 @@ interface Wait {
 }
 
 interface LockingSession {
-  readonly services: { readonly transactions: TransactionService; readonly clock: Clock; readonly random: Random };
+  readonly services: {
+    readonly transactions: TransactionService;
+    readonly clock: Clock;
+    readonly random: Random;
+    readonly ledger?: Ledger;
+  };
+  readonly budget: { readonly account: Account };
   readonly processId: number;
   readonly database: { readonly oid: Oid };
   readonly block: TransactionBlock | undefined;
@@ -101,10 +109,20 @@ const ABSENCES_MAX = 10;
 /** How long a client waits for the removal of its claims. After that the removal continues in the background. */
 const REMOVAL_WAIT_MS = 1_000;
 
+/** Each lock keeps a transaction open, and its claim is read twice a second. PostgreSQL's default allows about half. */
+const LOCKS: ResourceSpec = {
+  name: "advisory_locks",
+  unit: "advisory locks",
+  max: 22_500,
+  next: "release some, or lock rows instead",
+};
+
 export class AdvisoryLocks implements SessionWaits {
   readonly clock: Clock;
   readonly #session: LockingSession;
   readonly #held = new Map<string, Held>();
+  /** One for each entry of `#held`, and for the lock that is being acquired. */
+  readonly #charged: Holding | undefined;
   /** The locks that the open transaction has acquired, in order. */
   readonly #pins: Held[] = [];
   /** The running statements, outermost first. */
@@ -123,6 +141,8 @@ export class AdvisoryLocks implements SessionWaits {
   constructor(session: LockingSession) {
     this.#session = session;
     this.clock = session.services.clock;
+    const locks = session.services.ledger?.resource(LOCKS);
+    this.#charged = locks && new Holding(locks, session.budget.account);
   }
 
   hasOthers(waiter: PlainTransaction): boolean {
@@ -203,6 +223,9 @@ export class AdvisoryLocks implements SessionWaits {
     const limitMs = waits ? session.settings.number("lock_timeout") : 0;
     const untilMs = limitMs === 0 ? Number.POSITIVE_INFINITY : this.clock.monotonicMs() + limitMs;
     const wait: Wait = { waits, untilMs, absences: new Map(), absent: [], hasTried: false };
+    const charged = this.#charged;
+    if (charged?.tryAcquire(1) === false)
+      throw shareError("53200", "out of shared memory", charged.resource, charged.account);
     if (waits) this.#awaited = held;
     try {
       if (!(await this.#retry(wait, () => this.#enqueue(held, wait)))) return undefined;
@@ -216,6 +239,7 @@ export class AdvisoryLocks implements SessionWaits {
       throw error;
     } finally {
       this.#awaited = undefined;
+      if (this.#held.get(nameOf(lock)) !== held) charged?.release(1);
       if (!wait.hasTried) held.queue?.rollBack();
       else if (this.#held.get(nameOf(lock)) !== held) this.#removeClaim(held);
     }
@@ -405,7 +429,7 @@ export class AdvisoryLocks implements SessionWaits {
   #release(held: Held, count: number): void {
     held.count -= count;
     if (held.count > 0) return;
-    this.#held.delete(nameOf(held));
+    if (this.#held.delete(nameOf(held))) this.#charged?.release(1);
     this.#removeClaim(held);
   }
 

@@ -25,7 +25,7 @@ import type {
 const DETECTION_DELAY_MS = 200;
 /** The other transactions wait in rounds, because they have their own calls to make. */
 const ROUND_MS = 1_000;
-/** A lock request costs time for each waiter of its key, so a session with many locks spreads them over several keys. */
+/** A lock request costs time for each waiter of its key, so many holders are spread over several keys. */
 const WAITERS_PER_KEY = 32;
 /** Higher than any client savepoint. */
 const SAVEPOINT = Number.MAX_SAFE_INTEGER;

@@ -1,6 +1,7 @@
 /** A transaction keeps using its shared file after ROLLBACK TO or an exception handler. */
 import { expect, test, vi } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
+import { userAccount } from "../../base/ledger.ts";
 import { MemoryDisk } from "../../host/memory-disk.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { SpillFiles } from "./spill-files.ts";
@@ -8,7 +9,10 @@ import { SpillFiles } from "./spill-files.ts";
 test.each(["the reserve", "a partial write"])("chunks are read correctly after a failure by %s", async (cause) => {
   const disk = new MemoryDisk();
   const open = vi.spyOn(disk, "open");
-  const { shared } = new SpillFiles(await TemporaryFiles.open(disk, "spill", 32), () => undefined);
+  const { shared } = new SpillFiles(
+    (await TemporaryFiles.open(disk, "spill", 32)).of(userAccount("ada")),
+    () => undefined,
+  );
   const first = await shared.append(Uint8Array.of(1, 1));
   const file = await (open.mock.results[0]?.value as ReturnType<MemoryDisk["open"]>);
   expect.assert(file !== undefined);

@@ -42,6 +42,8 @@ export interface QueryRequest {
   readonly workBytesMax: number;
   readonly batchSizes: BatchSizes | undefined;
   readonly loops: LoopOptions | undefined;
+  /** As `Budget.account`. */
+  readonly account: string;
   readonly hasTemporaryFiles: boolean;
   readonly chunkBytes: number;
   /** The node's memory limits. */

@@ -4,6 +4,7 @@
  */
 // @slow
 import { describe, expect, test } from "vitest";
+import { userAccount } from "../../base/ledger.ts";
 import { MemoryDisk } from "../../host/memory-disk.ts";
 import { MemoryPool } from "../budget/memory-pool.ts";
 import type { QueryThreadOptions, ThreadMessage } from "../contract/query-threads.ts";
@@ -268,7 +269,7 @@ test("query-thread/charged: the limits of the statement and of the node cover th
   const results = client.session.query(sorted)[Symbol.asyncIterator]();
   await memory.until(results.next());
   expect(pool.heldBytes).toBeGreaterThan(2 * MB);
-  pool.heldBytes += 3 * MB;
+  pool.statements.charge(userAccount("other"), 3 * MB);
   expect(await (await memory.connect(server)).run(holding(3))).toEqual(["53200 out of memory"]);
   expect(pool.rejections["node-memory"]).toBe(1);
 });

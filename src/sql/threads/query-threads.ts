@@ -312,6 +312,7 @@ class MovableQuery implements QueryRows {
       statistics: this.#statistics(),
       ...{ settings, transactionTimestamp, statementTimestamp, batchSizes, loops },
       workBytesMax: memoryBytesMax,
+      account: environment.budget.account,
       hasTemporaryFiles: temporaryFiles !== undefined,
       chunkBytes: this.#shared.chunkBytes,
       limits: { bytesMax: pool?.bytesMax ?? unlimited, statementBytesMax: pool?.statementBytesMax ?? unlimited },

@@ -10,6 +10,7 @@ import type { Node } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
+import { userAccount } from "../../base/ledger.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Watchdog } from "../../ports/watchdog.ts";
 import { Budget, limitErrorOf } from "../budget/budget.ts";
@@ -36,11 +37,15 @@ export interface QueryWorkerPorts extends Pick<SqlServerOptions, "random" | "ker
   readonly watchdog?: Watchdog;
   /** Resolves after the thread has received its pending messages. */
   readonly pause: () => Promise<void>;
+  /** Called after each query. */
+  readonly onIdle?: () => void;
   readonly send: (message: ThreadMessage) => void;
 }
 
 /** A query reports its memory after this many time slices without a call. */
 const PROGRESS_SLICES = 20;
+
+const OTHERS = userAccount("(other statements)");
 
 class Aborted extends Error {
   override readonly name = "Aborted";
@@ -79,6 +84,7 @@ export class QueryWorker {
         void query.run(catalog, plans, message.buffers[0] ?? EMPTY_BYTES).then(({ outcome, rows }) => {
           this.#query = undefined;
           this.#send({ type: "end", outcome, buffers: rows.length > 0 ? [rows] : [] });
+          this.#ports.onIdle?.();
         });
         return;
       }
@@ -102,11 +108,10 @@ let lastCall = 0;
 class WorkerQuery implements Calls {
   readonly #ports: QueryWorkerPorts;
   readonly #request: QueryRequest;
-  /** A copy of the node's pool: this query's memory, plus `#otherBytes`. */
+  /** A copy of the node's pool: this query's memory, plus that of `OTHERS`. */
   readonly #pool: MemoryPool;
   readonly #budget: Budget;
   readonly #pending = new Map<number, Deferred<Response>>();
-  #otherBytes = 0;
   #slices = 0;
   #slicesAtLastCall = 0;
   #isAborted = false;
@@ -120,7 +125,7 @@ class WorkerQuery implements Calls {
     this.#request = request;
     this.#pool = new MemoryPool(request.limits);
     const steps = watchdog && { watchdog, stepMsMax: () => request.stepMsMax };
-    this.#budget = new Budget({ pool: this.#pool, steps, pause });
+    this.#budget = new Budget({ pool: this.#pool, steps, pause }, userAccount(request.account));
     this.#setOtherBytes(otherBytes);
   }
 
@@ -168,8 +173,8 @@ class WorkerQuery implements Calls {
   }
 
   #setOtherBytes(bytes: number): void {
-    this.#pool.heldBytes += bytes - this.#otherBytes;
-    this.#otherBytes = bytes;
+    const { statements } = this.#pool;
+    statements.charge(OTHERS, Math.max(0, Math.round(bytes)) - statements.heldBy(OTHERS));
   }
 
   readonly #check = (): void => {

@@ -8,9 +8,11 @@
  * expands to a million nodes. The limit is in steps instead of time, so that a statement has the same outcome on every
  * machine. Planning is synchronous, so one counter serves all sessions.
  */
+import type { Budget } from "../../budget/budget.ts";
 import { SqlError } from "../../sql-error.ts";
 
 export const STEPS_MAX = 3_000_000;
+const STEPS_PER_MS = 10_000;
 
 let steps = 0;
 let end = Number.POSITIVE_INFINITY;
@@ -39,6 +41,17 @@ export function spend(count = 1): void {
     detail: "Planning would block the node for too long. The statement was not executed.",
     hint: "Send a long list as an array, as in x = ANY($1) or unnest($1, $2), or split the statement.",
   });
+}
+
+/** As `withinSteps`, and charges the time to the statement's user, also if it fails. */
+export function withinChargedSteps<T>(budget: Pick<Budget, "chargeTime">, plan: () => T): T {
+  if (end !== Number.POSITIVE_INFINITY) return plan();
+  const since = steps;
+  try {
+    return withinSteps(plan);
+  } finally {
+    budget.chargeTime((steps - since) / STEPS_PER_MS);
+  }
 }
 
 /** Runs `plan` under the step limit. Nested calls share the limit. */

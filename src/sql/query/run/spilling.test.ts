@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { userAccount } from "../../../base/ledger.ts";
 import { NodeDisk } from "../../../host/node-disk.ts";
 import { loadParser } from "../../syntax/parse-statement.ts";
 import { loopOptions } from "../loops/loop-options.ts";
@@ -12,13 +13,14 @@ import { MemoryTables } from "../testing/memory-tables.ts";
 import { type QueryResult, runQuery } from "../testing/run-query.ts";
 import { RowFormat } from "./row-file.ts";
 import { workUnitsMax } from "./runtime.ts";
-import { TemporaryFile, TemporaryFiles } from "./temporary-files.ts";
+import type { SqlError } from "../../sql-error.ts";
+import { type RowsFile, type RowsFiles, TemporaryFile, TemporaryFiles } from "./temporary-files.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "althing-spill-"));
-let files: TemporaryFiles;
+let files: RowsFiles;
 beforeAll(async () => {
   await loadParser();
-  files = await TemporaryFiles.open(new NodeDisk(folder), "rows");
+  files = (await TemporaryFiles.open(new NodeDisk(folder), "rows")).of(userAccount("ada"));
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
@@ -213,7 +215,7 @@ describe.each([
 
   it("leaves no files if one cannot be created", async () => {
     let created = 0;
-    const create = (): Promise<TemporaryFile> =>
+    const create = (): Promise<RowsFile> =>
       ++created > 5 ? Promise.reject(new Error("too many open files")) : files.create();
     const run = runQuery(tables, sql, undefined, { ...options(), temporaryFiles: { create } });
     await expect(run).rejects.toThrow("too many open files");
@@ -221,15 +223,30 @@ describe.each([
   });
 });
 
-it("temporary-files/leave-reserve: appending fails once the reserve is in use, and works again with space", async () => {
+it("temporary-files/leave-reserve, temporary-files/user-share: one user leaves room for writes and for others", async () => {
   const disk = new NodeDisk(folder);
-  const freeBytes = vi.spyOn(disk, "freeBytes").mockResolvedValue(3_200);
-  const file = await (await TemporaryFiles.open(disk, "reserve", 3_200)).create();
-  await file.append(new Uint8Array(100));
-  freeBytes.mockResolvedValue(3_199);
-  await file.append(new Uint8Array(99));
-  await expect(file.append(new Uint8Array(1))).rejects.toMatchObject({ code: "DISK_FULL" });
-  freeBytes.mockResolvedValue(3_200);
-  await file.append(new Uint8Array(100));
-  await file.remove();
+  let [dataBytes, fileBytes] = [0, 0];
+  vi.spyOn(disk, "freeBytes").mockImplementation(() => Promise.resolve(16_400 - dataBytes - fileBytes));
+  const all = await TemporaryFiles.open(disk, "reserve", 3_200);
+  const fill = async (user: string) => {
+    const [file, before] = [await all.of(userAccount(user)).create(), fileBytes];
+    try {
+      for (; ; fileBytes += 100) await file.append(new Uint8Array(100));
+    } catch (error) {
+      return { file, outcome: [fileBytes - before, (error as SqlError).sqlState] };
+    }
+  };
+  const [ada, bob] = [await fill("ada"), await fill("bob")];
+  expect([ada.outcome, bob.outcome]).toEqual([
+    [8_000, "53400"],
+    [800, "53400"],
+  ]);
+  for (const { file } of [ada, bob]) await file.remove();
+  [dataBytes, fileBytes] = [10_000, 0];
+  const full = await fill("ada");
+  expect(full.outcome).toEqual([0, "53100"]);
+  dataBytes = 0;
+  const again = await fill("ada");
+  expect(again.outcome).toEqual([8_000, "53400"]);
+  for (const { file } of [full, again]) await file.remove();
 });

@@ -2,10 +2,18 @@
  * Spill files. They are removed when the query ends; those of a crashed process are removed at the next start. They are
  * never synced, because they are not needed after a crash.
  *
- * temporary-files/leave-reserve. Appending fails once the disk has less than `reserveBytes` free. The log needs that
- *     space, and a node that cannot write its log cannot roll back the statement either.
+ * temporary-files/leave-reserve. The files leave twice the disk's reserve free, and a tenth of the space above that. A
+ *     node rejects writes when it reaches the reserve, so a query must not bring it near.
+ * temporary-files/user-share. Each user has a share of the remaining space (ledger/leaves-room).
  */
-import { AlthingError } from "../../../base/errors.ts";
+import {
+  type Account,
+  Holding,
+  isWithinShare,
+  type Ledger,
+  Resource,
+  type ResourceSpec,
+} from "../../../base/ledger.ts";
 import type { Disk, DiskFile } from "../../../ports/disk.ts";
 import { SqlError } from "../../sql-error.ts";
 
@@ -18,54 +26,114 @@ export type RowsFile = Pick<TemporaryFile, "length" | "append" | "read" | "remov
 
 /** The free space is measured after this fraction of the reserve was written. */
 const MEASURED_FRACTION = 1 / 32;
+/** temporary-files/leave-reserve */
+const [RESERVES_LEFT, FRACTION_LEFT] = [2, 0.1];
+
+/** Its limit is not fixed, but follows the free space. */
+const SPEC: ResourceSpec = {
+  name: "sql_temporary_file_bytes",
+  unit: "bytes of temporary files",
+  max: Number.POSITIVE_INFINITY,
+  next: "close open cursors, process fewer rows at a time, or free space on the disk",
+};
 
 export class TemporaryFiles {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #reserveBytes: number;
+  readonly #bytes: Resource;
   #next = 0;
+  /** The limit for all files together, as of the last measurement. */
+  #bytesMax = 0;
   #unmeasuredBytes = 0;
+  /** Charged, but not yet on the disk. */
+  #unwrittenBytes = 0;
 
-  private constructor(disk: Disk, directory: string, reserveBytes: number) {
+  private constructor(disk: Disk, directory: string, reserveBytes: number, bytes: Resource) {
     this.#disk = disk;
     this.#directory = directory;
     this.#reserveBytes = reserveBytes;
+    this.#bytes = bytes;
   }
 
-  /** The directory must be reserved for these files. */
-  static async open(disk: Disk, directory: string, reserveBytes = 0): Promise<TemporaryFiles> {
+  /** The directory must be reserved for these files. Without a reserve they have no limit. */
+  static async open(disk: Disk, directory: string, reserveBytes = 0, ledger?: Ledger): Promise<TemporaryFiles> {
     await disk.makeDirectory(directory);
     for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`);
-    return new TemporaryFiles(disk, directory, reserveBytes);
+    return new TemporaryFiles(disk, directory, reserveBytes, ledger?.resource(SPEC) ?? new Resource(SPEC));
   }
 
-  async create(): Promise<TemporaryFile> {
+  /** The files of one user. */
+  of(account: Account): RowsFiles {
+    return { create: () => this.#create(account) };
+  }
+
+  async #create(account: Account): Promise<TemporaryFile> {
     const path = `${this.#directory}/${++this.#next}.rows`;
     const file = await this.#disk.open(path, { create: true });
     if (file === undefined) throw new SqlError("58030", "could not create temporary file");
-    return new TemporaryFile(this.#disk, file, (bytes) => this.#checkSpace(bytes));
+    const held = new Holding(this.#bytes, account);
+    return new TemporaryFile(this.#disk, file, held, (bytes, write) => this.#withSpace(held, bytes, write));
   }
 
-  /** temporary-files/leave-reserve. Fails with DISK_FULL. */
-  async #checkSpace(writtenBytes: number): Promise<void> {
-    this.#unmeasuredBytes += writtenBytes;
-    if (this.#reserveBytes === 0 || this.#unmeasuredBytes < MEASURED_FRACTION * this.#reserveBytes) return;
+  /** Charges `bytes`, and then runs `write`. Fails with 53100 or 53400. */
+  async #withSpace(held: Holding, bytes: number, write: () => Promise<void>): Promise<void> {
+    if (this.#reserveBytes > 0) {
+      this.#unmeasuredBytes += bytes;
+      const isStale = this.#unmeasuredBytes >= MEASURED_FRACTION * this.#reserveBytes;
+      if (isStale || !this.#fits(held.account, bytes)) await this.#measure();
+      if (!this.#fits(held.account, bytes)) throw this.#rejection(held.account, bytes);
+    }
+    held.charge(bytes);
+    this.#unwrittenBytes += bytes;
+    try {
+      await write();
+    } finally {
+      this.#unwrittenBytes -= bytes;
+    }
+  }
+
+  /** temporary-files/user-share */
+  #fits(account: Account, bytes: number): boolean {
+    return isWithinShare(this.#bytes.heldBy(account) + bytes, this.#bytes.used + bytes, this.#bytesMax);
+  }
+
+  /** temporary-files/leave-reserve */
+  async #measure(): Promise<void> {
     this.#unmeasuredBytes = 0;
-    if ((await this.#disk.freeBytes()) < this.#reserveBytes)
-      throw new AlthingError("DISK_FULL", "Cannot write a temporary file: this node's disk is full; free space on it");
+    const written = (): number => this.#bytes.used - this.#unwrittenBytes;
+    const before = written();
+    const freeBytes = await this.#disk.freeBytes();
+    const spareBytes = freeBytes + Math.min(before, written()) - RESERVES_LEFT * this.#reserveBytes;
+    this.#bytesMax = Math.max(0, Math.floor(spareBytes * (1 - FRACTION_LEFT)));
+  }
+
+  #rejection(account: Account, bytes: number): SqlError {
+    this.#bytes.refusals++;
+    const detail =
+      `User ${account} holds ${this.#bytes.heldBy(account)} ${SPEC.unit}, and more would exceed its share of the ` +
+      `${this.#bytesMax} that the disk can spare (limits.diskReserveBytes); ${SPEC.next}.`;
+    return this.#bytes.heldBy(account) > 0 && this.#bytes.used + bytes <= this.#bytesMax
+      ? new SqlError("53400", "temporary file size exceeds the share of this user", { detail })
+      : new SqlError("53100", "could not write to temporary file: the disk is nearly full", { detail });
   }
 }
+
+type WithSpace = (bytes: number, write: () => Promise<void>) => Promise<void>;
 
 export class TemporaryFile {
   readonly #disk: Disk;
   readonly #file: DiskFile;
-  readonly #checkSpace: (writtenBytes: number) => Promise<void>;
+  readonly #held: Holding;
+  readonly #withSpace: WithSpace;
   #length = 0;
+  #isRemoved = false;
 
-  constructor(disk: Disk, file: DiskFile, checkSpace: (writtenBytes: number) => Promise<void>) {
+  constructor(disk: Disk, file: DiskFile, held: Holding, withSpace: WithSpace) {
     this.#disk = disk;
     this.#file = file;
-    this.#checkSpace = checkSpace;
+    this.#held = held;
+    this.#withSpace = withSpace;
   }
 
   get length(): number {
@@ -75,9 +143,11 @@ export class TemporaryFile {
   async append(bytes: Uint8Array): Promise<void> {
     const at = this.#length;
     this.#length += bytes.length;
-    // The OS may delay a write while other files are synced
-    await this.#file.write([bytes], at, { isBackground: true });
-    await this.#checkSpace(bytes.length);
+    await this.#withSpace(bytes.length, async () => {
+      if (this.#isRemoved) return this.#held.close(); // its query has ended while the free space was measured
+      // The OS may delay a write while other files are synced
+      await this.#file.write([bytes], at, { isBackground: true });
+    });
   }
 
   /** Returns fewer bytes at the end of the file. */
@@ -88,7 +158,12 @@ export class TemporaryFile {
   }
 
   async remove(): Promise<void> {
-    await this.#file.close();
-    await this.#disk.remove(this.#file.path);
+    this.#isRemoved = true;
+    try {
+      await this.#file.close();
+      await this.#disk.remove(this.#file.path);
+    } finally {
+      this.#held.close();
+    }
   }
 }
