@@ -57,7 +57,12 @@ export interface Limits {
    * JSON, and garbage (docs/guide/performance.md, "Memory").
    */
   readonly unreadBytesMax: number;
-  /** Memory of all SQL statements on this node together. 0: a quarter of the JavaScript heap limit. */
+  /**
+   * The memory of the node, from which the defaults of the next four limits derive. 0: the limit of the container, or
+   * else the JavaScript heap limit.
+   */
+  readonly memoryBytesMax: number;
+  /** Memory of all SQL statements on this node together. 0: a quarter of the main thread's heap. */
   readonly sqlMemoryBytesMax: number;
   /** Memory of one SQL statement, with the open cursors of its session. 0: half of `sqlMemoryBytesMax`. */
   readonly sqlStatementBytesMax: number;
@@ -111,6 +116,7 @@ export const defaultLimits: Limits = {
   streamsPerConnectionMax: 1_000,
   watchQueueBytesMax: 4 * 1024 * 1024,
   unreadBytesMax: 256 * 1024 * 1024,
+  memoryBytesMax: 0,
   sqlMemoryBytesMax: 0,
   sqlStatementBytesMax: 0,
   queryThreadsMax: 0,

@@ -321,6 +321,21 @@ describe("SQL", () => {
     expect((await (await node.connectSql(anna)).query(text)).rows).toEqual([{ ended: true }]);
   });
 
+  test("activity/read-only-signals: a read-only token signals only the sessions of such tokens", async () => {
+    const anna = await addUser("all database:althing");
+    const permissions = permissionsOf(["connect,read database:althing"]);
+    const token = String((await node.post(anna, "tokens/narrow", { ttlMs: 600_000, permissions })).json["token"]);
+    const [reader, peer, writer] = await Promise.all(
+      [{ ...anna, token }, { ...anna, token }, anna].map((it) => node.connectSql(it)),
+    );
+    const signal = (name: string, target: unknown) =>
+      reader?.query(`select pg_${name}_backend(${(target as { readonly processID: number }).processID}) as sent`);
+    for (const name of ["cancel", "terminate"]) {
+      await expect(signal(name, writer)).rejects.toMatchObject({ code: "42501" });
+      expect((await signal(name, peer))?.rows).toEqual([{ sent: true }]);
+    }
+  });
+
   test("a guest needs no password until authentication is enabled, whichever users exist", async () => {
     const open = await SecuredNode.open({ guestAccess: "data" });
     try {

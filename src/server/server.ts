@@ -33,6 +33,7 @@ import { RecentLog } from "../host/observers/recent-log.ts";
 import { affordableConnections, openFileLimit } from "../host/open-file-limit.ts";
 import { NodeOutbound } from "../host/outbound/node-outbound.ts";
 import { siblingModule } from "../host/sibling-module.ts";
+import { memoryBudget } from "../host/memory-budget.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
@@ -404,7 +405,7 @@ function dataServices(
   if (replication === undefined) return undefined;
   if (keyspace === undefined || users === undefined || files === undefined || jobRuns === undefined) return undefined;
   const { observer } = ports;
-  const parser = scope.own(new ChildStatementParser());
+  const parser = scope.own(new ChildStatementParser({ memory: memoryBudget(options.node.limits.memoryBytesMax) }));
   const resources = { ...options.node, ledger };
   const budget = sqlBudget(resources, () => node.group.members.length);
   const sqlCounts = { synchronous: 0, suspended: 0, fromTemplate: 0 };

@@ -1,5 +1,6 @@
 /** The interfaces between the parts of a session. Types only: `session.ts` and `statement-runner.ts` implement them. */
 
+import type { Account } from "../../base/ledger.ts";
 import type { Node, RangeVar } from "@pgsql/types";
 import type { SqlRoleStore } from "../../access/sql-roles.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -29,7 +30,7 @@ import type { Coroutine, MaybePromise } from "../maybe-promise.ts";
 import type { Binding } from "../query/bind/binding.ts";
 import type { PlanContext, QueryPlan, QueryRows } from "../query/query-plan.ts";
 import type { RoutineCalls } from "../query/routine-call.ts";
-import type { TemporaryFiles } from "../query/run/temporary-files.ts";
+import type { RowsFiles } from "../query/run/temporary-files.ts";
 import type { AdvisoryLocks } from "../services/advisory-locks.ts";
 import type { NodeActivity } from "../services/node-activity.ts";
 import type { Notifications } from "../services/notifications.ts";
@@ -76,7 +77,7 @@ export interface SharedServices extends SqlServerOptions {
   readonly activity: NodeActivity;
   readonly threads: HeavyQueries | undefined;
   readonly system: SystemServices;
-  temporaryFiles(): TemporaryFiles | undefined;
+  temporaryFiles(account: Account): RowsFiles | undefined;
   sessions(): Iterable<SessionContext>;
 }
 

@@ -103,6 +103,11 @@ export function sessionCounts(services: SharedServices): SessionCounts {
   return { states, oldestTransactionMs, opened, slowStatements: services.activity.slowStatements };
 }
 
+export const hasReadOnlyToken = (permissions: SessionContext["permissions"], database: string): boolean =>
+  permissions !== undefined &&
+  !permissions.isWithinToken("write", database) &&
+  !permissions.isWithinToken("ddl", database);
+
 export function reportOf(session: SessionContext, withLocks: boolean): SessionReport {
   const { activity, block, database } = session;
   const { isRunning, other } = activity.call();
@@ -119,6 +124,7 @@ export function reportOf(session: SessionContext, withLocks: boolean): SessionRe
     processId: session.processId,
     database: { oid: database.oid, name: database.name },
     user: session.roles.login,
+    hasReadOnlyToken: hasReadOnlyToken(session.permissions, database.name),
     application: session.settings.get("application_name").slice(0, 63).toWellFormed(),
     client: activity.client,
     state: stateOf(session, isRunning),

@@ -148,7 +148,7 @@ export class StatementSetup {
       scanThreads: session.services.scanThreads,
       waits: session.advisoryLocks,
       budget: session.budget,
-      temporaryFiles: session.services.temporaryFiles(),
+      temporaryFiles: session.services.temporaryFiles(session.budget.account),
       kernels: session.services.kernels,
     });
   }
@@ -332,7 +332,7 @@ export class StatementSetup {
       batchSizes: services.batchSizes,
       loops: loopOptionsOf(settings.get("althing.generated_loops")),
       check: this.watch(),
-      temporaryFiles: services.temporaryFiles(),
+      temporaryFiles: services.temporaryFiles(session.budget.account),
       pause: this.#pause,
       session: new StatementChanges(this.#inner, services, { session, block, catalog, checked }),
       work: new ChangeWork(environment, (table) => referencesTo(catalog, table), catalog),

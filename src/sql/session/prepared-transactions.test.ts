@@ -128,7 +128,7 @@ describe("the two phases", () => {
 
   test("only the owner or a superuser finishes it, in its database", async () => {
     const [a, b, memory] = await setUp();
-    await a.run("create role ann; create role bob");
+    await a.run("create role althing_prepare; create role ann in role althing_prepare; create role bob");
     await a.run("create database second");
     for (const gid of ["x", "y"]) await a.run(`begin; set local role ann; prepare transaction '${gid}'`);
     const denied = "42501 permission denied to finish prepared transaction";
@@ -300,5 +300,61 @@ describe("what a transaction contains", () => {
       ["notify c", "t"],
     ])
       expect((await a.run(`begin; ${text}; ${hasId}; rollback`))[2], text).toBe(expected);
+  });
+});
+
+describe("who may prepare", () => {
+  const DENIED = "42501 permission denied to prepare a transaction";
+  const GRANT = "create role althing_prepare; grant althing_prepare to viewer";
+
+  async function withViewer(options?: Partial<SqlServerOptions>): Promise<[TestSession, TestSession, MemoryServer]> {
+    const [a, , memory] = await setUp(options);
+    await a.run(`create role viewer login; grant select on t to viewer; grant insert on other, u to viewer;
+      set lock_timeout = 20`);
+    return [a, await memory.connect(memory.server, "althing", "viewer"), memory];
+  }
+
+  test("sql-prepared/needs-permission", async () => {
+    const [a, viewer] = await withViewer();
+    const work = "begin; insert into other values (1); prepare transaction 'x'";
+    expect([await last(viewer, work), viewer.session.transaction]).toEqual([DENIED, "none"]);
+    await a.run(GRANT);
+    expect(await last(viewer, work)).toBe(PREPARED);
+    await a.run("revoke althing_prepare from viewer");
+    expect(await viewer.run("commit prepared 'x'")).toEqual(["COMMIT PREPARED"]);
+    expect(await a.run("table other")).toEqual(["1"]);
+  });
+
+  test.each([
+    [`${SERIALIZABLE}; table t; insert into other values (1)`, `${DENIED} that locks table t`],
+    ["begin; lock t in access share mode; insert into other values (1)", `${DENIED} that locks table t`],
+    ["begin isolation level repeatable read; table t; insert into other values (1)", PREPARED],
+    [`${SERIALIZABLE}; table t`, PREPARED],
+    [`${SERIALIZABLE}; insert into u values (1, 1)`, `${DENIED} that locks table t`],
+    ["begin; insert into u values (1, 1)", PREPARED],
+  ])("sql-prepared/no-reader-locks: %s", async (work, outcome) => {
+    const [a, viewer] = await withViewer();
+    await a.run(GRANT);
+    expect(await last(viewer, `${work}; prepare transaction 'x'`)).toBe(outcome);
+    expect(await a.run("insert into t values (3, 0); update t set v = 1")).toEqual(["INSERT 0 1", "UPDATE 3"]);
+  });
+
+  test("a role that may write a table keeps its reads locked", async () => {
+    const [a, viewer] = await withViewer();
+    await a.run(`${GRANT}; grant update (v) on t to viewer`);
+    expect(await last(viewer, `${SERIALIZABLE}; table t; insert into other values (1); prepare transaction 'x'`)).toBe(
+      PREPARED,
+    );
+    expect(await a.run("insert into t values (3, 0)")).toEqual([WAITS]);
+  });
+
+  test("ledger/leaves-room: one role cannot take all of max_prepared_transactions", async () => {
+    const [a, viewer] = await withViewer({ preparedMax: () => 10 });
+    await a.run(GRANT);
+    const prepare = (session: TestSession, i: number) =>
+      last(session, `begin; insert into other values (1); prepare transaction '${i}'`);
+    const FULL = "53200 maximum number of prepared transactions reached";
+    for (let i = 0; i < 9; i++) expect(await prepare(viewer, i)).toBe(PREPARED);
+    expect([await prepare(viewer, 9), await prepare(a, 9), await prepare(a, 10)]).toEqual([FULL, PREPARED, FULL]);
   });
 });

@@ -8,6 +8,7 @@
  */
 
 import { isCoreError } from "../../base/errors.ts";
+import { userAccount } from "../../base/ledger.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { SqlBuckets } from "../buckets/sql-buckets.ts";
@@ -128,8 +129,8 @@ export class Session implements SqlSession, SessionContext {
     this.#closed = identity.closed;
     const hasTls = options.connection?.tls !== undefined;
     this.#settings = SessionSettings.begin(options.user, services.timeZones, options.settings, this.roles, hasTls);
-    this.budget = new Budget(services);
-    this.#memory = new SessionMemory(services.pool);
+    this.budget = new Budget(services, userAccount(options.permissions?.principal.user ?? options.user));
+    this.#memory = new SessionMemory(this.budget);
     this.prepared = new PreparedStatements(this.#memory);
     this.advisoryLocks = new AdvisoryLocks(this);
     const call = () => ({ isRunning: this.#isRunning, other: this.#otherTransaction });

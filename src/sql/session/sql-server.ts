@@ -103,7 +103,7 @@ export class LocalSqlServer implements SqlServer {
       changeLogs: new ChangeLogs(transactions, options, options.changePages),
       threads: this.#threads,
       system: systemCatalog,
-      temporaryFiles: () => this.#temporaryFiles,
+      temporaryFiles: (account) => this.#temporaryFiles?.of(account),
       notifications: new Notifications({ transactions, clock, random, sessions }),
       sessions,
     };
@@ -196,13 +196,14 @@ export class LocalSqlServer implements SqlServer {
   }
 
   async #start(): Promise<void> {
-    const { store, firstDatabase, disk, diskReserveBytes, transactions } = this.#services;
+    const { store, firstDatabase, disk, diskReserveBytes, ledger, transactions } = this.#services;
     await loadParser();
     await store.initialize([...new Set([firstDatabase.name, MAINTENANCE_DATABASE])], firstDatabase.owner);
     const first = await newSnapshot(transactions).catch((error: unknown) => {
       throw isCoreError(error) ? storageError(error) : error;
     });
-    if (disk !== undefined) this.#temporaryFiles = await TemporaryFiles.open(disk, "sql-temporary", diskReserveBytes);
+    if (disk !== undefined)
+      this.#temporaryFiles = await TemporaryFiles.open(disk, "sql-temporary", diskReserveBytes, ledger);
     this.#longTransactions.start(first);
   }
 
