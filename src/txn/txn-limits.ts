@@ -7,7 +7,7 @@ import { COMMAND_BYTES_MAX, defaultLimits, type Limits } from "../config/limits.
 import type { KeyRange } from "../keyspace/key-range.ts";
 
 export interface TxnLimits extends Pick<Limits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"> {
-  /** Row locks of one tablet, and requests that wait for one. */
+  /** Row locks of one tablet, and requests that wait for one. Small transactions get more (lock-table/reserve). */
   readonly locksMax: number;
   /** Requests of one tablet that wait for other transactions' intents. */
   readonly waitingMax: number;

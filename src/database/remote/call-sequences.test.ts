@@ -2,6 +2,7 @@
 import { expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { isCoreError } from "../../base/errors.ts";
+import { userAccount } from "../../base/ledger.ts";
 import { Prng } from "../../base/prng.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { rowLockStrengths } from "../../txn/tablet-protocol.ts";
@@ -90,4 +91,22 @@ it("gateway-txn/effects-first: the stack does not grow with the number of keys t
   expect(response).toMatchObject({ result: { type: "locked" } });
   expect(depths.length).toBeGreaterThan(20);
   expect(Math.max(...depths) - Math.min(...depths)).toBeLessThan(10);
+});
+
+it("one user's watches leave room for those of others, and are released when they end", async () => {
+  const cluster = new MemoryCluster();
+  const sessions = sessionsOf(cluster);
+  const keys = Array.from({ length: 1_000 }, (_, i) => ({ key: utf8(`k${i}`), after: timestamp(2_000_000) }));
+  let watchers = 0;
+  const watch = (name: string): Promise<unknown> => {
+    const action = { type: "watch", watcher: ++watchers, keys } as const;
+    const call = { handle: new Uint8Array(HANDLE_BYTES), number: 0, isRetry: false, action };
+    const owner = { name, account: userAccount(name), watch: () => () => undefined };
+    return sessions.respond({ ...call, options: { level: "read-committed" } }, undefined, owner);
+  };
+  const held = Array.from({ length: 24 }, () => watch("ada"));
+  await expect(watch("ada")).rejects.toThrow(/user ada holds .* watched keys/);
+  expect(await cluster.until(watch("bob"))).toEqual({ type: "changed", keys: [] });
+  await cluster.until(Promise.all(held));
+  expect(await cluster.until(watch("ada"))).toEqual({ type: "changed", keys: [] });
 });

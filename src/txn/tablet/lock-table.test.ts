@@ -69,6 +69,23 @@ describe("strengthsConflict()", () => {
 });
 
 describe("LockTable", () => {
+  test("lock-table/reserve: smaller transactions get locks after larger ones have filled the table", () => {
+    const table = new LockTable({ entriesMax: 4_000 });
+    let [transactions, keys] = [0, 0];
+    /** The number of locks that a new transaction gets. */
+    const take = (count: number): number => {
+      const transaction = transactionOf(++transactions);
+      let taken = 0;
+      while (taken < count && table.acquireIfFree(transaction, `k${keys++}`, "update")) taken++;
+      return taken;
+    };
+    expect([take(5_000), take(5_000)]).toEqual([4_000, 10]);
+    while (take(10) === 10);
+    expect([table.entries, take(10)]).toEqual([8_001, 1]);
+    while (take(1) === 1);
+    expect(table.entries).toBe(12_000);
+  });
+
   test("a lock that is taken immediately passes no holder, no pin, no waiting request and no limit (lock-table/no-conflict, lock-table/fifo)", () => {
     const rig = new Rig(3);
     const { table } = rig;

@@ -22,6 +22,8 @@
  * lock-table/retry-keeps-place. A retry of a waiting request takes the queue position of the original. Otherwise it
  *     would wait for the requests behind the original, which wait for its transaction as soon as the original is
  *     granted and the response is lost.
+ * lock-table/reserve. Transactions with few locks may exceed `entriesMax`, the smallest the most. So a client with a
+ *     few dozen large transactions, or a few hundred of medium size, does not stop the ordinary ones of others.
  * lock-table/unlock-epoch. A partial unlock does not affect a lock that its transaction has requested after sending it,
  *     in whatever order and however often the two messages arrive.
  *
@@ -116,6 +118,12 @@ interface Lock {
   readonly waiters: Waiter[];
 }
 
+/** lock-table/reserve: a transaction with at most this share of `entriesMax` may fill that many times `entriesMax`. */
+const RESERVES = [
+  { share: 1 / 400, factor: 2 },
+  { share: 1 / 4_000, factor: 3 },
+] as const;
+
 const held = ({ hint, pin }: Holder): MaybeRank => combineRanks(hint, pin);
 
 const isInLine = ({ yieldsTo }: Waiter): boolean => yieldsTo === undefined;
@@ -175,8 +183,16 @@ export class LockTable {
       replaced.push(before.id);
       return "waiting";
     }
-    if (this.entries >= this.#entriesMax && (own === undefined || own.hint < 0)) return "full";
+    if (this.#isFull(request.transaction) && (own === undefined || own.hint < 0)) return "full";
     return this.#enqueue(lock ?? this.#lock(request.name), request, rank);
+  }
+
+  /** lock-table/reserve */
+  #isFull(transaction: TransactionId): boolean {
+    const [entries, max] = [this.entries, this.#entriesMax];
+    if (entries < max) return false;
+    const own = (this.#held.get(transaction)?.size ?? 0) + 1;
+    return !RESERVES.some(({ share, factor }) => own <= share * max && entries < factor * max);
   }
 
   #enqueue(lock: Lock, request: LockRequest, rank: StrengthRank): LockReply {
@@ -208,7 +224,7 @@ export class LockTable {
       own.epoch = Math.max(own.epoch, epoch);
       return true;
     }
-    if (this.entries >= this.#entriesMax) return false;
+    if (this.#isFull(transaction)) return false;
     if (lock !== undefined && (lock.waiters.some(isInLine) || !this.#isFree(lock, transaction, rank, 0))) return false;
     if (lock === undefined && this.#conflictingRuns(name, transaction, rank).length > 0) return false;
     this.#hold(lock ?? this.#lock(name), transaction, rank, epoch);
@@ -407,15 +423,15 @@ export class LockTable {
     return holder === undefined ? undefined : { hint: holder.hint, pin: holder.pin };
   }
 
-  /** The transactions that a waiting request waits for: holders, and earlier requests. */
-  blockers(id: number): readonly TransactionId[] {
+  /** The transactions that a waiting request waits for: all holders, and earlier requests up to `max` in total. */
+  blockers(id: number, max: number = Number.POSITIVE_INFINITY): readonly TransactionId[] {
     const waiter = this.#waiters.get(id);
     if (waiter === undefined) return [];
     const { lock, rank, transaction } = waiter;
     const found = new Set(this.#conflictingRuns(lock.name, transaction, rank));
     for (const [other, holder] of lock.holders) if (ranksConflict(held(holder), rank)) found.add(other);
     for (const before of lock.waiters) {
-      if (before === waiter) break;
+      if (before === waiter || found.size >= max) break;
       if (blocks(before, rank)) found.add(before.transaction);
     }
     found.delete(transaction);

@@ -73,6 +73,8 @@ type RejectionReason = Extract<TabletResponse, { readonly type: "lock-rejected" 
 
 const NOT_DONE: TabletResponse = { type: "done" };
 const NO_HEARTBEATS: TabletResponse = { type: "unavailable", why: "the transaction has sent no heartbeats" };
+/** Listing a whole queue for each of its requests would take quadratic time. */
+const BLOCKERS_MAX = 64;
 /** Number of checks for holders without heartbeats per `lockTtlMs`. */
 const CHECKS_PER_TTL = 6;
 /** Ticks come at least every half second while locks are held. */
@@ -224,7 +226,7 @@ export class RowLocks {
     this.#waiting.set(id, request);
     if (waitMs <= 0) return this.#reject(id, "timeout");
     const intent = intentOn(this.#port.state, key);
-    const by = this.#table.blockers(id).map((holder) => {
+    const by = this.#table.blockers(id, BLOCKERS_MAX).map((holder) => {
       return { transaction: holder, key, anchor: intent?.transaction === holder ? intent.anchor : undefined };
     });
     this.#port.blocked(id, transaction, by);
@@ -411,7 +413,7 @@ export class RowLocks {
   }
 
   #reject(id: number, why: RejectionReason): void {
-    const holders = this.#table.blockers(id);
+    const holders = this.#table.blockers(id, BLOCKERS_MAX);
     const granted = this.#table.cancel(id);
     this.#respondRejected(id, why, holders);
     this.#granted(granted);
