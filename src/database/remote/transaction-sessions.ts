@@ -26,8 +26,10 @@
  * 4 only after it has the response to call 3.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { type Account, Resource } from "../../base/ledger.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type {
+  KeyWatchCall,
   PlainTransaction,
   PlainTransactionOptions,
   PlainWrite,
@@ -56,6 +58,9 @@ interface LastCall {
 }
 
 const PAGE_BYTES = 4 * 1024 * 1024;
+/** With these, one user reaches neither the gateway's limit on watch calls, nor from three nodes that of a tablet. */
+const WATCHED_KEYS_MAX = 27_000;
+const WATCH_CALL_KEYS_MIN = 4;
 
 const ACKNOWLEDGED: CallResponse = { type: "acknowledged" };
 const LOST: TransactionOutcome = { type: "retry", why: "unavailable" };
@@ -85,6 +90,12 @@ export class TransactionSessions {
   readonly #transactions: OpenTransactions;
   readonly #sessions: ProtocolTransactions<Session, LastCall>;
   readonly #closing = new AbortController();
+  readonly #watchedKeys = new Resource({
+    name: "watched_keys",
+    unit: "watched keys",
+    max: WATCHED_KEYS_MAX,
+    next: "close some watches",
+  });
 
   constructor(service: TransactionService, transactions: OpenTransactions) {
     this.#service = service;
@@ -115,8 +126,7 @@ export class TransactionSessions {
       const result = await this.#transactions.within(read, owner?.account);
       return { type: "result", result }; // txn-session/stateless-read
     }
-    if (action.type === "watch")
-      return { type: "changed", keys: await this.#service.watch?.(action, this.#closing.signal) };
+    if (action.type === "watch") return await this.#watch(action, owner?.account);
     const session = this.#sessions.get(handle);
     const last = session?.last ?? this.#sessions.outcomeOf(handle);
     if (last?.number === number) return await last.response; // txn-session/executed-once
@@ -131,6 +141,16 @@ export class TransactionSessions {
     const begun = this.#sessions.begin(handle, begin, { account: owner?.account });
     begun.onEnd = owner?.watch(() => this.#sessions.rollBack(handle));
     return await this.#execute(handle, begun, call, action, checkReader);
+  }
+
+  async #watch(call: KeyWatchCall, account: Account | undefined): Promise<CallResponse> {
+    const count = Math.max(call.keys.length, WATCH_CALL_KEYS_MIN);
+    if (account !== undefined) this.#watchedKeys.acquire(account, count, "watch keys");
+    try {
+      return { type: "changed", keys: await this.#service.watch?.(call, this.#closing.signal) };
+    } finally {
+      if (account !== undefined) this.#watchedKeys.release(account, count);
+    }
   }
 
   /** Responds to pending watch calls, so that they do not delay the node's shutdown. */
