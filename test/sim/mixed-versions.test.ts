@@ -59,6 +59,25 @@ describe.each([
   });
 });
 
+test("sequence/in-order begins with the finalized upgrade, and repeats no value of the nodes' own blocks", async () => {
+  await MixedCluster.run({ builds: ["old", "old", "old"] }, async (cluster) => {
+    const values = async (): Promise<readonly number[]> => {
+      const taken: number[] = [];
+      for (const node of [1, 2, 1]) taken.push(Number(await query(cluster, node, "select nextval('s')")));
+      return taken;
+    };
+    await query(cluster, 1, "create sequence s");
+    for (const node of [1, 2, 3]) await cluster.restart(node, "new");
+    expect(await values()).toEqual([1, 33, 2]);
+    await cluster.until("all members respond", async () => {
+      return (await cluster.at(1, ({ node }) => node.version.status())).blockers.length === 0;
+    });
+    await finalize(cluster, 1);
+    for (const node of [1, 2]) await reaches(cluster, node, NEWEST);
+    expect(await values()).toEqual([65, 66, 67]);
+  });
+});
+
 test("cluster-version/new-cluster: a new cluster starts at the newest version", async () => {
   await MixedCluster.run({ builds: ["new", "new", "new"] }, async (cluster) => {
     for (const node of [1, 2, 3]) await reaches(cluster, node, NEWEST);

@@ -1,5 +1,5 @@
 /**
- * Drains the row locks that a planned change of a tablet would lose (tablet-control/drain-locks).
+ * Drains the row locks that a planned change of a tablet would have to hand over (tablet-control/drain-locks).
  * Owns    when the tablet's `LockGate` is closed.
  * Leaves  the change, and its maximum wait, to the controller.
  *
@@ -24,7 +24,7 @@ const DRAIN_MS = 1_000;
 const PAUSE_MS = 10_000;
 /** The change takes a few round trips. If it has not happened by then, locks are granted again. */
 const CHANGE_MS = 1_000;
-/** Short transactions that did not end in any attempt lose their locks after this time. */
+/** Short transactions that did not end in any attempt are not waited for after this time. */
 const SHORT_WAIT_MS = 60_000;
 
 /**

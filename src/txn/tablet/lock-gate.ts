@@ -1,5 +1,5 @@
 /**
- * Keeps transactions from getting their first lock in a tablet, shortly before a change that would lose it.
+ * Keeps transactions from getting their first lock in a tablet, shortly before a change that would move it.
  * Leaves  the timing to `node/tablets/lock-drain.ts`. Safety does not depend on it: the commit checks each lock
  *         (row-lock/lost-lock).
  * Source  new transactions wait while the active ones end, as before a commit consistent checkpoint: Bernstein,
