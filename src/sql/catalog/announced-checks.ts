@@ -2,26 +2,27 @@
  * Announced checks: constraints that writers already enforce while an ALTER TABLE validates the existing rows (ADR 43).
  *
  * online-ddl/check-resolved. An announcement is eventually published or withdrawn, whatever happens to its statement.
- *     The statement holds the catalog lock while it validates (catalog/serialized-ddl), so any other holder of that
- *     lock may withdraw the announcement: the next DDL statement, or any node whose writers enforce it.
+ *     The statement holds the lock of the table's descriptor while it validates (catalog/object-locks), so any other
+ *     holder of that lock may withdraw the announcement: the next ALTER TABLE, or any node whose writers enforce it.
  *
  * Withdrawing needs no table lock. A writer with the older catalog only checks more than it has to.
  *
  * online-ddl/log-withdrawn. A change log (ADR 49) is withdrawn if no statement uses it. A statement that uses it holds
- *     the catalog lock, as in online-ddl/check-resolved. The log's storage is discarded only under the table lock, or a
+ *     that lock, as in online-ddl/check-resolved. The log's storage is discarded only under the table lock, or a
  *     writer could add an entry after the cleanup. The wait for that lock is short, because new writers queue behind
  *     it. Without the lock the log only stops growing, and its storage is left for a later attempt.
  */
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { BLOCKED_MS } from "../../txn/deadlock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
-import { hasState, SqlError } from "../sql-error.ts";
+import { hasState } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { CatalogIndex } from "./catalog.ts";
-import { CatalogChange } from "./catalog-change.ts";
+import { type CatalogChange, changeCatalog } from "./catalog-change.ts";
 import { type CatalogStore } from "./catalog-store.ts";
 import type { CatalogVersion } from "./catalog-version.ts";
+import { ignoreSqlError } from "./lease-rows.ts";
 import type { Oid, Table } from "./relation.ts";
 
 const LOCK_MS = 1_000;
@@ -41,12 +42,12 @@ const byAnnouncement: CatalogIndex = (object) => {
 export const announcedTables = (catalog: CatalogVersion): readonly Table[] =>
   catalog.find(byAnnouncement, "checks").filter((it) => it.kind === "table");
 
-/** Withdraws all announcements except the one with the id `own`. */
-export function withdrawChecks(change: CatalogChange, own?: number): void {
-  for (const { announced, ...table } of announcedTables(change.catalog)) {
-    if (announced === undefined || announced.id === own) continue;
-    change.put({ ...table, constraints: table.constraints.filter(({ oid }) => !announced.constraints.includes(oid)) });
-  }
+/** Withdraws the table's announcement, unless it has the id `own`. The statement has locked the descriptor. */
+export function withdrawChecks(change: CatalogChange, oid: Oid, own?: number): void {
+  const found = change.catalog.tableOf(oid);
+  if (found?.announced === undefined || found.announced.id === own) return;
+  const { announced, ...table } = found;
+  change.put({ ...table, constraints: table.constraints.filter((it) => !announced.constraints.includes(it.oid)) });
 }
 
 const loggedTables = (catalog: CatalogVersion): readonly Table[] =>
@@ -80,30 +81,36 @@ async function withdrawLog(transaction: SqlTransaction, change: CatalogChange, t
 export async function withdrawIndex(change: CatalogChange, of: { table: Oid; index: Oid }): Promise<void> {
   const table = change.catalog.tableOf(of.table);
   const index = table?.indexes.find((one) => one.oid === of.index);
-  // REINDEX may have completed it while this transaction waited for the catalog.
+  // REINDEX may have completed it while this transaction waited for the table.
   if (table === undefined || index === undefined || index.state === "public") return;
   await change.lockTable(table.rows);
   change.discardStorage(index.storage);
   change.put({ ...table, indexes: table.indexes.filter((one) => one !== index) });
 }
 
-/** Withdraws in a separate transaction. If the catalog is locked or unavailable, `withdrawAbandoned` retries. */
+/** Withdraws in separate transactions. If a table is locked or unavailable, `withdrawAbandoned` retries. */
 export async function tryWithdrawing(service: TransactionService, store: CatalogStore, database: Oid): Promise<void> {
-  const transaction = new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: LOCK_MS });
-  try {
-    if (hasNoAnnouncement(await store.current(database))) return;
-    const statement = transaction.statement();
-    const change = await CatalogChange.begin(database, store, statement, undefined);
-    withdrawChecks(change);
-    for (const table of loggedTables(change.catalog)) await withdrawLog(transaction, change, table);
-    await change.finish();
-    await statement.finish();
-    await transaction.commit();
-  } catch (error) {
-    if (!(error instanceof SqlError)) throw error;
-  } finally {
-    transaction.rollBack();
+  const catalog = await store.current(database).catch(ignoreSqlError);
+  for (const { oid } of catalog ? new Set([...announcedTables(catalog), ...loggedTables(catalog)]) : []) {
+    const transaction = new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: LOCK_MS });
+    try {
+      await changeCatalog(store, database, transaction, (change) => withdrawFrom(transaction, change, oid));
+      await transaction.commit();
+    } catch (error) {
+      ignoreSqlError(error);
+    } finally {
+      transaction.rollBack();
+    }
   }
+}
+
+async function withdrawFrom(transaction: SqlTransaction, change: CatalogChange, oid: Oid): Promise<void> {
+  const found = change.catalog.tableOf(oid);
+  if (found === undefined) return;
+  await change.lockObject(found);
+  withdrawChecks(change, oid);
+  const table = loggedTables(change.catalog).find((it) => it.oid === oid);
+  if (table !== undefined) await withdrawLog(transaction, change, table);
 }
 
 /** Keeps state for each database that this node has used. */

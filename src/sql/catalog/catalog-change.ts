@@ -2,12 +2,15 @@
  * The catalog change of one DDL statement: a new version visible only to its transaction, and the rows that publish it
  * at commit.
  *
- * catalog/serialized-ddl. A transaction that changes the catalog locks the catalog header until it ends. So the catalog
- *     changes of a database are serialized.
+ * catalog/object-locks. A statement locks what it has changed and what that depends on (`object-locks.ts`), until its
+ *     transaction ends. After it has got a lock, it compares its version with the newest one, and starts again if they
+ *     differ in what the lock protects. Above READ COMMITTED it fails with 40001 instead.
+ * catalog/locked-before-rows. A statement locks a table's descriptor and types before it reads the rows, so these have
+ *     the schema that it knows.
  * catalog/table-lock. A transaction that alters a table locks and writes the table's first key; a transaction that
  *     writes rows holds a weaker lock on the same key. So no row is written under an outdated schema: the writer waits
  *     for the change, or the change waits for the writer.
- * catalog/temporary-unlocked. A statement that changes only temporary objects takes neither lock, revokes no lease, and
+ * catalog/temporary-unlocked. A statement that changes only temporary objects takes no lock, revokes no lease, and
  *     leaves the version of the shared catalog unchanged.
  * catalog/index-after-snapshot. An index is built from the newest rows. Above READ COMMITTED they may differ from those
  *     of the transaction's snapshot, so its queries do not scan that index. Unique keys and ON CONFLICT use it.
@@ -16,13 +19,15 @@
  * Without catalog/table-lock: T1 plans an INSERT. T2 adds an index and backfills it. If T1 could commit now, its row
  * would be missing from the index.
  */
-import { assert } from "../../base/assert.ts";
+import { combineStrengths, strengthCovers } from "../../txn/lock-strength.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
-import type { StatementReads } from "../storage/statement-reads.ts";
+import type { SqlTransaction } from "../storage/sql-transaction.ts";
+import { type CatalogDraft, conflictOf, emptyDraft, rebased, writeVersion } from "./catalog-draft.ts";
+import { tableOfStorage } from "./catalog-indexes.ts";
 import {
-  type CatalogHeader,
   type CatalogStore,
   databaseDropped,
   decodeHeader,
@@ -34,26 +39,17 @@ import {
   storageIdsOf,
 } from "./catalog-store.ts";
 import type { CatalogVersion, CatalogChange as Change } from "./catalog-version.ts";
-import { type DdlLock, waitingLock } from "./ddl-locks.ts";
+import { type DdlLock, DdlRestart, withDdlLocks } from "./ddl-locks.ts";
+import { rolesNamedBy } from "./named-roles.ts";
+import { lockNameOf, ObjectLocks, objectLockKey } from "./object-locks.ts";
+import { OidBlock, oidCounterKey } from "./oid-blocks.ts";
+import type { IntegerMap, StringMap } from "./persistent-map.ts";
 import { type CatalogObject, type Index, isTemporary, type Oid, type Table, TEMPORARY_SCHEMA_OID } from "./relation.ts";
 import { roleKey } from "./role-locks.ts";
 import { asShared, TemporaryObjects, type TemporarySchema } from "./temporary-objects.ts";
+import { checkTypesExist } from "./user-types.ts";
 
-const BOOL = 16;
-
-/** A transaction's catalog changes so far. Immutable, so a savepoint can keep it. */
-export interface CatalogDraft {
-  readonly catalog: CatalogVersion;
-  /** The transaction has allocated the OIDs from `firstOid` to before `nextOid`. A rollback frees them. */
-  readonly firstOid: Oid;
-  readonly nextOid: Oid;
-  /** The catalog version after the commit. */
-  readonly committedVersion: number;
-  /** Storages that the transaction has created. No other transaction reads them before the commit. */
-  readonly storageIds: ReadonlySet<number>;
-  /** The storages of the indexes that its queries must not scan (catalog/index-after-snapshot). */
-  readonly unscannableIndexes?: ReadonlySet<number>;
-}
+const LOCKS_PER_CALL = 256;
 
 /** The temporary schema of the statement's session, and its objects in the statement's transaction. */
 export interface TemporaryState {
@@ -66,10 +62,20 @@ export class CatalogLockNeeded extends Error {
   override readonly name = "CatalogLockNeeded";
 }
 
-interface ChangeContext extends Pick<CatalogChange, "database" | "store" | "statement"> {
+export interface ChangeOptions {
+  readonly lock: DdlLock;
+  readonly temporary?: TemporaryState | undefined;
+  /** Above READ COMMITTED: the statement uses the catalog of the transaction's snapshot. */
+  readonly usesSnapshot?: boolean;
+  /** The object that the statement alters. It is locked first, so the statement sees its newest definition. */
+  readonly target?: (catalog: CatalogVersion) => CatalogObject | undefined;
+}
+
+interface ChangeContext extends Pick<CatalogChange, "database" | "store" | "statement">, Omit<ChangeOptions, "lock"> {
   /** undefined: the statement may change only temporary objects. */
   readonly lock: DdlLock | undefined;
-  readonly temporary: TemporaryState | undefined;
+  /** undefined: the OIDs come from the header (oid-blocks/or-header). */
+  readonly oids?: OidBlock | undefined;
 }
 
 export class CatalogChange {
@@ -77,15 +83,21 @@ export class CatalogChange {
   readonly store: CatalogStore;
   readonly statement: SqlStatement;
   readonly #lock: DdlLock | undefined;
+  readonly #usesSnapshot: boolean;
+  /** Before the statement. */
+  readonly #draft: CatalogDraft;
+  #locks: StringMap<LockStrength>;
   /** Without the temporary objects. */
   #catalog: CatalogVersion;
   readonly #session: TemporaryState | undefined;
   #temporary: TemporaryObjects;
-  readonly #firstOid: Oid;
+  readonly #oids: OidBlock | undefined;
+  #oidCount = 0;
   #nextOid: Oid;
-  readonly #committedVersion: number;
-  readonly #storageIds: Set<number>;
+  #storageIds: IntegerMap<true>;
   readonly #unscannableIndexes: Set<number>;
+  /** The shared objects that this statement has put or dropped. */
+  readonly #written = new Set<Oid>();
   /** Storages that this statement has created. */
   readonly #created = new Set<number>();
   /** The arguments of `asShared` since the last `takeUnshared`. */
@@ -103,35 +115,50 @@ export class CatalogChange {
     this.store = context.store;
     this.statement = context.statement;
     this.#lock = context.lock;
+    this.#usesSnapshot = context.usesSnapshot === true;
+    this.#oids = context.oids;
+    this.#draft = draft;
+    this.#locks = draft.locks;
     this.#catalog = draft.catalog;
-    this.#firstOid = draft.firstOid;
     this.#nextOid = draft.nextOid;
-    this.#committedVersion = draft.committedVersion;
-    this.#storageIds = new Set(draft.storageIds);
+    this.#storageIds = draft.storageIds;
     this.#unscannableIndexes = new Set(draft.unscannableIndexes);
   }
 
-  /** `draft`: the changes of earlier statements. Waits for other DDL transactions (catalog/serialized-ddl). */
+  /** `draft`: the changes of earlier statements. Call it inside `withDdlLocks`. */
   static async begin(
     database: Oid,
     store: CatalogStore,
     statement: SqlStatement,
     draft: CatalogDraft | undefined,
-    lock: DdlLock = waitingLock,
-    temporary?: TemporaryState,
+    options: ChangeOptions,
   ): Promise<CatalogChange> {
-    const context = { database, store, statement, lock, temporary };
-    if (draft !== undefined) return new CatalogChange(context, draft, true);
-    const bytes = await lock(statement, headerKey(database));
-    if (bytes === undefined) throw databaseDropped(); // restores and background tasks have no session in it
-    const { version, nextOid } = decodeHeader(bytes);
-    // The statement has no snapshot yet, so it takes one now, under the lock. No newer catalog can appear.
-    const catalog = await store.load(database, statement);
-    return new CatalogChange(
-      context,
-      { catalog, firstOid: nextOid, nextOid, committedVersion: version + 1, storageIds: new Set() },
-      false,
-    );
+    const { lock, temporary, usesSnapshot = false, target } = options;
+    const isExclusive = draft?.firstOid !== undefined || !store.isUpgraded;
+    const firstOid = draft?.firstOid ?? (isExclusive ? await lockHeader(database, statement, lock) : undefined);
+    const targetIn = ({ catalog }: CatalogDraft): CatalogObject | undefined => {
+      const object = target?.(temporary?.objects.over(catalog) ?? catalog);
+      return object === undefined || isTemporary(object) ? undefined : object;
+    };
+    const newest = async (): Promise<CatalogDraft> => {
+      if (draft === undefined) return emptyDraft(await store.current(database));
+      return usesSnapshot ? draft : rebased(draft, await store.current(database));
+    };
+    let start = await newest();
+    const named = targetIn(start);
+    if (named !== undefined && start.locks.get(lockNameOf(named.oid)) !== "update") {
+      const key = objectLockKey(database, lockNameOf(named.oid));
+      await (usesSnapshot ? statement.lockKey(key, "update") : lock(statement, key)); // `lockKey` takes no snapshot
+      start = await newest();
+    }
+    // If this is the transaction's first statement, its snapshot is newer than that lock.
+    if (usesSnapshot && draft === undefined) start = emptyDraft(await store.load(database, statement));
+    if (firstOid !== undefined) start = { ...start, firstOid, nextOid: Math.max(start.nextOid, firstOid) };
+    const oids = firstOid === undefined ? await OidBlock.ready(store, database) : undefined;
+    const change = new CatalogChange({ ...options, database, store, statement, oids }, start, draft !== undefined);
+    const altered = targetIn(start);
+    if (altered !== undefined) await change.lockObject(altered);
+    return change;
   }
 
   /** catalog/temporary-unlocked. The methods fail with `CatalogLockNeeded` for any other object. */
@@ -140,8 +167,7 @@ export class CatalogChange {
     catalog: CatalogVersion,
     draft: CatalogDraft | undefined,
   ): CatalogChange {
-    const unchanged = draft ?? { catalog, firstOid: 0, nextOid: 0, committedVersion: 0, storageIds: new Set<number>() };
-    return new CatalogChange({ ...context, lock: undefined }, unchanged, draft !== undefined);
+    return new CatalogChange({ ...context, lock: undefined }, draft ?? emptyDraft(catalog), draft !== undefined);
   }
 
   get catalog(): CatalogVersion {
@@ -162,32 +188,29 @@ export class CatalogChange {
   get draft(): CatalogDraft | undefined {
     if (!this.#isChanged && !this.#hadDraft) return undefined;
     return {
+      ...this.#draft,
       catalog: this.#catalog,
-      firstOid: this.#firstOid,
+      locks: this.#locks,
       nextOid: this.#nextOid,
-      committedVersion: this.#committedVersion,
-      storageIds: new Set(this.#storageIds),
+      storageIds: this.#storageIds,
       unscannableIndexes: new Set(this.#unscannableIndexes),
     };
   }
 
-  /**
-   * Fails with 40001 if this snapshot has a newer catalog, which means that the catalog/serialized-ddl lock was lost
-   * and the commit would fail too. Only for the first statement of a transaction.
-   */
-  async checkNoOtherChange(reads: StatementReads): Promise<void> {
-    this.#requireLock();
-    const [bytes] = await reads.get([headerKey(this.database)]);
-    if (bytes !== undefined && decodeHeader(bytes).version === this.#committedVersion - 1) return;
-    throw concurrentUpdate();
+  /** Fails with 40001 if another transaction has changed what this one has locked, as the commit would. */
+  async checkNoOtherChange(): Promise<void> {
+    rebased({ ...this.#draft, locks: this.#locks }, await this.store.current(this.database));
   }
 
   newOid(): Oid {
     if (this.#lock === undefined && this.#session !== undefined) return this.#session.schema.newOid(this.catalog);
-    if (this.#nextOid >= TEMPORARY_SCHEMA_OID)
+    const oid = this.#oids === undefined ? this.#nextOid : this.#oids.take(this.#oidCount++);
+    if (oid === undefined) throw new DdlRestart("the statement needs more OIDs");
+    if (oid >= TEMPORARY_SCHEMA_OID)
       throw new SqlError("54000", "the database has used all OIDs", { hint: "Copy it to a new one with pg_dump." });
-    this.#isChanged = true; // the header has to record the OID, even if a temporary object gets it
-    return this.#nextOid++;
+    if (this.#oids === undefined) this.#isChanged = true; // the header has to record it, even for a temporary object
+    this.#nextOid = Math.max(this.#nextOid, oid + 1);
+    return oid;
   }
 
   put(...objects: readonly CatalogObject[]): void {
@@ -223,7 +246,7 @@ export class CatalogChange {
   /** Allocates a storage id for new rows or index entries. */
   async newStorage(): Promise<number> {
     const storage = await this.store.allocateStorageId();
-    if (this.#lock !== undefined) this.#storageIds.add(storage);
+    if (this.#lock !== undefined) this.#storageIds = this.#storageIds.with(storage, true);
     this.#created.add(storage);
     return storage;
   }
@@ -263,12 +286,14 @@ export class CatalogChange {
    */
   async lockTable({ storage }: { readonly storage: number }): Promise<void> {
     this.checkNoPendingChecks({ storage });
+    await this.#lockDescriptor(storage, "update");
     await this.blockWriters({ storage });
   }
 
   /** Like `lockTable`, for a table that is not altered and so may have pending checks. */
   async blockWriters({ storage }: { readonly storage: number }): Promise<void> {
     if (storagesOf(this.#temporary).has(storage)) return;
+    await this.#lockDescriptor(storage, "key-share");
     const key = storagePrefix(storage);
     await this.revokeLeases();
     await this.lockKey(key);
@@ -282,10 +307,62 @@ export class CatalogChange {
   }
 
   /** role-locks/shared-by-users. Call before looking for the uses of a role that is to lose its name. */
-  async lockRole(name: string): Promise<void> {
+  async lockRole({ name, serial }: { readonly name: string; readonly serial: number }): Promise<void> {
     const key = roleKey(name);
     await this.lockKey(key);
-    this.statement.remove(key); // the new version fails a transaction that has lost its shared lock
+    // role-locks/unused-when-removed. The new version also fails a transaction that has lost its shared lock.
+    this.statement.update(key, encodeCatalogValue(serial));
+    const changes = (await this.store.current(this.database)).changesSince(this.#draft.base);
+    if (changes.flat().some((it) => it !== undefined && rolesNamedBy(it).includes(name))) this.#restart(key, "update");
+  }
+
+  /** catalog/locked-before-rows. Excludes other changes of the object, and of the types that it is made of. */
+  async lockObject(object: CatalogObject, strength: LockStrength = "update"): Promise<void> {
+    if (!isTemporary(object)) await this.#acquire(ObjectLocks.onObject(this.#catalog, object, strength));
+  }
+
+  async #lockDescriptor(storage: number, strength: LockStrength): Promise<void> {
+    const table = tableOfStorage(this.#catalog, storage) ?? tableOfStorage(this.#draft.catalog, storage);
+    if (table !== undefined) await this.lockObject(table, strength);
+  }
+
+  /** catalog/object-locks. Call once, after the last change and inside `withDdlLocks`. */
+  async lockChanges(): Promise<void> {
+    if (this.#written.size > 0) await this.#acquire(ObjectLocks.of(this.#draft.catalog, this.#catalog, this.#written));
+  }
+
+  /** catalog/object-locks */
+  async #acquire({ strengths }: ObjectLocks): Promise<void> {
+    const lock = this.#requireLock();
+    const missing = [...strengths].filter(([name, strength]) => {
+      const held = this.#locks.get(name);
+      return held === undefined || !strengthCovers(held, strength);
+    });
+    if (missing.length === 0 && !this.#usesSnapshot) return;
+    // The strongest first: two statements that had both taken the weaker lock of a key would wait for each other.
+    missing.sort(([a, x], [b, y]) => Number(x === "key-share") - Number(y === "key-share") || (a < b ? -1 : 1));
+    const keyOf = (name: string): Uint8Array => objectLockKey(this.database, name);
+    const [first, ...others] = missing;
+    if (first !== undefined) await lock(this.statement, keyOf(first[0]), first[1]); // `lock` counts those that it takes
+    for (const [strength, group] of Map.groupBy(others, ([, it]) => it)) {
+      for (let at = 0; at < group.length; at += LOCKS_PER_CALL) {
+        const keys = group.slice(at, at + LOCKS_PER_CALL).map(([name]) => keyOf(name));
+        if ((await this.statement.getLockedIfFree(keys, strength)) !== undefined) continue;
+        for (const key of keys) await lock(this.statement, key, strength);
+      }
+    }
+    for (const [name, strength] of missing)
+      this.#locks = this.#locks.with(name, combineStrengths(this.#locks.get(name) ?? strength, strength));
+    const committed = ObjectLocks.of(this.#draft.base, await this.store.current(this.database));
+    // newest-privileges/each-statement: the snapshot may have privileges that were revoked since.
+    const isRevoked = (name: string): boolean =>
+      this.#usesSnapshot && committed.strengths.get(name) === "no-key-update";
+    const name = conflictOf(strengths, committed) ?? [...strengths.keys()].find(isRevoked);
+    if (name !== undefined) this.#restart(keyOf(name), strengths.get(name) ?? "update");
+  }
+
+  #restart(key: Uint8Array, strength: LockStrength): never {
+    throw this.#usesSnapshot ? concurrentUpdate() : new DdlRestart("the catalog has changed", { key, strength });
   }
 
   /** catalog/no-hold-and-wait. Locks a key outside this catalog, and returns its value. */
@@ -307,6 +384,7 @@ export class CatalogChange {
     if (changes.length === 0) return;
     this.#requireLock();
     this.#catalog = this.#catalog.withUncommitted(changes);
+    for (const { oid } of changes) this.#written.add(oid);
     this.#isChanged = true;
   }
 
@@ -316,9 +394,7 @@ export class CatalogChange {
     if (!this.#isChanged) return;
     await this.revokeLeases();
     // A catalog with a missing type could not even be repaired. Fail this statement rather than all later ones.
-    assert(this.#catalog.types.byOid(BOOL) !== undefined, "a catalog has types");
-    const header: CatalogHeader = { version: this.#committedVersion, nextOid: this.#nextOid };
-    this.statement.update(headerKey(this.database), encodeCatalogValue(header));
+    checkTypesExist(this.#draft.catalog, this.#catalog);
   }
 
   /** dropped-storage/owned */
@@ -330,6 +406,38 @@ export class CatalogChange {
       if (!before.has(storage))
         this.statement.update(garbageKey(storage), encodeCatalogValue(this.#session.schema.owner));
   }
+}
+
+/** oid-blocks/or-header. An older build expects that DDL locks the whole catalog. Returns the header's next OID. */
+async function lockHeader(database: Oid, statement: SqlStatement, lock: DdlLock): Promise<Oid | undefined> {
+  const bytes = await lock(statement, headerKey(database));
+  if (bytes === undefined) throw databaseDropped(); // restores and background tasks have no session in it
+  const [counter] = await statement.getNewest([oidCounterKey(database)]);
+  return counter === undefined ? decodeHeader(bytes).nextOid : undefined;
+}
+
+/**
+ * Changes the catalog outside a session, in a transaction at READ COMMITTED that the caller commits next. `work` may be
+ * called again. `version` is for `CatalogStore.cacheVersion`.
+ */
+export async function changeCatalog<T>(
+  store: CatalogStore,
+  database: Oid,
+  transaction: SqlTransaction,
+  work: (change: CatalogChange) => Promise<T>,
+): Promise<{ readonly result: T; readonly version: CatalogVersion | undefined }> {
+  const attempt = async (lock: DdlLock): Promise<readonly [CatalogChange, T]> => {
+    const begun = await CatalogChange.begin(database, store, transaction.statement(), undefined, { lock });
+    const done = await work(begun);
+    await begun.lockChanges();
+    return [begun, done];
+  };
+  const revokeLeases = (statement: SqlStatement): Promise<void> => store.leases.revoke(database, statement);
+  const [change, result] = await withDdlLocks(transaction, attempt, { revokeLeases });
+  await change.finish();
+  await change.statement.finish();
+  const { draft } = change;
+  return { result, version: draft && (await writeVersion(store, database, transaction.statement(), draft)) };
 }
 
 const storagesOf = ({ objects }: TemporaryObjects): ReadonlySet<number> =>

@@ -8,8 +8,10 @@
  *     60 00000000 · fffffff1 · …             table statistics (`statistics/statistics-store.ts`)
  *     60 00000000 · fffffff2 · …             restores from backups (`restore/staged-rows.ts`)
  *     60 00000000 · fffffff3 · gid           only locked: a prepared transaction (`storage/prepared-names.ts`)
- *     60 00000000 · fffffff4 · OID           only locked: a role (`role-locks.ts`)
+ *     60 00000000 · fffffff4 · OID           the lock of a role (`role-locks.ts`)
  *     60 00000000 · fffffff5 · …             the OIDs that recent versions have changed (`version-log.ts`)
+ *     60 00000000 · fffffff6 · …             only locked: objects and names (`object-locks.ts`)
+ *     60 00000000 · fffffff7 · database      the OIDs that nodes have reserved (`oid-blocks.ts`)
  *     60 00000000 · ffffffff · storage id    a dropped or temporary storage (`dropped-storages.ts`)
  *
  * catalog/own-snapshot. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the
@@ -70,6 +72,8 @@ export const STORAGE_COUNTER = 1;
 export const statisticsDatabase = 0xffff_fff1;
 /** Where the OIDs that recent catalog versions have changed are stored, by database. */
 export const versionLogDatabase = 0xffff_fff5;
+/** Where the counters of reserved OIDs are stored, by database. */
+export const oidCounterDatabase = 0xffff_fff7;
 /** Where the queues of notifications are stored, by database. */
 export const queuesDatabase = 0xffff_fffe;
 /** Where dropped storages are listed. */
@@ -163,14 +167,21 @@ const readOnly: LeaseRevoker = {
   revoke: () => Promise.resolve(assert(false, "a store without leases changes no catalog")),
 };
 
+/** What a node knows about a database besides its newest catalog. */
+interface DatabaseState {
+  /** The newest first. */
+  earlier: readonly CatalogVersion[];
+  /** That of the newest header that the node has read. */
+  nextOid: Oid;
+}
+
 /** The list of databases, and a cache of the newest catalog of each database in use. */
 export class CatalogStore {
   readonly leases: LeaseRevoker;
   readonly #features: FeatureGates | undefined;
   readonly #service: TransactionService;
   readonly #newest = new Map<Oid, CatalogVersion>();
-  /** The newest first. */
-  readonly #earlier = new Map<Oid, readonly CatalogVersion[]>();
+  readonly #states = new Map<Oid, DatabaseState>();
   /** By database and version. They resolve when the load has ended, also if it has failed. */
   readonly #loading = new Map<string, Promise<CatalogVersion | undefined>>();
   #storageIds: number[] = [];
@@ -198,20 +209,28 @@ export class CatalogStore {
   }
 
   cachedDatabases(): Iterable<Oid> {
-    return this.#newest.keys();
+    return this.#states.keys();
+  }
+
+  stateOf(database: Oid): DatabaseState {
+    const state = this.#states.get(database) ?? { earlier: [], nextOid: 0 };
+    this.#states.set(database, state);
+    return state;
   }
 
   /** Called when the database has been dropped. */
   forget(database: Oid): void {
     this.#newest.delete(database);
-    this.#earlier.delete(database);
+    this.#states.delete(database);
   }
 
   /** catalog/own-snapshot. The catalog at the snapshot of a statement. */
   async load(database: Oid, reads: StatementReads): Promise<CatalogVersion> {
     const [bytes] = await reads.get([headerKey(database)]);
     if (bytes === undefined) throw databaseDropped(); // by another node
-    const { version } = decodeHeader(bytes);
+    const { version, nextOid } = decodeHeader(bytes);
+    const state = this.stateOf(database);
+    state.nextOid = Math.max(state.nextOid, nextOid);
     const id = `${database}/${version}`;
     // catalog/loaded-once. A load ends with the statement that runs it, so another one may have to take over.
     for (;;) {
@@ -234,7 +253,7 @@ export class CatalogStore {
   /** The newest first. */
   #versionsOf(database: Oid): readonly CatalogVersion[] {
     const newest = this.#newest.get(database);
-    return newest === undefined ? [] : [newest, ...(this.#earlier.get(database) ?? [])];
+    return newest === undefined ? [] : [newest, ...this.stateOf(database).earlier];
   }
 
   /** `earlier`: the newest cached version before this one. */
@@ -260,7 +279,7 @@ export class CatalogStore {
 
   /** Loads the current catalog, outside any statement. */
   async current(database: Oid): Promise<CatalogVersion> {
-    return await this.#transaction((transaction) => this.load(database, transaction.statement()));
+    return await this.transaction((transaction) => this.load(database, transaction.statement()));
   }
 
   /** Caches a version. Called after a DDL commit, so that this process need not load its own change. */
@@ -272,8 +291,8 @@ export class CatalogStore {
     this.#newest.set(database, catalog);
     if (cached === undefined) return;
     // The copy does not keep what other modules have cached for that version.
-    const earlier = [cached.with(cached.version, []), ...(this.#earlier.get(database) ?? [])];
-    this.#earlier.set(database, earlier.slice(0, EARLIER_VERSIONS_MAX));
+    const state = this.stateOf(database);
+    state.earlier = [cached.with(cached.version, []), ...state.earlier].slice(0, EARLIER_VERSIONS_MAX);
   }
 
   /** Creates the databases of a new cluster, in one transaction. Does nothing later, so a dropped one stays dropped. */
@@ -284,7 +303,7 @@ export class CatalogStore {
   async databases(): Promise<readonly SqlDatabase[]> {
     for (;;) {
       // After an outage the snapshot may be too old.
-      const found = await this.#transaction((transaction) => listDatabases(transaction)).catch(ignoreConflict);
+      const found = await this.transaction((transaction) => listDatabases(transaction)).catch(ignoreConflict);
       if (found !== undefined) return found;
     }
   }
@@ -292,7 +311,7 @@ export class CatalogStore {
   /** Returns false if one of the databases already exists. */
   async createDatabases(names: readonly string[], owner: string): Promise<boolean> {
     const contents = { header: FIRST_HEADER, objects: [publicSchema] };
-    return await this.#transaction((transaction) => this.addDatabases(transaction, names, owner, contents));
+    return await this.transaction((transaction) => this.addDatabases(transaction, names, owner, contents));
   }
 
   /** Like `createDatabases`, with this catalog, as the last statement of the caller's transaction. */
@@ -326,7 +345,7 @@ export class CatalogStore {
 
   /** The tables disappear immediately; their rows are removed in the background. */
   async dropDatabase({ oid }: SqlDatabase): Promise<void> {
-    await this.#transaction(async (transaction) => {
+    await this.transaction(async (transaction) => {
       const statement = transaction.statement();
       await statement.getLocked([headerKey(CLUSTER), headerKey(oid)], "update");
       await this.leases.revoke(oid, statement);
@@ -338,7 +357,7 @@ export class CatalogStore {
             statement.update(garbageKey(storage), encodeCatalogValue({}));
         }
       }
-      for (const reserved of [statisticsDatabase, queuesDatabase, versionLogDatabase]) {
+      for (const reserved of [statisticsDatabase, queuesDatabase, versionLogDatabase, oidCounterDatabase]) {
         for await (const page of transaction.statement().scan(prefixRange(objectKey(reserved, oid))))
           for (const [key] of page) statement.remove(key);
       }
@@ -361,7 +380,7 @@ export class CatalogStore {
   }
 
   async #reserveStorageIds(): Promise<void> {
-    const first = await this.#transaction(async (transaction) => {
+    const first = await this.transaction(async (transaction) => {
       const statement = transaction.statement();
       const key = objectKey(CLUSTER, STORAGE_COUNTER);
       const [bytes] = await statement.getLocked([key], "update");
@@ -377,7 +396,8 @@ export class CatalogStore {
     for (let i = 0; i < STORAGE_BATCH; i++) this.#storageIds.push(first + i);
   }
 
-  async #transaction<T>(work: (transaction: SqlTransaction) => Promise<T>): Promise<T> {
+  /** Runs and commits a separate transaction at READ COMMITTED. */
+  async transaction<T>(work: (transaction: SqlTransaction) => Promise<T>): Promise<T> {
     const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 30_000 });
     try {
       const result = await work(transaction);

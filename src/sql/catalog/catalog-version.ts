@@ -50,7 +50,6 @@ const byName: CatalogIndex = (object) => {
 
 export class CatalogVersion implements Catalog {
   readonly version: number;
-  /** The committed version that it is made from, or its own. */
   readonly baseVersion: number;
   readonly overlay: number;
   readonly privilegesVersion: number;

@@ -9,6 +9,8 @@ import type { Routine } from "./routine.ts";
 export interface Catalog {
   /** Increases with each committed change. A plan is valid for one version. Uncommitted versions are negative. */
   readonly version: number;
+  /** The committed version that it is made from, or its own. */
+  readonly baseVersion: number;
   /** Identifies the temporary objects that it includes, among all sessions of the node. 0: there are none. */
   readonly overlay?: number;
   /** The later version whose privileges and policies it has. 0: it has its own. */

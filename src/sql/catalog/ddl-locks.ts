@@ -1,5 +1,5 @@
 /**
- * The order in which a DDL statement at READ COMMITTED locks the catalog and tables (ADR 55).
+ * The order in which a DDL statement at READ COMMITTED locks objects of the catalog and tables (ADR 55).
  *
  * catalog/no-hold-and-wait. The statement waits long for a lock only while it holds no other lock that it acquired
  *     itself. If a further lock is busy, it releases the others, waits for that one, and retries.
@@ -7,14 +7,15 @@
  *     and afterwards only for a turn. Each turn is twice as long as the one before, so that it eventually outlasts a
  *     series of overlapping transactions (ADR 211).
  *
- * Without catalog/no-hold-and-wait: T1 has written table a. T2 runs ALTER TABLE a, locks the catalog and waits for T1.
- * T1 runs CREATE TABLE b and waits for the catalog. PostgreSQL has no catalog-wide lock, so it does not deadlock here.
+ * Without catalog/no-hold-and-wait: T1 has written table a. T2 adds a foreign key from b to a, locks b and waits for
+ * T1. T1 runs SELECT FOR UPDATE on b, and waits for T2. PostgreSQL takes weaker locks, so it does not deadlock here.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { BLOCKED_MS } from "../../txn/deadlock.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { hasState } from "../sql-error.ts";
+import { CATALOG_STORAGE, storageOfKey } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 
@@ -35,25 +36,31 @@ export const waitingLock: DdlLock = async (statement, key, strength = "update") 
   (await statement.getLocked([key], strength))[0];
 
 export interface DdlLockHooks<T> {
-  /** Precedes the wait for a busy lock (catalog-lease/gate). */
+  /** Precedes the wait for the busy lock of a table (catalog-lease/gate). */
   readonly revokeLeases: (statement: SqlStatement) => Promise<void>;
   /** Present if the statement yields (catalog/concurrently-yields). The clock measures its `lock_timeout`. */
   readonly yielding?: { readonly clock: Clock } | undefined;
+  /** Above READ COMMITTED a statement keeps its locks while it waits. */
+  readonly alwaysWaits?: boolean;
   /** Undoes what a failed attempt has changed other than rows and their locks. */
   readonly prepareRetry?: (error: unknown) => void;
   /** False: the attempt has had no effect. */
   readonly keepsLocks?: (result: T) => boolean;
 }
 
-class LockBusy extends Error {
-  override readonly name = "LockBusy";
+interface WantedLock {
   readonly key: Uint8Array;
   readonly strength: LockStrength;
+}
 
-  constructor(key: Uint8Array, strength: LockStrength) {
-    super("an additional lock of a DDL statement is busy");
-    this.key = key;
-    this.strength = strength;
+/** Makes `withDdlLocks` undo the attempt, and run another. `first`: the lock to wait for before that. */
+export class DdlRestart extends Error {
+  override readonly name = "DdlRestart";
+  readonly first: WantedLock | undefined;
+
+  constructor(reason: string, first?: WantedLock) {
+    super(reason);
+    this.first = first;
   }
 }
 
@@ -61,27 +68,27 @@ class LockBusy extends Error {
 export async function withDdlLocks<T>(
   transaction: SqlTransaction,
   attempt: (lock: DdlLock) => Promise<T>,
-  { revokeLeases, yielding, prepareRetry, keepsLocks }: DdlLockHooks<T>,
+  { revokeLeases, yielding, alwaysWaits, prepareRetry, keepsLocks }: DdlLockHooks<T>,
 ): Promise<T> {
   const savepoint = await transaction.savepoint();
-  let busy: LockBusy | undefined;
+  let busy: WantedLock | undefined;
   for (let count = 1; ; count++) {
     let holdsOne = busy !== undefined;
     const lock: DdlLock = async (statement, key, strength = "update") => {
       const lateAttempts = count - LOCK_ATTEMPTS_MAX + 1;
       const mayWait = !holdsOne || (lateAttempts > 0 && yielding === undefined);
       holdsOne = true;
-      if (mayWait) return await waitingLock(statement, key, strength);
+      if (mayWait || alwaysWaits === true) return await waitingLock(statement, key, strength);
       const waitMs = lateAttempts > 0 ? backoffMs(TURN, lateAttempts) : EXTRA_LOCK_TIMEOUT_MS;
       try {
         return (await statement.getLocked([key], strength, waitMs))[0];
       } catch (error) {
-        throw hasState(error, "55P03") ? new LockBusy(key, strength) : error;
+        throw hasState(error, "55P03") ? new DdlRestart("a further lock is busy", { key, strength }) : error;
       }
     };
     try {
       if (busy !== undefined) {
-        await revokeLeases(transaction.statement());
+        if (storageOfKey(busy.key) !== CATALOG_STORAGE) await revokeLeases(transaction.statement());
         if (yielding === undefined) await waitingLock(transaction.statement(), busy.key, busy.strength);
         else await lockInTurns(transaction, busy, yielding.clock);
       }
@@ -90,16 +97,16 @@ export async function withDdlLocks<T>(
       await transaction.release(savepoint);
       return result;
     } catch (error) {
-      if (!(error instanceof LockBusy)) throw error;
+      if (!(error instanceof DdlRestart)) throw error;
       await transaction.rollBackTo(savepoint);
       prepareRetry?.(error);
-      busy = error;
+      busy = error.first;
     }
   }
 }
 
 /** catalog/concurrently-yields. Fails with 55P03 after `lock_timeout`. */
-async function lockInTurns(transaction: SqlTransaction, { key, strength }: LockBusy, clock: Clock): Promise<void> {
+async function lockInTurns(transaction: SqlTransaction, { key, strength }: WantedLock, clock: Clock): Promise<void> {
   const untilMs = clock.monotonicMs() + transaction.statement().lockMs;
   const savepoint = await transaction.savepoint();
   for (let turns = 1; ; turns++) {

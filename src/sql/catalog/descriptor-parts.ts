@@ -31,7 +31,8 @@ function addParts(value: object, parts: DescriptorParts, isOwn = true): void {
     for (const text of sql === undefined ? statements : [sql]) parts.texts.push({ sql: text, searchPath });
   for (const [field, inner] of Object.entries(value) as [string, unknown][]) {
     if (typeof inner === "object") {
-      if (inner !== null && field !== "oldLogs") addParts(inner, parts, isOwn && field !== "aggregate"); // it lists functions
+      // An aggregate lists the OIDs of other functions.
+      if (inner !== null && field !== "oldLogs") addParts(inner, parts, isOwn && field !== "aggregate");
     } else if (
       typeof inner === "number" &&
       (inner >= FIRST_OID || inner === PUBLIC_SCHEMA) &&

@@ -2,7 +2,8 @@
  * Which stored SQL may name which objects. It is decided from the words of the text, without binding it.
  *
  * name-mentions/superset. If a name in the text, also inside a literal, can resolve to an object, then the text has the
- *     mention of that object: the last word of its schema, and the first word of its name. Other matches only cost time.
+ *     mention of that object: the last word of its schema, and the first word of its name. Other matches only cost
+ *     time.
  *
  * `SELECT n FROM sales."Order lines"` with the search path `public` has the mentions `sales.order`, `public.select`,
  * `public.n` and so on.
@@ -92,7 +93,7 @@ function embeddedOids(object: CatalogObject): readonly Oid[] {
   return "arrayOid" in object ? [object.oid, object.arrayOid] : [object.oid];
 }
 
-/** These objects, and all that are made of them: a table with a column of the type, a function that returns its rows. */
+/** These objects, and all that are made of them, such as a function that returns the rows of a table. */
 export function containersOf(catalog: Catalog, objects: readonly CatalogObject[]): readonly CatalogObject[] {
   const found = new Set(objects.flatMap(({ oid }) => catalog.objectOf(oid) ?? []));
   // The loop also visits the objects that it adds.

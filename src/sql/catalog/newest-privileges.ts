@@ -6,8 +6,8 @@
  * newest-privileges/policy-or-retry. A newer policy is bound with the snapshot's definitions only if none of its names
  *     has changed since. Otherwise a statement that is subject to it fails with 40001.
  *
- * A dropped object keeps its privileges, because its writers fail at the table lock. The exception is a SECURITY DEFINER
- * routine, which would still act as its owner.
+ * A dropped object keeps its privileges, because its writers fail at the table lock. The exception is a SECURITY
+ * DEFINER routine, which would still act as its owner.
  */
 import { aclKindOf, aclOf } from "./acl.ts";
 import type { ObjectChange } from "./catalog.ts";

@@ -115,7 +115,7 @@ function newCapture(catalog: Catalog, table: Table): TableCapture | undefined {
 }
 
 /** A publication or a slot can apply to tables that it does not name. */
-export const coversManyTables = (object: CatalogObject): boolean =>
+const coversManyTables = (object: CatalogObject): boolean =>
   object.kind === "publication" || (object.kind === "subscriber" && object.table === undefined);
 
 /** The tables whose writers have to record something in `after` that they did not record in `before`. */

@@ -168,7 +168,7 @@ const temporaryDependency = (): SqlError => notSupported("a permanent object tha
 
 /** temporary/private, for the objects and types that a permanent object uses. Fails with 0A000. */
 export function checkPermanent(catalog: Catalog, oids: readonly Oid[]): void {
-  // A temporary object has an ordinary OID if its statement held the catalog lock.
+  // A temporary object has an ordinary OID if its statement could also change permanent ones.
   const isInSchema = (oid: Oid): boolean =>
     isTemporary(catalog.objectOf(oid) ?? { oid }) || catalog.types.byOid(oid)?.schema === TEMPORARY_SCHEMA;
   if (oids.some((oid) => isTemporaryOid(oid) || isInSchema(oid))) throw temporaryDependency();

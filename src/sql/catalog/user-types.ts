@@ -10,6 +10,7 @@ import { rangeTypesOf, type TypeIdentity } from "../values/range-types.ts";
 import { requireType } from "../values/sql-type.ts";
 import type { DeferredTypes, TypeRegistry } from "../values/type-registry.ts";
 import type { Catalog, CatalogIndex } from "./catalog.ts";
+import { referrersOf } from "./catalog-indexes.ts";
 import { withDeclaredCollation } from "./collations.ts";
 import { FIRST_OID } from "./descriptor-parts.ts";
 import type { CatalogObject, Oid, UserType } from "./relation.ts";
@@ -36,6 +37,18 @@ const byTypeOid: CatalogIndex = (object) => {
 /** The table, view or user-defined type that defines the type with this OID, or its array type. */
 export const definerOf = (catalog: Catalog, type: Oid): CatalogObject | undefined =>
   type < FIRST_OID ? undefined : catalog.find(byTypeOid, `${type}`)[0];
+
+/** Asserts that no object is left with a type that the change has dropped, or is made of one that never existed. */
+export function checkTypesExist(before: Catalog, after: Catalog): void {
+  for (const [old, now] of after.changesSince(before)) {
+    const dropped = now === undefined ? definitionOf(old) : undefined;
+    const users =
+      dropped === undefined ? [now] : [dropped.oid, dropped.arrayOid].flatMap((it) => referrersOf(after, it));
+    const types = users.flatMap((it) => definitionOf(it) ?? []).flatMap(partsOf);
+    const missing = types.filter((oid) => (definerOf(after, oid) ?? after.types.byOid(oid)) === undefined);
+    assert(missing.length === 0, "the types of columns exist", { missing });
+  }
+}
 
 export function userTypesOf(catalog: Catalog, types: TypeRegistry): DeferredTypes {
   const started = new Set<Oid>();

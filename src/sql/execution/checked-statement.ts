@@ -48,7 +48,7 @@ export class CatalogOutdated extends Error {
 
 export interface CheckedCatalog {
   readonly header: CatalogHeaderRow;
-  /** undefined: the transaction has changed the catalog itself and holds its lock, or reads at a past time. */
+  /** undefined: the statement is DDL, which locks what it uses, or reads at a past time. */
   readonly version: number | undefined;
 }
 

@@ -62,13 +62,14 @@ function awaitedLock(session: SessionContext, wait: LockStatus["waits"][number] 
 function tableLocks({ services, database }: SessionContext, { state }: TransactionBlock): readonly LockReport[] {
   const committed = services.store.newest(database.oid);
   const draft = state.draft?.catalog;
-  const altered = committed?.tables().filter((table) => draft !== undefined && draft.tableOf(table.oid) !== table);
+  const changes = state.draft?.catalog.changesSince(state.draft.base) ?? [];
+  const altered = changes.flatMap(([old]) => (old?.kind === "table" ? old : []));
   return [
     ...Array.from(state.lockedTables, (storage) =>
       tableLock(tableOf(database.oid, draft ?? committed, storage), "key-share", true),
     ),
     ...(state.explicitLocks ?? []).map(({ table, strength }) => tableLock(table, strength, true)),
-    ...(altered ?? []).map(({ oid }) => tableLock(oid, "update", true)),
+    ...altered.map(({ oid }) => tableLock(oid, "update", true)),
   ];
 }
 

@@ -35,7 +35,7 @@ import { isCoreError } from "../../base/errors.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { Owned, Ownership } from "../catalog/acl.ts";
 import { Authority } from "../catalog/authority.ts";
-import type { SqlDatabase } from "../catalog/catalog-store.ts";
+import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import { removeIfUnused } from "../catalog/role-locks.ts";
 import {
   concurrentRoleChange,
@@ -58,6 +58,7 @@ import type { TransactionBlock } from "../state/transaction-block.ts";
 interface RoleSession {
   readonly services: Pick<RoleRules, "slowStatementMs" | "preparedMax"> & {
     readonly transactions: TransactionService;
+    readonly store: CatalogStore;
     readonly queryPeers?: QueryPeers | undefined;
   };
   readonly database: SqlDatabase;
@@ -439,8 +440,8 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** session-roles/removal-last. The failure must not be one after which a client retries the transaction. */
   async #remove(changes: readonly RoleChange[]): Promise<void> {
     if (changes.length === 0) return;
-    const dropped = changes.map(({ name }) => name);
-    const removal = removeIfUnused(this.#session.services.transactions, dropped, () => this.#apply(changes));
+    const dropped = changes.flatMap(({ before }) => before ?? []);
+    const removal = removeIfUnused(this.#session.services, dropped, () => this.#apply(changes));
     if (await removal.catch(notApplied)) return;
     throw new SqlError(
       "40003",

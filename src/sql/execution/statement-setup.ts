@@ -11,7 +11,9 @@ import { transactionsAt } from "../../database/past-reads.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { type CatalogDraft, rebased } from "../catalog/catalog-draft.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import { DdlRestart } from "../catalog/ddl-locks.ts";
 import { withNewestPrivileges } from "../catalog/newest-privileges.ts";
 import type { Table } from "../catalog/relation.ts";
 import { searchPathIn, TemporarySchema } from "../catalog/temporary-objects.ts";
@@ -62,6 +64,7 @@ export class Attempts {
   /** `catalog`: the newest version that this node has cached. */
   allowsAnother(error: unknown, catalog: CatalogVersion | undefined): boolean {
     if (error instanceof RowChanged) return true;
+    if (error instanceof DdlRestart) return true;
     const isNewer = error instanceof CatalogOutdated && catalog?.version !== this.#version;
     this.#version = catalog?.version;
     return isNewer || ++this.#count < ATTEMPTS_MAX;
@@ -210,9 +213,13 @@ export class StatementSetup {
 
   knownCatalog(block: TransactionBlock): CatalogVersion | undefined {
     const { draft, temporary } = block.state;
-    if (draft !== undefined || block.catalog === undefined) return this.newestCatalog(block);
+    const snapshot = block.level === "read-committed" ? undefined : (draft?.base ?? block.catalog);
+    return snapshot === undefined ? this.newestCatalog(block) : temporary.over(this.#withPrivileges(block, snapshot));
+  }
+
+  #withPrivileges({ state }: TransactionBlock, snapshot: CatalogVersion): CatalogVersion {
     const { services, database } = this.#session;
-    return temporary.over(withNewestPrivileges(block.catalog, block.catalog, services.store.newest(database.oid)));
+    return withNewestPrivileges(state.draft?.catalog ?? snapshot, snapshot, services.store.newest(database.oid));
   }
 
   /** newest-privileges/each-statement. Returns undefined if there is nothing to wait for. */
@@ -257,7 +264,8 @@ export class StatementSetup {
   async current(block: TransactionBlock): Promise<CatalogVersion> {
     const { services, database } = this.#session;
     if (block.past !== undefined) return block.past.catalog;
-    if (block.state.draft !== undefined) return block.state.temporary.over(block.state.draft.catalog);
+    if (block.state.draft !== undefined)
+      return block.state.temporary.over(await this.#currentDraft(block, block.state.draft));
     const statement = block.transaction.statement();
     const known = services.store.newest(database.oid);
     const checked = known && new CheckedStatement(statement, { header: this.header, version: known.version });
@@ -265,7 +273,16 @@ export class StatementSetup {
     const found = isLeased ? known : await services.store.load(database.oid, statement);
     if (block.level === "read-committed") return block.state.temporary.over(found);
     block.catalog = found; // fixed by the snapshot, whatever other sessions load
-    return block.state.temporary.over(withNewestPrivileges(found, found, services.store.newest(database.oid)));
+    return block.state.temporary.over(this.#withPrivileges(block, found));
+  }
+
+  /** catalog/validated-draft. The transaction's own statements would also read its uncommitted objects. */
+  async #currentDraft(block: TransactionBlock, draft: CatalogDraft): Promise<CatalogVersion> {
+    const { services, database } = this.#session;
+    if (block.level !== "read-committed") return this.#withPrivileges(block, draft.base);
+    const current = rebased(draft, await services.store.current(database.oid));
+    if (current !== draft && block.state.draft === draft) block.state = { ...block.state, draft: current };
+    return current.catalog;
   }
 
   /**
@@ -311,13 +328,8 @@ export class StatementSetup {
   ): SessionExecution {
     const session = this.#session;
     const { services, settings } = session;
-    const { draft } = block.state;
-    // row-lock/lost-lock: another transaction has committed the draft's version, so this one cannot commit.
-    if (draft !== undefined && (services.store.newest(session.database.oid)?.version ?? 0) >= draft.committedVersion)
-      throw concurrentUpdate();
     const statement = given ?? block.transaction.statement();
-    const isFixed = draft !== undefined || given !== undefined || block.past !== undefined;
-    const version = isFixed ? undefined : catalog.version;
+    const version = given !== undefined || block.past !== undefined ? undefined : catalog.baseVersion;
     const checked = new CheckedStatement(statement, { header: this.header, version });
     const environment = this.environment(block, catalog);
     return {

@@ -11,7 +11,7 @@ import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { RestoreControl, RestoreSource } from "../../database/restore-source.ts";
 import { successor } from "../../keyspace/key-range.ts";
 import { Budget } from "../budget/budget.ts";
-import { CatalogChange } from "../catalog/catalog-change.ts";
+import { changeCatalog } from "../catalog/catalog-change.ts";
 import {
   CLUSTER,
   databaseRange,
@@ -224,17 +224,16 @@ export class SqlRestore implements SqlRestorer {
         );
       },
       publish: async (transaction, moved) => {
-        const statement = transaction.statement();
-        const change = await CatalogChange.begin(await database(), store, statement, undefined);
-        const before = change.catalog;
-        const destination = target(before, () => change.newOid());
-        const objects = restoredTable(parts, destination).map(moved);
-        change.put(...objects);
-        qualifyShadowed({ change, plan: destination.context(change.catalog) }, before);
-        change.put(...objects); // again, because their own names must refer to them, and not to what they shadow
-        checkTableNames({ change, plan: destination.context(change.catalog) }, before);
-        await change.finish();
-        await statement.finish();
+        await changeCatalog(store, await database(), transaction, (change) => {
+          const before = change.catalog;
+          const destination = target(before, () => change.newOid());
+          const objects = restoredTable(parts, destination).map(moved);
+          change.put(...objects);
+          qualifyShadowed({ change, plan: destination.context(change.catalog) }, before);
+          change.put(...objects); // again, because their own names must refer to them, and not to what they shadow
+          checkTableNames({ change, plan: destination.context(change.catalog) }, before);
+          return Promise.resolve();
+        });
       },
     };
   }

@@ -55,7 +55,7 @@ export async function alterTableOnline(
       (await publishChecks(ddl, announced)) ? tag : (await alterTable(ddl, node)).tag;
     return await define({ work, announced });
   } catch (error) {
-    session.rollBack(); // it holds the catalog lock
+    session.rollBack(); // it holds the lock of the table's descriptor
     await tryWithdrawing(services.transactions, services.store, database.oid);
     throw error;
   }

@@ -11,8 +11,8 @@
  * catch-up/converges. Rounds get shorter. While writers are more than half as fast as a round, it holds the table lock
  *     until it is ahead again. Writers then wait for about twice the work that they have just caused, regardless of
  *     table size.
- * catch-up/same-catalog. Every snapshot has the catalog that the statement started with. The catalog lock can be lost
- *     in a leader change; rows may then have a newer schema, and the log may have been withdrawn.
+ * catch-up/same-catalog. Every snapshot has the table's definition that the statement started with. Its lock can be
+ *     lost in a leader change; rows may then have a newer schema, and the log may have been withdrawn.
  *
  * Without catch-up/exact-snapshot: rows 1 and 2 swap the values a and b of a unique column, and are in different
  * batches. If row 1 got b before row 2 lost it, the statement would fail on a duplicate that never existed.
@@ -48,8 +48,8 @@ export interface CatchUpOptions {
   readonly rows: number;
   readonly log: number;
   readonly batchRows: number;
-  /** catch-up/same-catalog. Fails with 40001. */
-  readonly checkCatalog: (reads: StatementReads) => Promise<void>;
+  /** catch-up/same-catalog, for all snapshots so far. Fails with 40001. */
+  readonly checkCatalog: () => Promise<void>;
   /** Called before a table is locked (catalog-lease/gate). */
   readonly revokeLeases: () => Promise<void>;
   /** Yields during long work. Fails if the client has cancelled. */
@@ -75,7 +75,8 @@ export class CatchUp {
   /** Takes the first snapshot. The log must already be announced. */
   static async begin(options: CatchUpOptions): Promise<CatchUp> {
     const catchUp = new CatchUp(options);
-    await options.checkCatalog(catchUp.#reads);
+    await catchUp.#reads.get([storagePrefix(options.rows)]); // takes the snapshot
+    await options.checkCatalog();
     await catchUp.#log.poll(catchUp.#reads, options.pause);
     catchUp.#log.take(); // the snapshot already includes these changes
     return catchUp;
@@ -157,7 +158,7 @@ export class CatchUp {
 
   /** catch-up/exact-snapshot. The log must have been read exactly up to `now`. */
   async #round(now: StatementReads, hasWriters: boolean): Promise<void> {
-    await this.#options.checkCatalog(now);
+    await this.#options.checkCatalog();
     const { transaction, rows, batchRows, pause } = this.#options;
     const rounds = this.#targets.map((target) => target({ before: this.#reads, now }));
     this.#debt = 0;

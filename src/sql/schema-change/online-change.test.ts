@@ -5,10 +5,13 @@
 // @slow
 
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { equalBytes } from "../../base/bytes.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { CatalogLeases } from "../catalog/catalog-leases.ts";
 import { CatalogStore, storageIdsOf } from "../catalog/catalog-store.ts";
+import { FIRST_OID, partsOf } from "../catalog/descriptor-parts.ts";
 import { StorageCleaner } from "../catalog/dropped-storages.ts";
+import { lockNameOf, objectLockKey } from "../catalog/object-locks.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -69,7 +72,12 @@ async function storedIn({ cluster }: MemoryServer) {
     const tables = objects.filter((it) => it.kind === "table");
     const entries = tables.map((table) => [...storageIdsOf(table)].map((storage) => counts.get(storage) ?? 0));
     for (const object of objects) for (const storage of storageIdsOf(object)) counts.delete(storage);
-    const shapes = JSON.stringify(objects, (name, value: unknown) => (name === "storage" ? 0 : value));
+    // An attempt that is rolled back uses up its OIDs.
+    const oids = objects.flatMap((object) => partsOf(object).defined);
+    const shapes = JSON.stringify(objects, (name, value: unknown) => {
+      if (typeof value !== "number") return value;
+      return name === "storage" ? 0 : oids.includes(value) ? `OID ${oids.indexOf(value)}` : value;
+    });
     return { shapes, entries, strays: [...counts.values()] };
   };
   return await cluster.until(poll());
@@ -345,7 +353,7 @@ test.each([
   const { server, a, b, c } = await setUp();
   const { link } = server.cluster;
   const waiting: Promise<readonly string[]>[] = [];
-  // The first commit is the announcement, which holds the lock of the catalog.
+  // The first commit is the announcement, which holds the lock of the descriptor.
   link.onSend = ({ type }) => {
     if (type !== "one-phase-commit" || waiting.length > 0) return undefined;
     waiting.push(c.start(`comment on table p is 'first'; ${other}`));
@@ -425,15 +433,14 @@ test("row-lock/lost-lock: a backfill reports no duplicate for a row that has cha
   expect(await b.run("select id from u where f(n) = 1; select id from u where f(n) = 2")).toEqual(["2", "1"]);
 });
 
-test("catch-up/same-catalog: it is retried if it has lost the catalog, and reads no row of a newer shape", async () => {
+test("catch-up/same-catalog: it is retried if it has lost its lock, and reads no row of a newer shape", async () => {
   const { server, b, starts } = await setUp();
   const { link } = server.cluster;
   link.readsNow = false;
   const { ends } = await starts(REWRITE);
-  const lock = link.sent.findLast(
-    (it) => it.type === "lock" && it.key.length === 13 && it.key[5] !== 0xff && it.key[12] === 0,
-  );
-  if (lock?.type !== "lock") return expect.unreachable("it has locked the header");
+  const key = objectLockKey(FIRST_OID, lockNameOf(Number((await b.run("select 't'::regclass::oid"))[0])));
+  const lock = link.sent.findLast((it) => it.type === "lock" && equalBytes(it.key, key));
+  if (lock?.type !== "lock") return expect.unreachable("it has locked the descriptor");
   link.send(lock.key, { type: "unlock", transaction: lock.transaction, keys: [lock.key] }, 1_000, () => undefined);
   // The log stays, because this statement is not alone.
   expect(await b.run("alter table t drop constraint t_n_check; update t set n = 1000")).toEqual([

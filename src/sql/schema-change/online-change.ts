@@ -5,7 +5,7 @@
  *
  * 1. The statement runs normally. If it needs the rows of a large table that has no change log, it is rolled back.
  * 2. The log is announced in a separate transaction, under the table lock.
- * 3. The statement runs again. It holds the catalog lock, works at one snapshot, and catches up (`catch-up.ts`). Its
+ * 3. The statement runs again. It locks the descriptor, works at one snapshot, and catches up (`catch-up.ts`). Its
  *    commit removes the log.
  *
  * Step 3 is the statement's own transaction, so it is atomic, and is retried after a leader change like any other.
@@ -34,7 +34,6 @@ import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
 import { concurrentUpdate, hasState } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
-import type { StatementReads } from "../storage/statement-reads.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { Definition } from "./alter-table-online.ts";
 import { CatchUp } from "./catch-up.ts";
@@ -83,7 +82,7 @@ export async function changeOnline(
     throw concurrentUpdate();
   } catch (error) {
     if (announcements === 0) throw error;
-    session.rollBack(); // it holds the catalog lock
+    session.rollBack(); // it holds the lock of the table's descriptor
     await tryWithdrawing(services.transactions, services.store, database.oid);
     throw error;
   }
@@ -108,6 +107,7 @@ async function announceLog({ change }: DdlContext, oid: Oid): Promise<void> {
 function onlineStart(session: SessionContext, ddl: DdlContext): OnlineStart {
   const { backfillBatchRows: batchRows = BACKFILL_BATCH_ROWS } = session.services;
   return async (table) => {
+    await ddl.change.lockObject(table); // online-ddl/log-withdrawn
     if (table.changeLog === undefined) {
       // An older node would not log its writes, so the statement locks the table instead.
       if (session.services.features?.isActive("change-log") === false) return undefined;
@@ -146,13 +146,12 @@ async function onlineRows(
     const statement = (): SqlStatement => transaction.statement();
     await checkKeys(checks, { plan: context(), work, checksMax: changes.batchSizes.keyChecks, statement, pause });
   };
-  const checkCatalog = (reads: StatementReads): Promise<void> => ddl.change.checkNoOtherChange(reads);
   const catchUp = await CatchUp.begin({
     transaction,
     rows: table.rows.storage,
     log,
     batchRows,
-    checkCatalog,
+    checkCatalog: () => ddl.change.checkNoOtherChange(),
     revokeLeases: () => ddl.change.revokeLeases(),
     pause,
   });

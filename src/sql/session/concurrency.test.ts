@@ -340,7 +340,7 @@ describe("a unique value", () => {
 });
 
 describe("the catalog", () => {
-  test("of another node is noticed immediately, and each statement has the catalog of its snapshot (catalog/own-snapshot, catalog/serialized-ddl)", async () => {
+  test("of another node is noticed immediately, and each statement has the catalog of its snapshot (catalog/own-snapshot, catalog/object-locks)", async () => {
     const { a, b } = await setUp("create table t (id int primary key)");
     expect(await b.run("select * from t")).toEqual([""]);
     await a.run("alter table t add column n int default 7");

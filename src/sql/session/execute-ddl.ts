@@ -3,12 +3,14 @@
  * At READ COMMITTED a statement that has to wait for a lock releases its other locks and starts again (ADR 55).
  */
 
-import type { Node } from "@pgsql/types";
+import type { Node, RangeVar } from "@pgsql/types";
 import { newSerial } from "../../access/entry-updates.ts";
 import { withdrawChecks } from "../catalog/announced-checks.ts";
 import { CatalogChange, CatalogLockNeeded } from "../catalog/catalog-change.ts";
-import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
-import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
+import { headerKey } from "../catalog/catalog-store.ts";
+import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import { type DdlLock, withDdlLocks } from "../catalog/ddl-locks.ts";
+import { type CatalogObject, isTemporary, type Oid, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
 import { DdlContext } from "../ddl/ddl-context.ts";
 import { hasChangedDatabases } from "../ddl/privileges/databases.ts";
 import { RoleChanges } from "../ddl/privileges/role-changes.ts";
@@ -115,16 +117,27 @@ async function withRetries<T>(
       await transaction.release(savepoint);
       if (unlocked !== undefined) return unlocked;
     }
-    if (block.level !== "read-committed") return await attempt(waitingLock);
+    const alwaysWaits = block.level !== "read-committed";
+    // Above READ COMMITTED the lock would fail after any DDL since the snapshot.
+    if (!alwaysWaits && state.draft === undefined && !tagOf(node).includes("Role"))
+      await awaitCommits(block, database.oid);
     // Instances of an application that start together run these, and would deadlock with the one that migrates.
     const keepsLocks = ({ change }: DdlAttempt<T>): boolean =>
       !isConditional(node) || change.draft !== undefined || change.temporary !== state.temporary;
     const revokeLeases = (it: SqlStatement): Promise<void> => services.leases.revoke(database.oid, it);
     const yielding = standaloneName(node)?.endsWith("CONCURRENTLY") === true ? services : undefined;
-    return await withDdlLocks(transaction, attempt, { revokeLeases, yielding, prepareRetry, keepsLocks });
+    return await withDdlLocks(transaction, attempt, { revokeLeases, yielding, alwaysWaits, prepareRetry, keepsLocks });
   } finally {
     attempts.end();
   }
+}
+
+/** A prepared transaction keeps the lock of catalog/serialized-commits. Waiting for it later would block writers. */
+async function awaitCommits({ transaction }: TransactionBlock, database: Oid): Promise<void> {
+  const savepoint = await transaction.savepoint();
+  await transaction.statement().lockKey(headerKey(database), "key-share");
+  await transaction.rollBackTo(savepoint);
+  await transaction.release(savepoint);
 }
 
 /** CREATE … IF NOT EXISTS, or DROP … IF EXISTS. */
@@ -164,7 +177,16 @@ export function alteredRelation(setup: StatementSetup, block: TransactionBlock, 
   return catalog && setup.relation(catalog, range);
 }
 
-/** Whether an attempt without the catalog lock is worthwhile (catalog/temporary-unlocked). */
+/** The relation whose definition the statement changes. */
+function targetOf(node: Node): RangeVar | undefined {
+  const altering = as(node, "AlterTableStmt") ?? as(node, "RenameStmt") ?? as(node, "AlterObjectSchemaStmt");
+  const { relation } = altering ?? as(node, "IndexStmt") ?? as(node, "CreateTrigStmt") ?? {};
+  const { table } = as(node, "CreatePolicyStmt") ?? as(node, "AlterPolicyStmt") ?? {};
+  const { view, replace = false } = as(node, "ViewStmt") ?? {};
+  return relation ?? table ?? (replace ? view : undefined) ?? as(node, "AlterSeqStmt")?.sequence;
+}
+
+/** Whether an attempt without locks is worthwhile (catalog/temporary-unlocked). */
 function mayBeTemporary(setup: StatementSetup, block: TransactionBlock, node: Node): boolean {
   if (/Role|Owned|Database|Extension|DefaultPrivileges|CreateSchema|Reindex/.test(tagOf(node))) return false;
   if (block.state.temporary.isEmpty)
@@ -182,15 +204,24 @@ async function attemptDdl<T>(
 ): Promise<DdlAttempt<T>> {
   const { services, database, user } = session;
   const { store } = services;
-  const { draft } = block.state;
   const temporary = { schema: setup.temporary, objects: block.state.temporary };
-  const shared = lock === undefined ? (await setup.current(block)).shared : undefined;
   const plain = block.transaction.statement();
-  const change =
-    shared === undefined
-      ? await CatalogChange.begin(database.oid, store, plain, draft, lock, temporary)
-      : CatalogChange.beginTemporary({ database: database.oid, store, statement: plain, temporary }, shared, draft);
-  if (draft === undefined && lock !== undefined) withdrawChecks(change, announced);
+  const range = targetOf(statement.node);
+  // Any other role gets an error, or changes something else, without making the owner wait.
+  const target = (catalog: CatalogVersion): CatalogObject | undefined => {
+    const relation = range && setup.relation(catalog, range);
+    return relation !== undefined && session.roles.authority.owns(relation) ? relation : undefined;
+  };
+  let change: CatalogChange;
+  if (lock === undefined) {
+    const { shared } = await setup.current(block);
+    const context = { database: database.oid, store, statement: plain, temporary };
+    change = CatalogChange.beginTemporary(context, shared, block.state.draft);
+  } else {
+    const options = { lock, temporary, target, usesSnapshot: block.level !== "read-committed" };
+    change = await CatalogChange.begin(database.oid, store, plain, block.state.draft, options);
+    withdrawChecks(change, target(change.catalog)?.oid ?? 0, announced);
+  }
   for (const { table } of block.state.deferredChecks) change.markPendingChecks(table);
   for (const { firing } of listDeferred(block.state.deferredEvents).flatMap(({ events }) => events))
     if (firing.relation.kind === "table") change.markPendingChecks(firing.relation);
@@ -237,5 +268,6 @@ async function attemptDdl<T>(
   const result = await lockingRoles(ddl, () => session.roles.refresh(), run);
   const command = nameOfDdl(statement.node).replace("TRUNCATE TABLE", "TRUNCATE");
   if (routines !== undefined) checkTablesUnchanged(routines.activeRelations(), before, change.catalog, command);
+  await change.lockChanges();
   return { result, change, sequences, execution, roles, changesDatabases: hasChangedDatabases(ddl) };
 }

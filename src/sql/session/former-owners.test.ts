@@ -49,7 +49,8 @@ describe.each(attacks)("a $kind of a former role", ({ kind, object, body, privil
     await succeeds(eve, create("public"));
     await succeeds(eve, "begin isolation level repeatable read; select count(*) from pg_class");
     await succeeds(admin, `drop owned by boss; ${REPLACE}`);
-    expect(await eve.run(use.replace("SCHEMA", "public"))).toEqual([former(object)]);
+    const denied = kind === "function" ? `42501 permission denied for function ${object}` : former(object);
+    expect(await eve.run(use.replace("SCHEMA", "public"))).toEqual([denied]);
   });
 
   test("at a past time", async () => {

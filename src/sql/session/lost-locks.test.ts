@@ -133,12 +133,12 @@ test.each([
 });
 
 test.each(["SELECT * FROM t", "SELECT * FROM t WHERE id = 1", "INSERT INTO t VALUES (2)", "CREATE TABLE v ()"])(
-  "catalog/serialized-ddl: %s fails once the node knows that the catalog's lock was lost",
+  "catalog/validated-draft: %s fails after another transaction has changed an object whose lock was lost",
   async (sql) => {
     const server = new MemoryServer();
     const [first, second] = [await server.connect(), await server.connect()];
     await first.run(`${TABLE}; INSERT INTO t VALUES (1, 'a', 0)`);
-    await first.run("BEGIN; SAVEPOINT s; CREATE TABLE u ()");
+    await first.run("BEGIN; SAVEPOINT s; CREATE VIEW u AS SELECT id FROM t");
     server.cluster.link.changeLeaders();
     expect(await second.run("TRUNCATE t")).toEqual(["TRUNCATE TABLE"]);
     expect(await first.run(sql)).toEqual([RUN_AGAIN]);
@@ -146,7 +146,7 @@ test.each(["SELECT * FROM t", "SELECT * FROM t WHERE id = 1", "INSERT INTO t VAL
   },
 );
 
-test("catalog/serialized-ddl: cursors and loops continue after the commit of their own schema change", async () => {
+test("catalog/serialized-commits: cursors and loops continue after the commit of their own schema change", async () => {
   const session = await new MemoryServer().connect();
   const results = await session.run(`BEGIN;
     CREATE FUNCTION f(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT n FROM generate_series(1, 1)); END';

@@ -18,6 +18,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
+import { writeVersion } from "../catalog/catalog-draft.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import type { DirectResult, ParameterReader, StatementDescription } from "../contract/sql-session.ts";
@@ -233,7 +234,9 @@ export class StatementRunner implements StatementServices {
           return run;
         } catch (error) {
           if (run?.type === "rows") yield* awaited(run.rows.close());
-          if (!isRetryable(error, block, isSingleStatement)) throw afterWrites(error);
+          // DDL that is alone in its transaction has shown nothing of its snapshot.
+          const isLoneDdl = isSingleStatement && !isPlannable(statement.node) && hasState(error, "40001");
+          if (!isLoneDdl && !isRetryable(error, block, isSingleStatement)) throw afterWrites(error);
           attempts.prepareRetry(error, block, this.setup.knownCatalog(block));
           if (error instanceof CatalogOutdated) yield* awaited(this.setup.current(block));
           else if (!(error instanceof RowChanged)) session.rollBack();
@@ -447,7 +450,7 @@ export class StatementRunner implements StatementServices {
 
   /** Called after an error that a newer catalog might not cause. */
   *#checkCurrent(block: TransactionBlock, catalog: SessionExecution["catalog"]): Coroutine<void> {
-    if (block.state.draft === undefined && (yield* awaited(this.setup.current(block))).version !== catalog.version)
+    if ((yield* awaited(this.setup.current(block))).baseVersion !== catalog.baseVersion)
       throw new CatalogOutdated("planned with an old catalog");
   }
 
@@ -579,7 +582,10 @@ export class StatementRunner implements StatementServices {
       yield* awaited(this.session.roles.refresh());
       this.session.check();
     }
-    if (gid !== undefined) return yield* awaited(prepareTransaction(this.session, block, gid));
+    if (gid !== undefined) {
+      yield* awaited(this.#writeVersion(block));
+      return yield* awaited(prepareTransaction(this.session, block, gid));
+    }
     const actions = runCommitActions(this, block);
     if (actions !== undefined) yield* awaited(actions);
     const { notifications, channels, sagaWrites, files } = block.state;
@@ -591,6 +597,7 @@ export class StatementRunner implements StatementServices {
       yield* awaited(services.notifications.write(this.session, block.transaction, notifications.all()));
     const fenced = this.session.advisoryLocks.fence(block);
     if (fenced !== undefined) yield* awaited(fenced);
+    const version = block.state.draft && (yield* awaited(this.#writeVersion(block)));
     try {
       const { roles } = block.state;
       yield* awaited(
@@ -608,9 +615,15 @@ export class StatementRunner implements StatementServices {
     } finally {
       if (block.transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown
     }
-    const { draft, temporary } = block.state;
-    if (block === this.session.block) this.setup.temporary.committed = temporary;
-    if (draft !== undefined) services.store.cacheVersion(database.oid, draft.catalog.with(draft.committedVersion, []));
+    if (block === this.session.block) this.setup.temporary.committed = block.state.temporary;
+    if (version !== undefined) services.store.cacheVersion(database.oid, version);
+  }
+
+  #writeVersion({ state: { draft }, transaction, level }: TransactionBlock): Promise<CatalogVersion> | undefined {
+    const { services, database } = this.session;
+    return (
+      draft && writeVersion(services.store, database.oid, transaction.statement(level !== "read-committed"), draft)
+    );
   }
 
   async define<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T> {

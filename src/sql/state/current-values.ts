@@ -1,5 +1,5 @@
 /** What `currval` and `lastval` return in one session. A statement that restarts returns to the values before it. */
-import type { CatalogDraft } from "../catalog/catalog-change.ts";
+import type { CatalogDraft } from "../catalog/catalog-draft.ts";
 
 export class CurrentValues {
   /** By the OID of the sequence. */
@@ -29,9 +29,9 @@ export class CurrentValues {
     this.#lastSequence = sequence;
   }
 
-  /** Forgets the sequences whose creation is rolled back, because other objects will get their OIDs. */
+  /** Forgets the sequences whose creation is rolled back, if other objects will get their OIDs. */
   rollBack(discarded: CatalogDraft | undefined, restored?: CatalogDraft): void {
-    if (discarded === undefined || discarded === restored) return;
+    if (discarded?.firstOid === undefined || discarded === restored) return;
     const first = restored?.nextOid ?? discarded.firstOid;
     this.#values = new Map([...this.#values].filter(([oid]) => oid < first || oid >= discarded.nextOid));
     this.#isShared = false;

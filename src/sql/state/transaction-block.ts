@@ -14,7 +14,7 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
-import type { CatalogDraft } from "../catalog/catalog-change.ts";
+import type { CatalogDraft } from "../catalog/catalog-draft.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { RoleDraft } from "../catalog/roles.ts";
 import type { TemporaryObjects } from "../catalog/temporary-objects.ts";

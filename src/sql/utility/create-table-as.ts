@@ -6,11 +6,15 @@ import { defineTable } from "../ddl/create-table.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import { defineMaterializedView } from "../ddl/materialized-views.ts";
 import { changesInWith } from "../dml/plan-change.ts";
+import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { withFileColumns } from "../execution/file-columns.ts";
+import { restoreState } from "../execution/nested-effects.ts";
 import { intoOf } from "../execution/planned-statement.ts";
 import type { BoundParameters, SessionContext } from "../execution/session-context.ts";
+import { StatementAttempts } from "../execution/statement-attempts.ts";
 import { REFRESHED } from "../query/bind/from.ts";
 import { planQuery } from "../query/plan-query.ts";
+import { type PlanContext, withoutPrivileges } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, firstTarget, namesOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
@@ -36,10 +40,15 @@ export async function createTableAs(
   outer: BoundParameters,
 ): Promise<string> {
   if (node.objtype === "OBJECT_MATVIEW") return await createMaterializedView(session, node, enclosing, outer);
-  const insert = await createTargetTable(session, node, enclosing, outer);
   const isExecuted = node.into?.skipData === true && as(node.query, "ExecuteStmt") !== undefined;
-  if (insert === undefined) return isExecuted ? "SELECT 0" : "CREATE TABLE AS";
-  const result = await session.runner.run(insert.statement, { index: 0, ...insert.given, mayCommit: false });
+  const result = await withTargetTable(
+    session,
+    node,
+    enclosing,
+    outer,
+    async ({ statement, given }) => await session.runner.run(statement, { index: 0, ...given, mayCommit: false }),
+  );
+  if (result === undefined) return isExecuted ? "SELECT 0" : "CREATE TABLE AS";
   return `SELECT ${result.type === "done" ? (result.tag.split(" ").at(-1) ?? "0") : "0"}`;
 }
 
@@ -49,24 +58,24 @@ async function createMaterializedView(
   enclosing: ParsedStatement,
   outer: BoundParameters,
 ): Promise<string> {
-  const { table, lockedTable, source } = await targetOf(session, node, enclosing, outer);
+  const { table, tableIn, source } = await targetOf(session, node, enclosing, outer);
   const isPopulated = node.into?.skipData !== true;
   const created = await session.runner.define(innerStatement({ CreateStmt: table }, enclosing), async (ddl) => {
-    const view = await defineMaterializedView(ddl, lockedTable(ddl), source, isPopulated);
+    const view = await defineMaterializedView(ddl, tableIn(ddl.plan), source, isPopulated);
     return view && refreshedView(view, ddl.change.catalog);
   });
   if (created === undefined || !isPopulated) return "CREATE MATERIALIZED VIEW";
   return (await fillView(session, created, enclosing)).replace("INSERT 0", "SELECT");
 }
 
-type InnerQuery = Awaited<ReturnType<typeof innerQuery>>;
+export type InnerQuery = Awaited<ReturnType<typeof innerQuery>>;
 
 interface Target extends InnerQuery {
   readonly source: SelectStmt;
   /** The table without its columns. The client has not named their types, so it needs no USAGE on their schemas. */
   readonly table: CreateStmt;
-  /** With the columns, which may change while it waits for the catalog lock. A temporary table takes no lock. */
-  readonly lockedTable: (ddl: DdlContext) => CreateStmt;
+  /** With the columns that the query has in this catalog. */
+  readonly tableIn: (plan: PlanContext, query?: SelectStmt) => CreateStmt;
 }
 
 async function targetOf(
@@ -84,12 +93,12 @@ async function targetOf(
   const { columns = [] } = await session.runner.describe(select, parameterTypes);
   const { text, variables } = select;
   const source = select.node.SelectStmt;
-  const lockedTable = ({ plan }: DdlContext): CreateStmt => {
-    const planned = planQuery(source, text, { ...plan, parameterTypes, variables, changes: changesInWith(text) });
+  const tableIn = (plan: PlanContext, own: SelectStmt = source): CreateStmt => {
+    const planned = planQuery(own, text, { ...plan, parameterTypes, variables, changes: changesInWith(text) });
     return tableWith(planned.columns, node, rel);
   };
   const table = { ...tableWith(columns, node, rel), tableElts: [] };
-  return { statement: select, given, source, table, lockedTable };
+  return { statement: select, given, source, table, tableIn };
 }
 
 function tableWith(
@@ -117,22 +126,58 @@ function tableWith(
   };
 }
 
-/** Creates the table and returns the INSERT that fills it, or undefined if no rows are to be inserted. */
-export async function createTargetTable(
+/**
+ * Creates the table, and calls `fill` with the INSERT of its rows. undefined: no rows are to be inserted.
+ *
+ * create-table-as/same-columns. The INSERT assigns by position, and may be planned with a newer catalog than the table.
+ *     If the query has other columns there, both steps are undone and run again.
+ */
+export async function withTargetTable<T>(
   session: SessionContext,
   node: CreateTableAsStmt,
   enclosing: ParsedStatement,
   outer: BoundParameters,
-): Promise<InnerQuery | undefined> {
+  fill: (insert: InnerQuery) => Promise<T>,
+): Promise<T | undefined> {
+  const block = session.begin();
+  const { transaction, state } = block;
+  const attempts = new StatementAttempts(session, enclosing.node, block);
+  try {
+    for (const savepoint = await transaction.savepoint(); ; ) {
+      const insert = await createTargetTable(session, node, enclosing, outer);
+      try {
+        const result = insert && (await fill(insert));
+        if (insert?.hasOtherColumns() !== true) return await transaction.release(savepoint).then(() => result);
+      } catch (error) {
+        if (!(error instanceof SqlError) || /^(40|5)/.test(error.sqlState) || insert?.hasOtherColumns() !== true)
+          throw error;
+      }
+      await transaction.rollBackTo(savepoint);
+      attempts.prepareRetry(new CatalogOutdated("the query has other columns"), block, undefined);
+      restoreState(session, block, state);
+    }
+  } finally {
+    attempts.end();
+  }
+}
+
+async function createTargetTable(
+  session: SessionContext,
+  node: CreateTableAsStmt,
+  enclosing: ParsedStatement,
+  outer: BoundParameters,
+): Promise<(InnerQuery & { readonly hasOtherColumns: () => boolean }) | undefined> {
   const { into, objtype } = node;
   session.roles.requireDdl(); // SELECT INTO and EXPLAIN ANALYZE have been checked as queries
   if (objtype === "OBJECT_MATVIEW") throw notSupported("EXPLAIN ANALYZE of CREATE MATERIALIZED VIEW");
   const { statement: select, given, table, ...target } = await targetOf(session, node, enclosing, outer);
   let { source } = target;
+  let defined: { readonly version: number; readonly table: CreateStmt } | undefined;
   const relation = await session.runner.define(innerStatement({ CreateStmt: table }, enclosing), async (ddl) => {
     const hidden = ddl.find({ relname: into?.rel?.relname ?? "" });
     if (hidden !== undefined) source = withSchemaOf(ddl, select, hidden, given.parameterTypes);
-    const created = await defineTable(ddl, target.lockedTable(ddl));
+    defined = { version: ddl.change.catalog.baseVersion, table: target.tableIn(ddl.plan) };
+    const created = await defineTable(ddl, defined.table);
     if (created === undefined) return undefined;
     return { schemaname: ddl.schemaName(created.schema), relname: created.name, inh: true, relpersistence: REFRESHED };
   });
@@ -141,7 +186,20 @@ export async function createTargetTable(
   const { withClause, ...rest } = source;
   const rows = { selectStmt: { SelectStmt: rest }, ...(withClause === undefined ? {} : { withClause }) };
   const insert: Node = { InsertStmt: { relation, ...rows, override: "OVERRIDING_NOT_SET" } };
-  return { statement: innerStatement(insert, select), given };
+  const hasOtherColumns = (): boolean => {
+    const { setup } = session.runner;
+    const block = session.begin();
+    const catalog = setup.knownCatalog(block);
+    if (catalog === undefined || catalog.baseVersion === defined?.version) return false;
+    try {
+      const now = target.tableIn(withoutPrivileges(setup.context(block, catalog, [])), source);
+      return JSON.stringify(now) !== JSON.stringify(defined?.table);
+    } catch (error) {
+      if (!(error instanceof SqlError)) throw error;
+      return true; // the next attempt reports it
+    }
+  };
+  return { statement: innerStatement(insert, select), given, hasOtherColumns };
 }
 
 /** Qualifies the references to a relation, so that the query still reads it when the new table hides its name. */

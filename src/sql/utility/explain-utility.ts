@@ -4,7 +4,7 @@ import type { BoundParameters, SessionContext } from "../execution/session-conte
 import { notSupported } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
-import { createTargetTable, tableAsOf } from "./create-table-as.ts";
+import { type InnerQuery, tableAsOf, withTargetTable } from "./create-table-as.ts";
 import { explainOptions, explainQuery } from "./explain-statement.ts";
 import { innerQuery } from "./prepared-statements.ts";
 
@@ -17,11 +17,10 @@ export async function explainStatement(
 ): Promise<readonly string[]> {
   if (query === undefined) throw notSupported("EXPLAIN of this statement");
   const tableAs = tableAsOf(query);
-  const inner =
-    tableAs !== undefined && explainOptions(options).isAnalyzed
-      ? await createTargetTable(session, tableAs, enclosing, outer)
-      : await innerQuery(session, (tableAs ?? as(query, "DeclareCursorStmt"))?.query ?? query, enclosing, outer);
-  if (inner === undefined) return [];
-  const { node, text, variables } = inner.statement;
-  return await explainQuery(session, { node: { ExplainStmt: { query: node, options } }, text, variables }, inner.given);
+  const explain = ({ statement: { node, text, variables }, given }: InnerQuery): Promise<readonly string[]> =>
+    explainQuery(session, { node: { ExplainStmt: { query: node, options } }, text, variables }, given);
+  if (tableAs !== undefined && explainOptions(options).isAnalyzed)
+    return (await withTargetTable(session, tableAs, enclosing, outer, explain)) ?? [];
+  const inner = (tableAs ?? as(query, "DeclareCursorStmt"))?.query ?? query;
+  return await explain(await innerQuery(session, inner, enclosing, outer));
 }

@@ -229,7 +229,7 @@ export async function dropRole(ddl: DdlContext, statement: DropRoleStmt): Promis
     if (role.serial === 0)
       throw new SqlError("2BP01", `cannot drop role ${name} because it is required by the database system`);
     roles.checkEditable(role);
-    await ddl.change.lockRole(name);
+    await ddl.change.lockRole(role);
     const uses = await usesOf(ddl, name);
     if (uses.length > 0) {
       const message = `role "${name}" cannot be dropped because some objects depend on it`;
@@ -253,7 +253,7 @@ export async function renameRole(ddl: DdlContext, from: string, name: string): P
   roles.checkEditable(role);
   if (role.origin === "cluster" || role.connectsTo === undefined)
     throw notSupported("renaming a user who has permissions, keys or tokens of the cluster");
-  await ddl.change.lockRole(from);
+  await ddl.change.lockRole(role);
   await renameUses(ddl, from, name);
   const { serial } = roles.identityOfNew(name);
   for (const member of roles.catalog.list()) {

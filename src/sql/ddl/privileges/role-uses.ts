@@ -12,7 +12,7 @@ import { inOidOrder } from "../../catalog/catalog-indexes.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
 import { objectsNaming, rolesNamedBy } from "../../catalog/named-roles.ts";
 import { type CatalogObject, isTemporary } from "../../catalog/relation.ts";
-import { roleKey } from "../../catalog/role-locks.ts";
+import { droppedSerial, roleKey } from "../../catalog/role-locks.ts";
 import { quotedName } from "../../functions/quote.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { nodesOf } from "../../syntax/node-tag.ts";
@@ -110,10 +110,13 @@ export async function lockingRoles<T>(
   // These cannot be dropped.
   const names = [...added].filter((name) => name !== PUBLIC && serials.get(name) !== 0);
   if (names.length === 0) return result;
-  await change.statement.getLocked(names.map(roleKey), "share");
+  const values = await change.statement.getLocked(names.map(roleKey), "share");
   await refresh();
-  for (const name of names) {
+  for (const [i, name] of names.entries()) {
     const serial = roles.catalog.role(name)?.serial;
+    // role-locks/unused-when-removed
+    if (serial !== undefined && serial === droppedSerial(values[i]))
+      throw droppedRole(name).with({ hint: "If it is still in pg_roles, run DROP ROLE again." });
     if (serial !== undefined && (serial === serials.get(name) || roles.draft?.changes.has(name) === true)) continue;
     // A guest or a removed user, whose name is still in use.
     const isOrphan = serial === undefined && !serials.has(name);

@@ -170,6 +170,7 @@ export class MemoryTables implements StatementReads {
     const tables = (): readonly Table[] => [...relations.values()].filter((relation) => relation.kind === "table");
     return {
       version: 1,
+      baseVersion: 1,
       types: builtinTypes,
       schema: (name: string) => (name === "public" ? schema : undefined),
       schemaOf: (oid: number) => (oid === 2200 ? schema : undefined),
