@@ -112,10 +112,10 @@ export class StatementChanges implements ChangeSession {
     });
   }
 
-  /** sequence/current-storage. A transaction that has changed the catalog has its newest version, and its lock. */
+  /** sequence/current-storage */
   lockSequence(sequence: Sequence): MaybePromise<void> {
     const { block, checked } = this.#scope;
-    if (block.level === "read-committed" || block.state.draft !== undefined || isTemporary(sequence)) return;
+    if (block.level === "read-committed" || isTemporary(sequence)) return;
     const lockable = { rows: sequence };
     if (this.#needsLock(lockable)) return andThen(checked.lockForWrites(lockable), () => this.#locked(lockable));
   }

@@ -12,8 +12,7 @@ import { cursorKey, stateKey } from "../../database/changes/log-rows.ts";
 import { encodeTuple } from "../../keyspace/tuple.ts";
 import type { Authority } from "../catalog/authority.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import { CatalogChange } from "../catalog/catalog-change.ts";
-import { withDdlLocks } from "../catalog/ddl-locks.ts";
+import { type CatalogChange, changeCatalog } from "../catalog/catalog-change.ts";
 import { ancestorsOf, descendantsOf } from "../catalog/partitions.ts";
 import type { Subscriber } from "../catalog/publication.ts";
 import { subscribersOf } from "../catalog/publications.ts";
@@ -32,7 +31,7 @@ const PRIVILEGES = ["r", "t"] as const;
 
 /** feed/no-missed-writer. `work` is called again after a conflict. */
 export async function changeSubscribers<T>(
-  { store, leases }: SharedServices,
+  { store }: SharedServices,
   database: Oid,
   begin: () => SqlTransaction,
   work: (change: CatalogChange) => T,
@@ -40,22 +39,14 @@ export async function changeSubscribers<T>(
   for (let attempt = 1; ; attempt++) {
     const transaction = begin();
     try {
-      const { change, result } = await withDdlLocks(
-        transaction,
-        async (lock) => {
-          const begun = await CatalogChange.begin(database, store, transaction.statement(), undefined, lock);
-          const before = begun.catalog;
-          const done = { change: begun, result: work(begun) };
-          await lockNewlyCaptured(begun, before);
-          return done;
-        },
-        { revokeLeases: (statement) => leases.revoke(database, statement) },
-      );
-      await change.finish();
-      await change.statement.finish();
+      const { result, version } = await changeCatalog(store, database, transaction, async (begun) => {
+        const before = begun.catalog;
+        const done = work(begun);
+        await lockNewlyCaptured(begun, before);
+        return done;
+      });
       await transaction.commit();
-      const { draft } = change;
-      if (draft !== undefined) store.cacheVersion(database, draft.catalog.with(draft.committedVersion, []));
+      if (version !== undefined) store.cacheVersion(database, version);
       return result;
     } catch (error) {
       if (!hasState(error, "40001", "40P01") || attempt === ATTEMPTS_MAX) throw error;

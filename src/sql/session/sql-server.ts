@@ -63,7 +63,7 @@ export class LocalSqlServer implements SqlServer {
     const { transactions, clock, random } = options;
     const sessions = (): Iterable<Session> => this.#sessions.values();
     const leases = new CatalogLeases(options);
-    const store = new CatalogStore(transactions, leases);
+    const store = new CatalogStore(transactions, leases, options.features);
     const analyzer = new Analyzer({
       ...options,
       store,
