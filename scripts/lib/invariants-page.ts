@@ -61,7 +61,6 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "host/open-file-limit.ts": ["test/e2e/faults/bad-input-process.test.ts"],
   "backup/restored-subscribers.ts": ["src/backup/restore/restore.test.ts"],
   "cli/output.ts": ["src/cli/table.test.ts"],
-  "protocols/connection-reserve.ts": ["src/protocols/listener.test.ts"],
   "node/replication": ["test/sim/repair.test.ts"],
   "client/resources": [
     "test/e2e/two-phase-commit/sql-resources.test.ts",

@@ -16,7 +16,7 @@ describe("Resource", () => {
     const resource = resourceOf(1_000);
     expect([ada, bob, eve].map((user) => takeAll(resource, user))).toEqual([889, 99, 11]);
     resource.release(ada, 889);
-    expect([resource.used, [...resource.holders.keys()], resource.refusals]).toEqual([110, [bob, eve], 3]);
+    expect([resource.used, [...resource.holders.keys()], resource.rejections]).toEqual([110, [bob, eve], 3]);
   });
 
   it("ledger/small-before-login: any number of addresses leave three quarters to users", () => {
@@ -27,7 +27,7 @@ describe("Resource", () => {
     expect([resource.used, takeAll(resource, ada)]).toEqual([250, 667]);
   });
 
-  it("names the account, the setting and the next step when it refuses", () => {
+  it("names the account, the setting and the next step when it rejects", () => {
     const resource = resourceOf(3);
     takeAll(resource, ada);
     expect(() => resource.acquire(ada, 1, "begin")).toThrow(

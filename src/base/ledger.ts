@@ -10,7 +10,7 @@
  * ledger/overdraft. Where an amount is known only once it is in use, an account can exceed its share by that amount.
  *     It must not stop others meanwhile, so users who hold little are admitted until twice the limit is in use.
  *
- * Example: of 1,000 transactions, A opens 889 and is refused. B can then open 99, and C 11.
+ * Example: of 1,000 transactions, A opens 889 and is rejected. B can then open 99, and C 11.
  */
 import { assert } from "./assert.ts";
 import { AlthingError } from "./errors.ts";
@@ -52,7 +52,7 @@ export interface ResourceSpec {
   readonly max: number;
   /** The setting that `max` comes from: `limits.openTransactionsMax`. Absent: it is fixed. */
   readonly setting?: string;
-  /** The next step for a client that is refused. */
+  /** The next step for a client that is rejected. */
   readonly next: string;
   /** The total of all addresses (ledger/small-before-login). Default: a quarter of `max`. */
   readonly anonymousMax?: number;
@@ -63,13 +63,13 @@ export interface Usage {
   readonly spec: Pick<ResourceSpec, "name" | "max">;
   readonly used: number;
   readonly holders: ReadonlyMap<Account, number>;
-  readonly refusals: number;
+  readonly rejections: number;
 }
 
 export class Resource implements Usage {
   readonly spec: ResourceSpec;
   /** The number of charges that did not fit. */
-  refusals = 0;
+  rejections = 0;
   readonly #anonymousMax: number;
   /** Has no entry for an account that holds nothing. */
   readonly #held = new Map<Account, number>();
@@ -107,10 +107,10 @@ export class Resource implements Usage {
     return isAddress(account) || this.heldBy(account) >= max * LITTLE_SHARE || this.#used >= 2 * max;
   }
 
-  /** The opposite of `isExhausted`, for a caller that refuses the request otherwise. */
+  /** The opposite of `isExhausted`, for a caller that rejects the request otherwise. */
   admits(account: Account): boolean {
     const isExhausted = this.isExhausted(account);
-    if (isExhausted) this.refusals++;
+    if (isExhausted) this.rejections++;
     return !isExhausted;
   }
 
@@ -118,16 +118,16 @@ export class Resource implements Usage {
   tryAcquire(account: Account, amount = 1): boolean {
     const fits = this.fits(account, amount);
     if (fits) this.charge(account, amount);
-    else this.refusals++;
+    else this.rejections++;
     return fits;
   }
 
   /** `operation` completes "Cannot …". Fails with GROUP_OVERLOADED. */
   acquire(account: Account, amount: number, operation: string): void {
-    if (!this.tryAcquire(account, amount)) throw this.refusal(account, operation);
+    if (!this.tryAcquire(account, amount)) throw this.rejection(account, operation);
   }
 
-  /** Charges what is already in use, even above the share. The account's next requests are then refused. */
+  /** Charges what is already in use, even above the share. The account's next requests are then rejected. */
   charge(account: Account, amount: number): void {
     const held = this.heldBy(account) + amount;
     assert(held >= 0, "an account releases at most what it holds", this.spec);
@@ -141,7 +141,7 @@ export class Resource implements Usage {
     this.charge(account, -amount);
   }
 
-  /** Why the account is refused, with the next step. For protocols with errors of their own. */
+  /** Why the account is rejected, with the next step. For protocols with errors of their own. */
   explain(account: Account): string {
     const { unit, max, setting, next } = this.spec;
     const who = isAddress(account) ? "this address, without credentials," : `user ${account}`;
@@ -149,7 +149,7 @@ export class Resource implements Usage {
     return `${who} holds ${this.heldBy(account)} ${unit}, and more would exceed its share of ${limit}; ${next}`;
   }
 
-  refusal(account: Account, operation: string): AlthingError {
+  rejection(account: Account, operation: string): AlthingError {
     const details = { resource: this.spec.name, setting: this.spec.setting };
     return new AlthingError("GROUP_OVERLOADED", `Cannot ${operation}: ${this.explain(account)}`, { details });
   }
@@ -230,7 +230,12 @@ export class Ledger {
     this.time = new ThreadTime(clock);
   }
 
-  get resources(): readonly Usage[] {
+  get resources(): Iterable<Resource> {
+    return this.#resources.values();
+  }
+
+  /** Of `resources`, and of those that were added. */
+  get usage(): readonly Usage[] {
     return [...this.#resources.values(), ...this.#added];
   }
 

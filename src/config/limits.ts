@@ -52,9 +52,9 @@ export interface Limits {
   readonly watchQueueBytesMax: number;
   /**
    * Bytes of responses that clients have not read yet, over all connections. Large reads of a user above the share are
-   * rejected. One response of etcd is built at a time, of at most 256 MiB (`coordination/store/range.ts`). So any number
-   * of large reads of one user needs this much memory plus seven times the largest response: its rows, its bytes, its
-   * JSON, and garbage (docs/guide/performance.md, "Memory").
+   * rejected. One response of etcd is built at a time, of at most 256 MiB (`coordination/store/range.ts`). So any
+   * number of large reads of one user needs this much memory plus seven times the largest response: its rows, its
+   * bytes, its JSON, and garbage (docs/guide/performance.md, "Memory").
    */
   readonly unreadBytesMax: number;
   /**

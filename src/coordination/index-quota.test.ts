@@ -17,9 +17,9 @@ test.each<[string, (f: Fixture, i: number) => Promise<unknown>, number]>([
     return (await maintenance.alarm(AlarmRequest.make())).alarms;
   };
   for (let i = 0; i < count; i++) await write(f, i);
-  const refused = expect(write(f, count)).rejects.toMatchObject(NO_SPACE);
+  const rejected = expect(write(f, count)).rejects.toMatchObject(NO_SPACE);
   expect(await alarms()).toEqual([{ memberId: 1n, alarm: AlarmType.NOSPACE }]);
-  await refused;
+  await rejected;
 
   await kv.deleteRange(DeleteRangeRequest.make({ key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }));
   for (const { id } of f.store.leases.all()) await leases.revoke({ id });

@@ -8,7 +8,7 @@
  *     the log, so members with different quotas never diverge.
  * index-quota/rationed. Keys have no owner, so no user has a share of the whole quota. Instead its last ninth is
  *     rationed: a user who may write only some keys can add a sixteenth of that through each node. So such a user is
- *     refused before the alarm stops the others.
+ *     rejected before the alarm stops the others.
  */
 import type { Account, Usage } from "../base/ledger.ts";
 import type { Store } from "./store/store.ts";
@@ -24,7 +24,7 @@ const RATIONS = 16;
 
 export class IndexQuota implements Usage {
   readonly spec: Usage["spec"];
-  refusals = 0;
+  rejections = 0;
   /** index-quota/rationed: what each user has added. */
   readonly holders: Map<Account, number> = new Map();
   readonly #store: Store;
@@ -58,7 +58,7 @@ export class IndexQuota implements Usage {
     return Math.max(this.used / this.spec.max, Math.max(mvcc.footprint.keys, leases.size) / ENTRIES_MAX);
   }
 
-  /** Charges the puts of these keys while `isRationed`. A lease counts as a new, empty key. False: it is refused. */
+  /** Charges the puts of these keys while `isRationed`. A lease counts as a new, empty key. False: it is rejected. */
   tryRation(account: Account, keys: readonly Uint8Array[]): boolean {
     if (keys.length === 0) return true;
     const { mvcc } = this.#store;
@@ -69,7 +69,7 @@ export class IndexQuota implements Usage {
     }
     const fits = held <= (Math.min(this.spec.max, ENTRIES_MAX * KEY_BYTES) * RATIONED_SHARE) / RATIONS;
     if (fits) this.holders.set(account, held);
-    else this.refusals++;
+    else this.rejections++;
     return fits;
   }
 }

@@ -111,7 +111,7 @@ export class ReplicatedStore {
   /** Whether this node knows of a member whose disk is full, or which has reached its quota (index-quota/alarm). */
   #lacksSpace(): boolean {
     if (this.quota.isReached) {
-      this.quota.refusals++;
+      this.quota.rejections++;
       return true;
     }
     return this.local.isComplete && this.local.alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE);

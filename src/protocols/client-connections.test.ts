@@ -11,7 +11,7 @@ class FakeSocket extends EventEmitter {
   bytesRead = 0;
   isIdle = false;
   isClosed = false;
-  refusal: string | undefined;
+  rejection: string | undefined;
 
   destroy(): void {
     this.isClosed = true;
@@ -32,8 +32,8 @@ function node(connectionsMax: number): (count: number, address: string, user?: s
       const fake = Object.assign(new FakeSocket(), { remoteAddress });
       const socket = fake as unknown as Socket; // nothing else is used
       if (!connections.admit(socket)) fake.destroy();
-      else if (user !== undefined) fake.refusal = chargeConnection(socket, userAccount(user), user === "root");
-      if (fake.refusal !== undefined) fake.destroy();
+      else if (user !== undefined) fake.rejection = chargeConnection(socket, userAccount(user), user === "root");
+      if (fake.rejection !== undefined) fake.destroy();
       expect(connections.size).toBeLessThanOrEqual(connectionsMax);
       return fake;
     });
@@ -45,7 +45,7 @@ test("connections/reserve: each user leaves room for the next, and all of them f
   const connect = node(1_000);
   const taken = ["ada", "bob", "eve", "joe"].map((user) => connect(1_000, "10.0.0.1", user));
   expect(taken.map(open)).toEqual([871, 97, 11, 1]);
-  expect(taken[0]?.at(-1)?.refusal).toMatch(/^user ada holds 871 connections.*limits\.connectionsMax/);
+  expect(taken[0]?.at(-1)?.rejection).toMatch(/^user ada holds 871 connections.*limits\.connectionsMax/);
   connect(100, "10.0.0.1");
   expect(open(connect(20, "10.0.0.1", "root"))).toBe(10);
 });

@@ -56,7 +56,7 @@ const bySocket = new WeakMap<Duplex, Connection>();
 
 /**
  * Charges a connection to the user who has authenticated on it. Returns why that user may have no further connection;
- * the caller then refuses the request and closes. A socket that no listener has accepted is not counted.
+ * the caller then rejects the request and closes. A socket that no listener has accepted is not counted.
  */
 export function chargeConnection(socket: Duplex, account: Account, isAdministrator = false): string | undefined {
   const connection = bySocket.get(socket);
@@ -106,7 +106,7 @@ export class ClientConnections {
     const account = addressAccount(socket.remoteAddress);
     if (++this.#accepted % this.#batch === 0) this.#updateLruOrder();
     if (!this.#resource.fits(account) && !this.#makeRoom(account)) {
-      this.#resource.refusals++;
+      this.#resource.rejections++;
       return false;
     }
     const connection = { owner: this, socket, holding: new Holding(this.#resource, account), bytesRead: 0 };
@@ -131,7 +131,7 @@ export class ClientConnections {
     if (!this.#fitsUser(account)) this.#evictIdle(account);
     if (!this.#fitsUser(account) && !(isAdministrator && this.#mayUseReserve(account))) {
       if (!this.#anonymous.has(connection)) this.#authenticated.add(connection);
-      this.#resource.refusals++;
+      this.#resource.rejections++;
       return this.#resource.explain(account);
     }
     holding.moveTo(account);
@@ -208,7 +208,7 @@ export class ClientConnections {
       if (connection.holding.account !== largest) continue;
       connection.socket.destroy();
       this.#remove(connection);
-      this.#resource.refusals++;
+      this.#resource.rejections++;
       left--;
     }
     if (most > 0) this.#options.observer.observe({ type: "client-connections-evicted", level: "warn", from: largest });

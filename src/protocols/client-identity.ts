@@ -7,8 +7,8 @@ import { chargeConnectionTo } from "./client-connections.ts";
 
 export interface ClientAccount {
   readonly account: Account;
-  /** Why the request must be refused: its user has too many connections. */
-  readonly refusal: string | undefined;
+  /** Why the request must be rejected: its user has too many connections. */
+  readonly rejection: string | undefined;
 }
 
 export type AccountFinder = (client: Client, socket: Duplex) => ClientAccount;
@@ -17,6 +17,6 @@ export const accountFinder =
   (authenticator: Authenticator): AccountFinder =>
   (client, socket) => {
     const principal = authenticator.peek(client);
-    if (principal === undefined) return { account: addressAccount(client.address), refusal: undefined };
-    return { account: accountOf(principal), refusal: chargeConnectionTo(socket, principal, authenticator.access) };
+    if (principal === undefined) return { account: addressAccount(client.address), rejection: undefined };
+    return { account: accountOf(principal), rejection: chargeConnectionTo(socket, principal, authenticator.access) };
   };

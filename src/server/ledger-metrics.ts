@@ -1,10 +1,10 @@
-/** What users hold of a node's resources (`base/ledger.ts`). There is no label for the user: their number is unbounded. */
+/** What users hold of a node's resources (`base/ledger.ts`). Users are no label: there may be many. */
 import type { Ledger, Usage } from "../base/ledger.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 
-export function ledgerMetrics({ resources, time }: Ledger): readonly SampledMetric[] {
+export function ledgerMetrics({ usage, time }: Ledger): readonly SampledMetric[] {
   const each = (valueOf: (resource: Usage) => number): SampledMetric["samples"] =>
-    resources.map((resource) => ({ labels: { resource: resource.spec.name }, value: valueOf(resource) }));
+    usage.map((resource) => ({ labels: { resource: resource.spec.name }, value: valueOf(resource) }));
   return [
     {
       name: "althing_resource_used",
@@ -25,10 +25,10 @@ export function ledgerMetrics({ resources, time }: Ledger): readonly SampledMetr
       samples: each(({ holders }) => [...holders.values()].reduce((most, held) => Math.max(most, held), 0)),
     },
     {
-      name: "althing_resource_refusals_total",
+      name: "althing_resource_rejections_total",
       type: "counter",
       help: "Requests that exceeded the share of their user or address.",
-      samples: each(({ refusals }) => refusals),
+      samples: each(({ rejections }) => rejections),
     },
     {
       name: "althing_main_thread_charged_seconds_total",

@@ -243,7 +243,7 @@ function jobAccess({ authenticator, jobConfinement }: Port, db: Database): JobAc
 
 export function fileContents(port: Port, { objects }: Pick<DataServices, "objects">): Protocol {
   const guard = new FileGuard(httpAccessOf(port), objects);
-  const contents = new FileContents(new StoredFiles(objects, nodeKernels), guard, port.observer);
+  const contents = new FileContents(new StoredFiles(objects, nodeKernels), guard, port.observer, port.budget.transfers);
   return {
     uploads: [FILES_PATH],
     mounts: { [FILES_PATH]: (_, request, response) => contents.serve(request, response) },

@@ -22,10 +22,10 @@ import { DirectoryUsage } from "../host/directory-usage.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
+import { memoryBudget } from "../host/memory-budget.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { openMemoryPorts, openNodePorts } from "../host/node-ports.ts";
 import { nodeTimeZones } from "../host/node-time-zones.ts";
-import { heapBytesMax } from "../host/node-watchdog.ts";
 import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { rateLimited } from "../host/observers/rate-limited.ts";
@@ -33,7 +33,6 @@ import { RecentLog } from "../host/observers/recent-log.ts";
 import { affordableConnections, openFileLimit } from "../host/open-file-limit.ts";
 import { NodeOutbound } from "../host/outbound/node-outbound.ts";
 import { siblingModule } from "../host/sibling-module.ts";
-import { memoryBudget } from "../host/memory-budget.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
@@ -361,7 +360,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
 function withIndexQuota(options: ServerOptions): ServerOptions {
   const { node } = options;
   if (node.limits.etcdIndexBytesMax > 0) return options;
-  const etcdIndexBytesMax = Math.floor(heapBytesMax() / 4);
+  const etcdIndexBytesMax = Math.floor(memoryBudget(node.limits.memoryBytesMax).heapBytes / 4);
   return { ...options, node: { ...node, limits: { ...node.limits, etcdIndexBytesMax } } };
 }
 

@@ -9,6 +9,7 @@ import {
   testsOf,
   witnesses,
 } from "../../scripts/lib/invariants-page.ts";
+import { Ledger } from "../../src/base/ledger.ts";
 import { createProgram } from "../../src/cli/program.ts";
 import { clusterSettings } from "../../src/config/cluster-settings.ts";
 import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
@@ -20,6 +21,7 @@ import { certificateMetrics } from "../../src/server/certificates.ts";
 import { diskMetrics } from "../../src/server/disk-metrics.ts";
 import { encryptionMetrics } from "../../src/server/encryption-metrics.ts";
 import { eventMetrics } from "../../src/server/event-metrics.ts";
+import { ledgerMetrics } from "../../src/server/ledger-metrics.ts";
 import { changeLogMetrics } from "../../src/server/monitoring/change-log-upkeep.ts";
 import { workloadMetrics } from "../../src/server/monitoring/workload-metrics.ts";
 import {
@@ -36,6 +38,7 @@ import {
 import { replicationMetrics } from "../../src/server/replication-metrics.ts";
 import { scrubMetrics } from "../../src/server/scrub-metrics.ts";
 import { versionMetrics } from "../../src/server/version-metrics.ts";
+import { ManualClock } from "../../src/sim/testing/manual-clock.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import {
   misnumberedDecisions,
@@ -99,6 +102,7 @@ describe("undocumentedMetrics()", () => {
     ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
     ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
     ...workloadMetrics({}),
+    ...ledgerMetrics(new Ledger(new ManualClock())),
     ...changeLogMetrics([]),
     ...encryptionMetrics({ failures: 0 }),
     ...eventMetrics({

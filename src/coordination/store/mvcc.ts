@@ -107,7 +107,7 @@ export class Mvcc {
   #sub: number | undefined;
   /** kv-mvcc/sliced-txn. True between two slices of a large transaction. */
   isSuspended = false;
-  /** Keys that were deleted at exactly a compacted revision, and the length of their names. The next one removes them. */
+  /** Keys that were deleted at exactly a compacted revision, and their names' length. The next one removes them. */
   readonly #leftovers = new Set<KeyEntry>();
   #leftoverBytes = 0;
   /** kv-mvcc/pinned-read. The revisions that sliced reads have pinned. */

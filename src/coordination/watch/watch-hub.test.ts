@@ -122,7 +122,7 @@ describe("creating and cancelling", () => {
     };
     f.watch({ account: userAccount("modest"), onResponse: note }).create(all);
     const puts = (keys: string) =>
-      [...keys].map((key) => ({ request: { type: "requestPut", value: { key: b(key) } } }) as const);
+      keys.split("").map((key) => ({ request: { type: "requestPut", value: { key: b(key) } } }) as const);
     for (const keys of ["abcdefghij", "a", "abc"])
       await f.coordination.kv.txn(TxnRequest.make({ success: puts(keys) }));
     while (f.coordination.watches.counts.unsynced > 0) await settle();

@@ -7,9 +7,10 @@ import type { Principal } from "../../access/principal.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { accountOf } from "../client-budget.ts";
+import { accountOf, type ClientBudget } from "../client-budget.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
 import { type BodyLimits, readBody } from "../http/request-body.ts";
+import { ResponseMemory } from "../http/response-memory.ts";
 
 /** A client that reads nothing for this long is disconnected. */
 const STALL_MS = 300_000;
@@ -19,7 +20,8 @@ export const BINARY_HEADERS = {
   "x-content-type-options": "nosniff",
 } as const;
 
-interface ApiBody extends Omit<BodyLimits, "account"> {
+interface ApiBody extends Pick<BodyLimits, "bytesMax"> {
+  readonly budget: ClientBudget;
   readonly principal: Principal;
   /** Names the body in errors. */
   readonly what: string;
@@ -34,11 +36,15 @@ export function receiveApiBody(
   const account = accountOf(principal);
   readBody(response.req, { bytesMax, budget, account }, (body) => {
     if (body.type === "aborted" || response.headersSent) return; // the request may have timed out
-    if (body.type === "complete") return done(() => body.bytes);
+    if (body.type === "complete")
+      return done(() => {
+        new ResponseMemory(budget.running, account, response).reserve(body.bytes.length);
+        return body.bytes;
+      });
     response.setHeader("connection", "close");
     response.req.resume();
     done(() => {
-      if (body.type === "over-budget") throw budget.pending.refusal(account, `read the ${what}`);
+      if (body.type === "over-budget") throw budget.pending.rejection(account, `read the ${what}`);
       throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the ${what}: it is over ${bytesMax} bytes`);
     });
   });

@@ -11,9 +11,11 @@
  *     has the same origin. It is never served as a script to a page of this origin.
  * file-http/nothing-ignored. A parameter or condition that the request's method would ignore is rejected.
  */
+
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { EMPTY_BYTES, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { Resource } from "../../base/ledger.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { OpenedFile, WriteTarget } from "../../fs/files/file-service.ts";
@@ -23,8 +25,10 @@ import { ObjectStoreError } from "../../fs/objects/object-store.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { S3Error } from "../aws/s3-error.ts";
+import { accountOf, UPLOAD_BYTES_MAX } from "../client-budget.ts";
 import { isSameOriginScript } from "../http/origin-guard.ts";
 import { respondJson } from "../http/respond.ts";
+import { ResponseMemory } from "../http/response-memory.ts";
 import { headerText } from "../s3/attributes.ts";
 import { startDigests } from "../s3/body-digests.ts";
 import { bareEtag, isFresh, readConditions } from "../s3/conditions.ts";
@@ -41,8 +45,10 @@ export class FileContents {
   readonly #files: StoredFiles;
   readonly #guard: FileGuard;
   readonly #observer: Observer;
+  readonly #transfers: Resource;
 
-  constructor(files: StoredFiles, guard: FileGuard, observer: Observer) {
+  constructor(files: StoredFiles, guard: FileGuard, observer: Observer, transfers: Resource) {
+    this.#transfers = transfers;
     this.#files = files;
     this.#guard = guard;
     this.#observer = observer;
@@ -85,7 +91,8 @@ export class FileContents {
     }
     const version = url.query.get("version") ?? undefined;
     const versionId = version === "null" ? null : version;
-    const { admitting } = await this.#guard.checkTransfer(response, ["s3:GetObject", path, { versionId }]);
+    const { principal, admitting } = await this.#guard.checkTransfer(response, ["s3:GetObject", path, { versionId }]);
+    const memory = new ResponseMemory(this.#transfers, accountOf(principal), response);
     // Only Set-Cookie is a list
     const conditions = readConditions(headers as Readonly<Record<string, string | undefined>>);
     const versionRequest: VersionRequest = {
@@ -94,7 +101,7 @@ export class FileContents {
       ...(versionId === undefined ? {} : { version: versionId }),
     };
     try {
-      await this.#read(this.#files.pinnedTo(admitting), method, versionRequest, headers, response);
+      await this.#read(this.#files.pinnedTo(admitting), memory, versionRequest, headers, response);
     } catch (error) {
       if (!(error instanceof ObjectStoreError) || error.reason !== "not-modified") throw error;
       response.writeHead(304, { etag: `"${String(error.details["etag"])}"` }).end();
@@ -103,29 +110,29 @@ export class FileContents {
 
   async #read(
     files: StoredFiles,
-    method: string,
+    memory: ResponseMemory,
     versionRequest: VersionRequest,
     headers: IncomingMessage["headers"],
     response: ServerResponse,
   ): Promise<void> {
     const range = rangeOf(headers.range);
     const ifRange = headers["if-range"]?.toString();
-    if (range === undefined) return await this.#send(method, await files.open(versionRequest), undefined, response);
+    if (range === undefined) return await this.#send(memory, await files.open(versionRequest), undefined, response);
     if (range.type === "range" && ifRange === undefined) {
       const { from, to } = range;
-      return await this.#send(method, await files.open({ ...versionRequest, from, to }), range, response);
+      return await this.#send(memory, await files.open({ ...versionRequest, from, to }), range, response);
     }
     // The range depends on the file, so the second call must find the same one.
     const { file, bytes } = await files.open({ ...versionRequest, to: 0 });
     await bytes[Symbol.asyncIterator]().return?.();
     const given = range.type === "last" ? { from: Math.max(0, file.size - range.count) } : range;
     const part = isFresh(ifRange, file) ? given : undefined;
-    await this.#send(method, await files.open({ ...versionRequest, ...part, ifMatch: file.etag }), part, response);
+    await this.#send(memory, await files.open({ ...versionRequest, ...part, ifMatch: file.etag }), part, response);
   }
 
   /** file-http/backpressure, file-http/abort-on-failure */
   async #send(
-    method: string,
+    memory: ResponseMemory,
     { file, bytes }: OpenedFile,
     range: { readonly from: number; readonly to?: number } | undefined,
     response: ServerResponse,
@@ -144,8 +151,10 @@ export class FileContents {
     const status = isBeyondEnd ? 416 : range === undefined ? 200 : 206;
     headers["content-length"] = isBeyondEnd ? 0 : to - from;
     if (range !== undefined) headers["content-range"] = `bytes ${isBeyondEnd ? "*" : `${from}-${to - 1}`}/${file.size}`;
-    if (method !== "HEAD" && from < to)
+    if (response.req.method !== "HEAD" && from < to) {
+      await memory.reserveDownload(bytes, to - from);
       return await sendDownload(response, bytes, status, headers, (part) => this.#files.recycle(part));
+    }
     try {
       response.writeHead(status, headers).end();
     } finally {
@@ -167,6 +176,7 @@ export class FileContents {
     const md5Header = request.headers["content-md5"];
     const md5 = md5Header === undefined ? undefined : digestIn(String(md5Header));
     const byteCount = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY);
+    new ResponseMemory(this.#transfers, accountOf(principal), response).reserve(Math.min(byteCount, UPLOAD_BYTES_MAX));
     const sha256 = signedDigest(request.headers);
     const digests = startDigests(nodeKernels, sha256 === undefined ? ["md5"] : ["md5", "sha256"], byteCount);
     const digest: ChunkDigest = {

@@ -17,6 +17,7 @@ import type { Observer } from "../../ports/observer.ts";
 import { accountOf, type ClientBudget, SMALL_REQUEST_BYTES } from "../client-budget.ts";
 import type { HttpAccess } from "../http/http-access.ts";
 import { respondJson } from "../http/respond.ts";
+import { ResponseMemory } from "../http/response-memory.ts";
 import { jsonOf, verified } from "./api.ts";
 import { BINARY_HEADERS, failDownload, receiveApiBody, sendDownload } from "./api-body.ts";
 import { parseRequest } from "./fields.ts";
@@ -108,6 +109,8 @@ export class InodeContents {
       "content-length": Math.max(0, Math.min(request.to, found.attributes.size) - request.from),
       [FOUND_HEADER]: Buffer.from(JSON.stringify(found)).toString("base64"),
     };
+    const memory = new ResponseMemory(this.#options.budget.transfers, accountOf(principal), response);
+    await memory.reserveDownload(bytes, headers["content-length"]);
     await sendDownload(response, bytes, 200, headers, this.#options.recycle);
   }
 }

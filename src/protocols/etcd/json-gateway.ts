@@ -102,13 +102,13 @@ export class JsonGateway {
       respondText(response, 405, "Method Not Allowed\n", { allow: "POST" });
       return true;
     }
-    const { account, refusal } = this.#options.findAccount(
+    const { account, rejection } = this.#options.findAccount(
       httpClientOf(request, this.#options.proxies),
       request.socket,
     );
     const unread = new Holding(this.#options.budget.unread, account);
-    if (refusal !== undefined) {
-      rejectUnread(new HttpUnary(route, response, this.#options, unread), response, overBudget(refusal));
+    if (rejection !== undefined) {
+      rejectUnread(new HttpUnary(route, response, this.#options, unread), response, overBudget(rejection));
       return true;
     }
     switch (route.method.type) {

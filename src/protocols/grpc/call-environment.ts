@@ -65,7 +65,7 @@ export function hasSpace({ unreadResponses }: ConnectionEnvironment, response: "
   return !unreadResponses.isExhausted || (unreadResponses.used === 0 && response === "small");
 }
 
-/** The status of a call that is refused because its connection, or its account, holds too much. */
-export function refusalOf({ server, account }: ConnectionEnvironment, name: "pending" | "unread"): GrpcStatus {
+/** The status of a call that is rejected because its connection, or its account, holds too much. */
+export function rejectionOf({ server, account }: ConnectionEnvironment, name: "pending" | "unread"): GrpcStatus {
   return overBudget(server.budget[name].explain(account));
 }

@@ -46,13 +46,13 @@ export class ConnectionAccount implements ConnectionEnvironment {
     this.unreadResponses = new ByteBudget(limits.unreadBytesMax, unread);
   }
 
-  /** Charges a new stream, which `closeStream` releases in any case. Returns why it must be refused. */
+  /** Charges a new stream, which `closeStream` releases in any case. Returns why it must be rejected. */
   openStream(credentials: RequestCredentials | undefined): string | undefined {
-    const refusal = credentials === undefined ? undefined : this.#identify(credentials);
+    const rejection = credentials === undefined ? undefined : this.#identify(credentials);
     const streams = this.#streams;
-    if (streams.used >= FIRST_STREAMS && streams.tryAcquire(1)) return refusal;
+    if (streams.used >= FIRST_STREAMS && streams.tryAcquire(1)) return rejection;
     streams.charge(1);
-    return streams.used > FIRST_STREAMS ? streams.resource.explain(this.account) : refusal;
+    return streams.used > FIRST_STREAMS ? streams.resource.explain(this.account) : rejection;
   }
 
   closeStream(): void {
@@ -61,8 +61,8 @@ export class ConnectionAccount implements ConnectionEnvironment {
 
   #identify(credentials: RequestCredentials): string | undefined {
     if (this.#credentials !== undefined && this.#credentials.token === credentials.token) return undefined;
-    const { account, refusal } = this.#findAccount(clientOf(this.security, credentials), this.#socket);
-    if (refusal !== undefined || isAddress(account)) return refusal;
+    const { account, rejection } = this.#findAccount(clientOf(this.security, credentials), this.#socket);
+    if (rejection !== undefined || isAddress(account)) return rejection;
     this.#credentials = credentials;
     this.account = account;
     for (const holding of this.#holdings) holding.moveTo(account);

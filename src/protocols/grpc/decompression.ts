@@ -4,7 +4,7 @@
  *     wait, they count as incomplete messages.
  */
 import type { Steps } from "../../base/slices.ts";
-import { type ConnectionEnvironment, refusalOf } from "./call-environment.ts";
+import { type ConnectionEnvironment, rejectionOf } from "./call-environment.ts";
 import { handlerFailure } from "./handler-failure.ts";
 import { type Decompressed, decompressMessage, type Encoding } from "./message.ts";
 
@@ -23,7 +23,7 @@ export function decompressInTurn(
   const { server, budget } = connection;
   const { decompression: lane, messageBytesMax, observer } = server;
   const held = MESSAGE_BYTES + compressed.length;
-  if (!budget.tryAcquire(held)) return done({ type: "rejected", status: refusalOf(connection, "pending") });
+  if (!budget.tryAcquire(held)) return done({ type: "rejected", status: rejectionOf(connection, "pending") });
   const bytes = new Uint8Array(compressed); // a view would retain all of the socket's buffer
   // oxlint-disable-next-line require-yield -- one message is one slice
   function* steps(): Steps<Decompressed | undefined> {

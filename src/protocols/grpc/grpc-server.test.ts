@@ -555,7 +555,7 @@ describe("a client that does not read small responses", () => {
       );
     }
     await peer.barrier();
-    expect([budget.streams.used, budget.streams.refusals]).toEqual([4, 2]);
+    expect([budget.streams.used, budget.streams.rejections]).toEqual([4, 2]);
     expect((await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] })).grpcStatus).toBe(0);
   });
 

@@ -262,10 +262,10 @@ export class GrpcServer {
   }
 
   #serve(stream: Http2Stream, call: PreparedCall, environment: ConnectionAccount): void {
-    const refusal = environment.openStream(call.type === "call" ? call.request.credentials : undefined);
-    if (refusal !== undefined) {
+    const rejection = environment.openStream(call.type === "call" ? call.request.credentials : undefined);
+    if (rejection !== undefined) {
       if (call.type === "rejected") stream.reset(ErrorCode.enhanceYourCalm);
-      else stream.respond([...call.request.headers, ...statusTrailers(overBudget(refusal))], true);
+      else stream.respond([...call.request.headers, ...statusTrailers(overBudget(rejection))], true);
     } else if (call.type === "call" && call.request.needsLeader && this.#isLeaderless && !this.#hasLeader()) {
       // grpc/require-leader
       stream.respond([...call.request.headers, ...statusTrailers(this.#server.mapStatus(NO_LEADER))], true);

@@ -5,7 +5,7 @@ import { assert, unreachable } from "../../base/assert.ts";
 import { messageOf } from "../../base/errors.ts";
 import { isError } from "../../base/realm.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
-import { type ConnectionEnvironment, refusalOf } from "./call-environment.ts";
+import { type ConnectionEnvironment, rejectionOf } from "./call-environment.ts";
 import type { Deframed } from "./deframer.ts";
 import { FRAME_HEADROOM } from "./method.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";
@@ -75,7 +75,7 @@ export function faultStatus(
     case "bad-flag":
       return grpcStatus(grpcCode.internal, `grpc: received unexpected payload format ${fault.flag}`);
     case "over-budget":
-      return refusalOf(connection, "pending");
+      return rejectionOf(connection, "pending");
     default:
       return unreachable(fault);
   }

@@ -21,7 +21,7 @@ export function grpcStatus(code: GrpcCode, message: string): GrpcStatus {
   return { code, message };
 }
 
-/** A refusal of `base/ledger.ts`, with the text that etcd's clients know. */
+/** A rejection of `base/ledger.ts`, with the text that etcd's clients know. */
 export function overBudget(detail: string): GrpcStatus {
   return { code: grpcCode.resourceExhausted, message: "etcdserver: too many requests", detail };
 }

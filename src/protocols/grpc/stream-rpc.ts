@@ -15,7 +15,7 @@ import {
   type ConnectionEnvironment,
   hasSpace,
   type OpenStream,
-  refusalOf,
+  rejectionOf,
 } from "./call-environment.ts";
 import { decompressInTurn } from "./decompression.ts";
 import { Deframer } from "./deframer.ts";
@@ -175,7 +175,7 @@ export class StreamRpc implements StreamCall, OpenStream {
   /** thread-time/pauses. A message that waits counts as incomplete. */
   #deliverAfter(wait: Promise<void>, message: Uint8Array): void {
     const { budget } = this.#connection;
-    if (!budget.tryAcquire(message.length)) return this.abandon(refusalOf(this.#connection, "pending"));
+    if (!budget.tryAcquire(message.length)) return this.abandon(rejectionOf(this.#connection, "pending"));
     const bytes = new Uint8Array(message);
     this.#deferred = "waiting";
     void wait.then(() => {

@@ -13,7 +13,7 @@ import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { WireField } from "../http2/hpack-encoder.ts";
 import type { Http2Stream, StreamListener } from "../http2/stream.ts";
 import { clientOf, type RequestCredentials } from "../request-credentials.ts";
-import { type ArrivingCall, type ConnectionEnvironment, hasSpace, refusalOf } from "./call-environment.ts";
+import { type ArrivingCall, type ConnectionEnvironment, hasSpace, rejectionOf } from "./call-environment.ts";
 import { decompressInTurn } from "./decompression.ts";
 import { Deframer, declaredLength } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
@@ -88,8 +88,8 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
   admit(size: "small" | "large"): boolean {
     if (this.#phase !== "handling") return false;
     if (hasSpace(this.#connection, size)) return true;
-    this.#connection.server.budget.unread.refusals++;
-    this.fail(refusalOf(this.#connection, "unread"));
+    this.#connection.server.budget.unread.rejections++;
+    this.fail(rejectionOf(this.#connection, "unread"));
     return false;
   }
 
@@ -185,7 +185,7 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
   /** thread-time/pauses. A message that waits counts as incomplete. */
   #runAfter(wait: Promise<void>, message: Uint8Array): void {
     const { budget } = this.#connection;
-    if (!budget.tryAcquire(message.length)) return this.fail(refusalOf(this.#connection, "pending"));
+    if (!budget.tryAcquire(message.length)) return this.fail(rejectionOf(this.#connection, "pending"));
     void wait.then(() => {
       budget.release(message.length);
       if (this.#phase === "handling") this.#run(message);

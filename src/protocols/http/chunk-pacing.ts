@@ -25,7 +25,7 @@ export function paceChunks(request: IncomingMessage, response: ServerResponse): 
   const { socket } = request;
   const push = request.push.bind(request);
   let chunks = 0;
-  // Whoever reads the body, or the next request, resumes the socket.
+  // node:http resumes the socket whenever the handler reads the body, and for the next request.
   const keepPaused = (): void => void socket.pause();
   const resume = (): void => {
     chunks = 0;

@@ -62,8 +62,8 @@ export class HttpAccess {
     if (rule === "public") return atAddress(ANONYMOUS, httpClientOf(request, this.proxies).address);
     const identified = this.#identify(request, file);
     const principal = identified instanceof Promise ? await identified : identified;
-    const refusal = chargeConnectionTo(request.socket, principal, this.access);
-    if (refusal !== undefined) throw new AlthingError("GROUP_OVERLOADED", `Cannot ${operation}: ${refusal}`);
+    const rejection = chargeConnectionTo(request.socket, principal, this.access);
+    if (rejection !== undefined) throw new AlthingError("GROUP_OVERLOADED", `Cannot ${operation}: ${rejection}`);
     const isAllowed = this.#satisfies(principal, rule);
     // A node reports its state even if it cannot catch up.
     if (isAllowed && (rule === "authenticated" || rule === MONITOR)) return principal;

@@ -112,21 +112,20 @@ export class S3Http {
     const beganMs = traffic?.begin() ?? 0;
     const client = this.#proxies.clientOf(address, headers, isEncrypted);
     const charges = new RequestCharges(this.#options.budget, socket);
+    const type = method === "POST" && LARGE_DOCUMENT.test(url) ? "document" : "upload";
     const handled = await this.#service.handle({
       method,
       path,
       query: url.slice(path.length + 1),
       headers,
-      body: method === "POST" && LARGE_DOCUMENT.test(url) ? charges.buffered(body) : body,
+      body: body instanceof HttpBody ? charges.receive(body, type) : body, // any other is small
       admit: (caller) => charges.admit(caller),
       address: client.address,
       isSecure: client.isSecure,
       isForwarded: isForwarded((name) => headers[name]),
       isForeign,
     });
-    // Only listings and the results of deletions are long, and both may be repeated.
-    const document = handled instanceof S3Error || typeof handled.body !== "string" ? "" : handled.body;
-    const result = charges.respond(document.length) ?? handled;
+    const result = charges.respond(handled instanceof S3Error ? "" : handled.body) ?? handled;
     traffic?.end("files", beganMs, result.status >= 500);
     const id = `${this.#idPrefix}${String(this.#requests++).padStart(8, "0")}`;
     const reply = result instanceof S3Error ? errorResponse(result, path, id) : result;

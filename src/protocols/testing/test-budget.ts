@@ -9,6 +9,6 @@ import type { AccountFinder } from "../client-identity.ts";
 export function testBudget(limits: Partial<Limits> = {}): { budget: ClientBudget; findAccount: AccountFinder } {
   return {
     budget: clientBudget(new Ledger(new NodeClock()), { ...defaultLimits, ...limits }),
-    findAccount: ({ token = "user" }) => ({ account: userAccount(token), refusal: undefined }),
+    findAccount: ({ token = "user" }) => ({ account: userAccount(token), rejection: undefined }),
   };
 }

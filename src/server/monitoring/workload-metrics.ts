@@ -17,7 +17,7 @@ export interface Workload {
   readonly census?: Counted<RunCounts> | undefined;
   readonly inDoubt?: Counted<InDoubtCounts> | undefined;
   /** Requests to the sagas' HTTP API that wait for a run. */
-  readonly runWaiters?: Readonly<Record<"used" | "refusals", number>> | undefined;
+  readonly runWaiters?: Readonly<Record<"used" | "rejections", number>> | undefined;
   readonly historyMs?: number | undefined;
   readonly clockOffsetMs?: number | undefined;
 }
@@ -63,7 +63,7 @@ export function workloadMetrics(workload: Workload): readonly SampledMetric[] {
     metric("althing_saga_runs", "Retained saga runs of the cluster, by namespace and status.", sagaRuns),
     ...flowMetrics([...(census?.flows ?? [])]),
     metric("althing_saga_http_waiters", "HTTP requests that wait for a run, or follow it.", single(runWaiters?.used)),
-    metric("althing_saga_http_rejections_total", "Such requests above the limits.", single(runWaiters?.refusals)),
+    metric("althing_saga_http_rejections_total", "Such requests above the limits.", single(runWaiters?.rejections)),
     metric("althing_jobs", "The newest jobs of the cluster, by status.", by("status", census?.jobs)),
     metric("althing_job_last_failure_timestamp_seconds", "When a job last failed.", seconds(census?.jobFailedAtMs)),
     metric("althing_census_timestamp_seconds", "When sagas and jobs were last counted.", seconds(census?.atMs)),

@@ -24,7 +24,7 @@ export function openTestServer(
   const protocolsOf = (port: Port): readonly Protocol[] => {
     return [
       ...acceptorProtocols(port),
-      keyspace && keyspaceApi(port, { ...options, keyspace }),
+      keyspace && keyspaceApi(port, { keyspace, ...(objects && { objects }) }),
       objects && fileContents(port, { objects }),
       keyspace && runs && runCopy(port, { runs, keyspace }),
       objects && s3(port, { objects, settings: options.settings, events: subscriptions && { subscriptions } }),

@@ -22,7 +22,7 @@ import { until } from "../lib/until.ts";
 const WORST_READ_MS = 5_000;
 const MIB = 1024 * 1024;
 const ROWS = 30_000;
-/** `steady-node.json` allows 64 MiB of unread responses: three of 32 MB, because the third begins below the limit. */
+/** `steady-node.json` gives one user 64 MiB of unread responses: three of 32 MB, as the third begins below that. */
 const ANSWERED = 3;
 const LAZY_CLIENTS = 30;
 /**
