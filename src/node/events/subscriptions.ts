@@ -8,7 +8,9 @@
  * subscription/no-retry. A change of notifications or of a webhook is not retried if its outcome is unknown. It may
  *     have committed, and the retry would undo a change that another caller has made since.
  */
+
 import { AlthingError, hasCode } from "../../base/errors.ts";
+import { isWithinShare } from "../../base/ledger.ts";
 import { shellWord } from "../../base/shell-word.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { ChangeLogs, LogStatus } from "../../database/changes/change-logs.ts";
@@ -64,7 +66,8 @@ export interface SubscriptionStatus {
 /** An entry of the directory. Its changes wake the dispatcher, which also looks for subscriptions once a minute. */
 export const CHANGED_ENTRY = "events/changed";
 /** Each has a long poll, and a change of a bucket writes an event for each of its subscribers. */
-const SUBSCRIPTIONS_MAX = 1_000;
+/** One user gets 1,000 of them. */
+const SUBSCRIPTIONS_MAX = 1_125;
 const OF_BUCKET_MAX = 100;
 const WEBHOOKS_MAX = 1_000;
 
@@ -151,7 +154,7 @@ export class Subscriptions {
     if (attached !== undefined && old?.log !== attached) throw conflict("it was removed meanwhile; try again");
     const isAttached = "bucket" in source || attached !== undefined;
     if (old !== undefined && (!isAttached || (old.isAttached && old.version > version))) return old;
-    const log = old?.log ?? (await this.#newLog(tx, name));
+    const log = old?.log ?? (await this.#newLog(tx, name, user));
     const row: SagaSubscription = { name, log, ...old, user, client, type: "saga", ...request, isAttached };
     if (JSON.stringify(row) === JSON.stringify(old)) return row;
     tx.put(subscriptionKey(name), row);
@@ -231,7 +234,7 @@ export class Subscriptions {
           throw new AlthingError("REQUEST_INVALID", `Cannot set the notifications of ${bucket}: ${why}`);
         }
         const name = `s3:${bucket}/${id}`;
-        const log = kept.get(name)?.log ?? (await this.#newLog(tx, name));
+        const log = kept.get(name)?.log ?? (await this.#newLog(tx, name, user));
         tx.put(subscriptionKey(name), { ...kept.get(name), type: "webhook", name, log, user, bucket, notification });
         subscribers.push({ log, prefix, suffix, types });
       }
@@ -294,9 +297,11 @@ export class Subscriptions {
     });
   }
 
-  async #newLog(tx: Transaction, name: string): Promise<string> {
-    if ((await rowsBelow<Subscription>(tx, SUBSCRIPTIONS)).length >= SUBSCRIPTIONS_MAX)
-      throw tooMany(`create the subscription ${name}`, "the cluster", SUBSCRIPTIONS_MAX);
+  async #newLog(tx: Transaction, name: string, user: string): Promise<string> {
+    const all = await rowsBelow<Subscription>(tx, SUBSCRIPTIONS);
+    const own = all.filter((row) => row.user === user).length;
+    if (!isWithinShare(own + 1, all.length + 1, SUBSCRIPTIONS_MAX))
+      throw tooMany(`create the subscription ${name}`, `this user, of the cluster's ${SUBSCRIPTIONS_MAX},`, own);
     return this.#options.logs.create(tx, { kind: "subscription", name }, this.#options.backlogBytesMax);
   }
 

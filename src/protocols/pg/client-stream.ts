@@ -268,7 +268,7 @@ export class ClientStream {
   more(timeout?: IdleTimeout, serveNow?: () => boolean): Promise<void> {
     if (this.#isAboveShare) {
       const { resource, account } = this.#charged;
-      resource.refusals++;
+      resource.rejections++;
       throw new Fatal(shareError("53200", "out of memory for messages", resource, account));
     }
     if (this.#isPaused) {

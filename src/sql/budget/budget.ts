@@ -161,7 +161,7 @@ export class Budget {
     }
     if (pool.statements.fits(this.account, bytes)) return;
     pool.rejections["node-memory"]++;
-    pool.statements.refusals++;
+    pool.statements.rejections++;
     throw shareError("53200", "out of memory", pool.statements, this.account);
   }
 

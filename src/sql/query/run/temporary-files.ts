@@ -109,7 +109,7 @@ export class TemporaryFiles {
   }
 
   #rejection(account: Account, bytes: number): SqlError {
-    this.#bytes.refusals++;
+    this.#bytes.rejections++;
     const detail =
       `User ${account} holds ${this.#bytes.heldBy(account)} ${SPEC.unit}, and more would exceed its share of the ` +
       `${this.#bytesMax} that the disk can spare (limits.diskReserveBytes); ${SPEC.next}.`;
