@@ -46,6 +46,8 @@ export interface GroupSettings {
    * may have left.
    */
   readonly holders?: () => readonly NodeId[];
+  /** While true, no entry is trimmed from the log unless the disk is short of space. */
+  readonly retainsLog?: (() => boolean) | undefined;
   /** The data directory may be an old copy (abstention/until-caught-up). */
   readonly isCopy?: boolean;
   /** space-guard/full-counts-as-down. Undefined: the others' space is unknown, so a full leader rejects new data. */

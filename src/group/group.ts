@@ -327,8 +327,8 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   }
 
   /**
-   * space-guard/full-counts-as-down. A leader that is almost full lets a write use a part of its reserve. If it rejected
-   * such writes, it would never become full, and so would stay the leader.
+   * A leader that is almost full lets a write use a part of its reserve (space-guard/full-counts-as-down). If it
+   * rejected such writes, it would never become full, and so would stay the leader.
    */
   #admits(bytes: number): boolean {
     const { space } = this.#checkpoints;

@@ -1,7 +1,7 @@
 /**
  * Lets a group continue without the members whose disks are full.
  * Owns    whether the other members can do without this one, and pausing this replica.
- * Leaves  measuring this disk to `snapshots/store-space.ts`; telling the other nodes to `coordination/member-alarms.ts`.
+ * Leaves  measuring this disk to `snapshots/store-space.ts`; telling the others to `coordination/member-alarms.ts`.
  *
  * space-guard/full-counts-as-down. While the other voters form a quorum with space, new data is accepted. A full
  *     replica follows the log until its reserve is almost used up, and then pauses: it resigns, and ignores consensus
@@ -74,7 +74,7 @@ export class SpaceGuard {
     this.#changed();
   }
 
-  /** A paused follower responds to no heartbeat. The leader would otherwise resend its entries several times a second. */
+  /** A paused follower responds to no heartbeat. The leader would resend its entries several times a second. */
   #findPausedPeers(nowMs: number): readonly NodeId[] {
     const { core, isLeader, settings } = this.#driver;
     const full = settings.space?.()?.full() ?? [];

@@ -66,6 +66,7 @@ export interface HostOptions<Result, Query, QueryResult> {
   readonly recreate?: boolean;
   /** As in `GroupSettings`. */
   readonly holders?: () => readonly NodeId[];
+  readonly retainsLog?: () => boolean;
   readonly mayPostponeWake?: boolean;
   /** Gets the errors that would stop the node. Returns true if the caller destroys this replica instead. */
   readonly contains?: (error: unknown) => boolean;
@@ -239,6 +240,7 @@ export class GroupHost {
       inherits: true,
       awake: this.#port.awake,
       mayPostponeWake,
+      retainsLog: options.retainsLog,
       ...(holders === undefined ? {} : { holders }),
       machine,
     });

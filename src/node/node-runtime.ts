@@ -27,6 +27,7 @@ import { type Lag, LagMonitor } from "../group/lag-monitor.ts";
 import { Peers } from "../group/peers/peers.ts";
 import type { MemberSpace } from "../group/space-guard.ts";
 import type { StateMachine } from "../group/state-machine.ts";
+import { BackgroundTask, type StepResult } from "../ports/background-task.ts";
 import { sleep } from "../ports/clock.ts";
 import type { Ports } from "../ports/ports.ts";
 import { Wal } from "../storage/wal/wal.ts";
@@ -36,12 +37,13 @@ import { type Identity, type Owner, openDataDirectory, renewIncarnation, StoredI
 import { COPY_ADVICE, OriginRecord } from "./directory-origin.ts";
 import { GroupHost } from "./group-host.ts";
 import { FIRST_HOSTED_LOG, GroupRegistry } from "./group-registry.ts";
-import { currentPaths } from "./retained-state.ts";
+import { currentPaths, retainCheckpoint, retainedCheckpoint } from "./retained-state.ts";
 import { stopOnFailedSync } from "./stop-on-failed-sync.ts";
 import { VersionFloor } from "./version/version-floor.ts";
 import { requireNotOutdated, Watermarks } from "./watermarks.ts";
 
 const FULL_RETRY_MS = 1_000;
+const RETAINED_CHECK_MS = 1_000;
 const EMPTY_LOG_POLL_MS = 10;
 const WAL_DIRECTORY = currentPaths.wal;
 const RETAINED =
@@ -300,10 +302,20 @@ export class NodeRuntime {
     const { directory, machine, votersMax, restoresInPlace } = options;
     const settings = this.#settings(group, directory, options.core ?? cores[this.config.consensus]);
     // A checkpoint is older than what the lost log had acknowledged, so the node gets the state from the other members.
-    if (!this.#hasIntactLog) await this.ports.disk.remove(`${directory}/checkpoint`);
+    const { disk } = this.taskPorts;
+    if (!this.#hasIntactLog) await retainCheckpoint(disk, directory);
+    const retained = isReplacement(this.identity.incarnation) ? await retainedCheckpoint(disk, directory) : undefined;
     const bootstrap = settings.bootstrap && withVoterLimit(settings.bootstrap, votersMax);
     const opened = await Group.open(this.ports, { ...settings, machine, bootstrap, votersMax, restoresInPlace });
     this.#opened(group, opened);
+    if (retained !== undefined) {
+      const step = async (): Promise<StepResult> => {
+        if (opened.leader === undefined || opened.applied === 0) return "idle"; // retained-state/until-confirmed
+        await disk.remove(retained);
+        return "done";
+      };
+      this.#scope.own(new BackgroundTask(this.ports, { name: "retained-state", intervalMs: RETAINED_CHECK_MS, step }));
+    }
     return opened;
   }
 

@@ -9,7 +9,7 @@ import { JoinTokens } from "../access/join-tokens.ts";
 import { type EntranceSettings, NodeAccess } from "../access/node-access.ts";
 import type { Users } from "../access/users.ts";
 import { type AlthingError, hasCode } from "../base/errors.ts";
-import { type Incarnation, isReplacement, META_GROUP, type NodeId, nodeId as nodeIdOf } from "../base/ids.ts";
+import { type Incarnation, META_GROUP, type NodeId, nodeId as nodeIdOf } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import type { FeatureGates } from "../config/cluster-version.ts";
 import type { AutoCompaction, NodeConfig } from "../config/node-config.ts";
@@ -49,6 +49,8 @@ import {
   deleteRetainedState,
   findStates,
   hasFiles,
+  hasRetainedState,
+  retainDamaged,
   retainState,
 } from "./retained-state.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
@@ -260,8 +262,9 @@ export class AlthingNode {
       );
       const surveyor = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
       replication = surveyor;
-      if (isReplacement(runtime.identity.incarnation))
-        scope.own(deleteRetainedState(runtime.taskPorts, engines, () => hasAllLeaders(group, directory, surveyor)));
+      const isReplaced = async (): Promise<boolean> =>
+        (await hasAllLeaders(group, directory, surveyor)) && (opened.space.isLow || hasAllTablets(runtime, opened));
+      if (await hasRetainedState(ports.disk)) scope.own(deleteRetainedState(runtime.taskPorts, engines, isReplaced));
       scope.own(releaseRestoreHold({ ports, directory, settings, database }));
       readiness = scope.own(readinessOf(runtime, group, opened, files));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
@@ -379,7 +382,7 @@ export class AlthingNode {
 }
 
 /**
- * Opens the store of the meta group, and the group. A damaged engine is only this node's copy: it is deleted, and the
+ * Opens the store of the meta group, and the group. A damaged engine is only this node's copy: it is set aside, and the
  * group sends the state again. The log below the last checkpoint is missing then, so the node does not vote until it
  * has the state. If there is no other copy, the damaged engine stays as it is.
  */
@@ -397,7 +400,7 @@ async function openMeta(
   const discard = async (damage: AlthingError, wasAlone = false): Promise<void> => {
     if (wasAlone || runtime.mayBeAlone) throw noOtherCopy(damage);
     ports.observer.observe({ type: "engine-discarded", level: "warn", why: damage.message });
-    await engines.discard(ENGINE_DIRECTORY);
+    await retainDamaged(ports.disk, engines, "meta");
   };
   const marked = await readDamageMarker(ports.disk, META_DIRECTORY);
   if (marked !== undefined) {
@@ -445,6 +448,12 @@ async function hasAllLeaders(meta: MetaGroup, directory: Directory, replication:
   if (meta.leader === undefined || meta.applied === 0) return false;
   await directory.refresh(); // an old map may lack tablets
   return (await replication.report()).tablets.unavailable === 0;
+}
+
+/** retained-state/until-confirmed */
+function hasAllTablets({ nodeId }: NodeRuntime, keyspace: Keyspace): boolean {
+  const received = new Set([...keyspace.replicas].flatMap(({ tablet, group }) => (group.applied > 0 ? [tablet] : [])));
+  return keyspace.descriptors.every(({ tablet, replicas }) => received.has(tablet) || !replicas.includes(nodeId));
 }
 
 /** According to the meta group's last checkpoint, because the log is lost. False if that is lost, too. */

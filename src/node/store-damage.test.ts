@@ -39,6 +39,7 @@ class RottingOpener implements EngineOpener {
   }
 
   move(from: string, to: string): Promise<void> {
+    this.discarded++;
     return this.#inner.move(from, to);
   }
 
@@ -164,17 +165,18 @@ describe("a single node whose store is damaged", () => {
 });
 
 describe("a node with peers that finds a mark when it starts", () => {
-  test("deletes the engine, then the mark, and reports it (store-damage/never-read-again)", async () => {
+  test("retains the engine, removes the mark, and reports it (store-damage/never-read-again)", async () => {
     const disk = new FakeDisk();
     const site = await withValue(disk);
     await closed(site, site.node);
     disk.files.set(MARK, utf8("copies\nCannot read revision 2.0 of the store: a value fails its checksum\n"));
     const again = siteOn(disk);
     const marks: boolean[] = [];
-    const discard = again.engines.discard.bind(again.engines);
-    again.engines.discard = async (directory) => {
+    const damaged = disk.files.get(ENGINE);
+    const move = again.engines.move.bind(again.engines);
+    again.engines.move = async (from, to) => {
       marks.push(disk.files.has(MARK));
-      await discard(directory);
+      await move(from, to);
     };
     const node = await AlthingNode.open(again.ports, again.engines, configOf(1, 3));
     expect(marks).toEqual([true]);
@@ -183,16 +185,19 @@ describe("a node with peers that finds a mark when it starts", () => {
       { level: "warn", why: expect.stringContaining("found damaged while the node ran (Cannot read revision 2.0") },
     ]);
     expect(node.store.keyCount).toBe(0);
+    await again.clock.advance(10_000); // retained-state/until-confirmed: no peer responds
     await closed(again, node);
+    expect(damaged?.length).toBeGreaterThan(0);
+    expect(disk.files.get(ENGINE.replace("meta/engine", "retained/damaged-meta"))).toEqual(damaged);
   });
 
-  test("keeps the mark if deleting the engine fails, so that the next start tries again", async () => {
+  test("keeps the mark if moving the engine fails, so that the next start tries again", async () => {
     const disk = new FakeDisk();
     const site = await withValue(disk);
     await closed(site, site.node);
     disk.files.set(MARK, utf8("copies\nwhy\n"));
     const again = siteOn(disk);
-    again.engines.discard = () => Promise.reject(new AlthingError("DISK_FAILED", "Cannot remove meta/engine: EIO"));
+    again.engines.move = () => Promise.reject(new AlthingError("DISK_FAILED", "Cannot rename meta/engine: EIO"));
     await expect(AlthingNode.open(again.ports, again.engines, configOf(1, 3))).rejects.toThrow("EIO");
     expect(disk.files.has(MARK)).toBe(true);
     expect(disk.opened.size).toBe(0);
@@ -207,9 +212,9 @@ describe("a node with peers whose store cannot be loaded when it starts", () => 
     await closed(site, site.node);
     const again = siteOn(disk);
     again.engines.isRotten = true;
-    const discard = again.engines.discard.bind(again.engines);
-    again.engines.discard = async (directory) => {
-      await discard(directory);
+    const move = again.engines.move.bind(again.engines);
+    again.engines.move = async (from, to) => {
+      await move(from, to);
       again.engines.isRotten = false;
     };
     const node = await AlthingNode.open(again.ports, again.engines, configOf(1, 3));

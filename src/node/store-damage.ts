@@ -1,10 +1,10 @@
 /**
  * Handles damage that a running node finds in its copy of the store (ADR 9): the node reports it, writes a marker file
- * into its directory, and stops. The next startup deletes the marked engine and gets a new copy from the other nodes. A
- * node without peers fails to start and changes nothing.
+ * into its directory, and stops. The next startup moves the marked engine to `retained/`, and gets a new copy from the
+ * other nodes. A node without peers fails to start and changes nothing.
  *
  * store-damage/never-read-again. An engine that was found damaged is never read again. The marker is durable before the
- *     node stops itself, and is removed only after the engine was deleted. If the marker cannot be written, only the
+ *     node stops itself, and is removed only after the engine was moved. If the marker cannot be written, only the
  *     check at the next open remains.
  */
 
@@ -124,7 +124,7 @@ export async function readDamageMarker(disk: Disk, directory: string): Promise<D
   return { damage: new AlthingError("DATA_CORRUPT", text, { details: { directory } }), wasAlone: copies !== "copies" };
 }
 
-/** store-damage/never-read-again: called after the engine was deleted. */
+/** store-damage/never-read-again: called after the engine was moved. */
 export async function removeDamageMarker(disk: Disk, directory: string): Promise<void> {
   await disk.syncDirectory(directory);
   await disk.remove(`${directory}/${MARKER}`);

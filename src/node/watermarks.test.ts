@@ -131,6 +131,24 @@ describe.each(consensusEngines)("on %s", (consensus) => {
   });
 });
 
+test("members without logs keep their checkpoints until one has a leader (retained-state/until-confirmed)", async () => {
+  const { clock, start, nodes } = await threeNodes("raft");
+  const [one, two, three] = nodes;
+  await one.append(5);
+  await Promise.all(nodes.map((node) => node.close()));
+  const checkpoint = three.disk.files.get("group/checkpoint") ?? expect.unreachable();
+  for (const path of [...three.disk.files.keys()]) if (path.startsWith("wal/")) three.disk.files.delete(path);
+
+  const alone = await start(3, three.disk);
+  await clock.advance(5_000);
+  await alone.close();
+  expect(three.disk.files.get("group/checkpoint.retained")).toEqual(checkpoint);
+  const all = [await start(1, one.disk), await start(2, two.disk), await start(3, three.disk)];
+  await clock.advance(10_000);
+  expect([all[2]?.machine.query(1), three.disk.files.has("group/checkpoint.retained")]).toEqual([[5], false]);
+  await Promise.all(all.map((node) => node.close()));
+});
+
 test("copies of all nodes from one moment start (watermarks/never-falls)", async () => {
   const { clock, start, nodes } = await threeNodes("raft");
   await nodes[0].append(5);

@@ -5,6 +5,14 @@ const test = "src/node/files/disks/blob-disks.test.ts";
 
 export const diskMutants: readonly Mutant[] = [
   {
+    name: "copy-votes-at-once",
+    engine: "unit",
+    invariant: "abstention/until-caught-up",
+    test: "src/node/watermarks.test.ts",
+    edits: [{ file: "src/group/recovery.ts", find: "abstains: options.isCopy === true,", replace: "" }],
+    why: "a copied data directory elects a leader that lacks acknowledged writes",
+  },
+  {
     name: "second-copy-deleted-unverified",
     engine: "unit",
     invariant: "disk-mover/verified-copy",

@@ -211,6 +211,20 @@ test.for([2, 3])("a tablet with two voters survives a corrupt row on node 2 whil
   }),
 );
 
+test("verify-replica/before-removal: a corrupt replica is rebuilt before it becomes the only one", () =>
+  play("raft", async (client, disks) => {
+    const tabletOf = async () =>
+      (await call(client, 1, ({ keyspace }) => keyspace.admin.tablets()))[1] ?? expect.unreachable();
+    const { tablet } = await tabletOf();
+    await lead(client, tablet, 2);
+    expect(disks.damage(2, "checksum", named("y"))).toBe(true);
+    await call(client, 1, ({ keyspace }) => keyspace.admin.move(tablet, [nodeId(2)]));
+    await client.sleep(10_000);
+    expect((await tabletOf()).replicas).toEqual([2]);
+    expect(await rebuilt(client)).toEqual(["", "checksum,1", ""]);
+    expect(await call(client, 2, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
+  }));
+
 test("a node starts on a full disk with the rows of a destroyed replica, and rebuilds it when there is space", () => {
   const story = async (client: Client, disks: DamagedDisks): Promise<void> => {
     const open = (): Promise<number> => call(client, 3, async ({ keyspace }) => [...keyspace.replicas].length);

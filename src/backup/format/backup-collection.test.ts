@@ -347,7 +347,7 @@ describe("backup-collection/small-documents", () => {
 test("backup-target/bounded-reads: an endless list of files, and a huge list of contents, are rejected", async () => {
   const target = new MemoryTarget();
   const collection = await BackupCollection.create({ target, codec: nodeCodec, key: undefined }, OWNER);
-  await add(collection, 1, []);
+  await add(collection, 1, [], {});
   const name = contentsName(idOf(1));
   const forged = utf8(`{"rows":[${"{},".repeat(3_000_000)}{}]}`);
   await target.put(name, ...(await new FileFrames(nodeCodec, name, undefined).encode(forged, 0)));

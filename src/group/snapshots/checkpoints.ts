@@ -225,6 +225,7 @@ export class Checkpoints {
   /** Trims the log up to the checkpoint, but retains some entries for lagging followers. */
   #trim(checkpoint: LogIndex): void {
     const { core, settings } = this.#driver;
+    if (settings.retainsLog?.() === true && !this.space.needsReclaim) return;
     let retainedBytes = 0;
     let keepFrom = this.#recent.length;
     while (keepFrom > 0) {

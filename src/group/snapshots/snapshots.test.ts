@@ -270,3 +270,17 @@ test("a snapshot that cannot be opened now is sent later", async () => {
   await rig.lead({ events: [{ type: "need-snapshot", peer: nodeId(2) }] });
   expect(rig.sent.some((frame) => frame.type === "snapshot-offer")).toBe(true);
 });
+
+test("replicas/split-stays-in-log: a checkpoint trims nothing while the log is to be retained", async () => {
+  let retains = true;
+  const rig = await new Rig().open({ limits: { logRetentionBytes: 0 }, retainsLog: () => retains });
+  const trims = async (index: number): Promise<number> => {
+    await rig.commit(command(index, 10));
+    await rig.group.checkpoint();
+    return rig.core.inputs.filter(({ type }) => type === "trim").length;
+  };
+  expect(await trims(1)).toBe(0);
+  retains = false;
+  expect(await trims(2)).toBe(1);
+  await rig.group.close();
+});

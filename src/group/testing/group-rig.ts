@@ -279,6 +279,7 @@ export class Rig {
       bootstrap?: Configuration;
       self?: GroupSettings["self"];
       limits?: Partial<GroupSettings["limits"]>;
+      retainsLog?: () => boolean;
       /** Sets what the log has after the checkpoint. */
       prepare?: (core: ScriptedCore) => void;
     } = {},
@@ -326,6 +327,7 @@ export class Rig {
       bootstrap: options.bootstrap ?? configuration,
       self: options.self ?? { name: "", clientUrls: [] },
       priority: 0,
+      retainsLog: options.retainsLog,
       limits: { ...defaultLimits, dirtyBytesMax: 10, ...options.limits },
       timings: defaultTimings,
       snapshotBytesPerSecond: 10_000,

@@ -15,7 +15,7 @@ import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Engine, EngineOpener } from "../../storage/engine/engine.ts";
 import { ReaderPool } from "../../storage/engine/reader-pool.ts";
-import { currentPaths } from "../retained-state.ts";
+import { currentPaths, retainDamaged } from "../retained-state.ts";
 import {
   DamageHandler,
   type DamageSource,
@@ -100,7 +100,7 @@ export class TabletEngine implements DamageSource {
     const discard = async (damage: AlthingError, wasAlone: boolean): Promise<void> => {
       if (wasAlone) throw noOtherCopy(damage);
       observer.observe({ type: "engine-discarded", level: "warn", why: damage.message });
-      await engines.discard(TABLET_ENGINE_DIRECTORY);
+      await retainDamaged(disk, engines, "tablets");
     };
     const marked = await readDamageMarker(disk, DIRECTORY);
     if (marked !== undefined) {

@@ -23,6 +23,9 @@
  * replicas/never-empty. A replica that exists from the tablet's beginning is never opened empty. If a majority of them
  *     were empty, they would wait for a leader forever. So a node ignores messages for a tablet while it is to
  *     bootstrap it, has split it off, or still has its keys as a part of the parent.
+ * replicas/split-stays-in-log. A tablet's log is not trimmed until its split is complete. So the majority that has
+ *     committed the split catches up from entries, and each of them creates the new tablet. A later snapshot would lack
+ *     its keys, and could leave them on the leader's disk alone.
  * replicas/bounded-work. The work after a change does not grow with the number of tablets. A tablet is checked only
  *     from a change of its descriptor or its replica until the two agree.
  */
@@ -87,7 +90,10 @@ export interface TabletReplicasOptions<Service extends ReplicaService> {
 
 /** The options of a tablet's group that do not depend on why it is opened. */
 type Prepared = Required<
-  Pick<HostOptions<TabletResult, TabletQuery, TabletReport>, "machine" | "opened" | "holders" | "contains">
+  Pick<
+    HostOptions<TabletResult, TabletQuery, TabletReport>,
+    "machine" | "opened" | "holders" | "contains" | "retainsLog"
+  >
 >;
 
 const RETRY_MS = 500;
@@ -413,7 +419,14 @@ export class TabletReplicas<Service extends ReplicaService> {
         if (group.status().removedAsOf !== undefined) this.scheduleReconcile();
       });
     };
-    return { machine, opened, contains, holders: () => map().descriptorOf(tablet)?.replicas ?? [] };
+    // replicas/split-stays-in-log. The map may not have the declaration yet.
+    const retainsLog = (): boolean => {
+      const descriptor = map().descriptorOf(tablet);
+      if (descriptor === undefined || !store.isReady) return false;
+      const metadata = machine.query({ type: "metadata" });
+      return descriptor.change?.type === "split" || (metadata.type === "metadata" && metadata.epoch > descriptor.epoch);
+    };
+    return { machine, opened, contains, retainsLog, holders: () => map().descriptorOf(tablet)?.replicas ?? [] };
   }
 
   async #newStore(tablet: GroupId, range: KeyRange): Promise<TabletStore> {
