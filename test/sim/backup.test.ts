@@ -11,6 +11,7 @@ import { jobCode } from "../../src/backup/job-code.ts";
 import { DAY_MS } from "../../src/backup/jobs/backup-jobs.ts";
 import { HEARTBEAT_MS, HistoryHolds } from "../../src/backup/jobs/history-holds.ts";
 import { BackupRows, jobKey } from "../../src/backup/jobs/job-rows.ts";
+import { PARKED } from "../../src/backup/jobs/job-run.ts";
 import type { JobView } from "../../src/backup/jobs/job-views.ts";
 import { scheduleOwner } from "../../src/backup/jobs/schedule-owners.ts";
 import { NodeBackups } from "../../src/backup/node-backups.ts";
@@ -273,7 +274,7 @@ testSeeds(
   async (seed) => {
     const world = new World();
     const [FAULTS_AT_MS, ROWS] = [12_000, 50];
-    let attemptsMax = 0;
+    let [attemptsMax, parked] = [0, 0];
     const batchSizes = { ...defaultBatchSizes };
     const story = storyOf(async (client) => {
       const startMs = client.nowMs;
@@ -300,7 +301,14 @@ testSeeds(
             (await jobs.submit("restore", TARGET, request, SECRETS))
           );
         });
-        expect(await world.ended(client, id)).toMatchObject({ error: null, result: { count: 0.8 * ROWS } });
+        const ended = await world.ended(client, id);
+        // backup-job/parked: all three crashes may hit one restore before it comes further.
+        if (ended.error?.message === PARKED.message && ++parked === 1) {
+          const left = await world.sql(client, `select relname from pg_class where relname = 't${i}'`);
+          expect(left).toEqual(await world.sql(client, "select relname from pg_class where false"));
+          continue;
+        }
+        expect(ended).toMatchObject({ error: null, result: { count: 0.8 * ROWS } });
         expect(await stateOf(`t${i}`)).toEqual(expected);
       }
       const attempts = (await world.call(client, ({ env }) => env.rows.jobs())).map(({ attempt }) => attempt);

@@ -35,8 +35,10 @@ export const holdKey = (id: string): Tuple => [SPACE, "hold", id];
 export interface JobRow extends JobView {
   /** backup-job/fenced. Rises whenever a node takes over the job. */
   readonly attempt: number;
-  /** backup-job/parked. The attempts since the last checkpoint whose node has not reported that it still runs. */
+  /** backup-job/parked. The attempts since the last progress whose node has not reported that it still runs. */
   readonly openAttempts?: readonly number[] | undefined;
+  /** The highest exact progress of any attempt. */
+  readonly furthestBytes?: number | undefined;
   readonly isCancellable: boolean;
   readonly request: unknown;
   readonly sealed: string;
@@ -71,7 +73,7 @@ export interface JobSecrets {
 export const jobSchema: Schema<JobRow> = v.intersect([
   jobViewSchema,
   v.object({
-    ...{ attempt: v.number(), openAttempts: v.optional(v.array(v.number())) },
+    ...{ attempt: v.number(), openAttempts: v.optional(v.array(v.number())), furthestBytes: v.optional(v.number()) },
     ...{ isCancellable: v.boolean(), request: v.unknown(), sealed: v.string() },
   }),
 ]);

@@ -8,8 +8,8 @@
  *     up to its last progress report does not count. Delays always count, so a job that never comes further fails.
  *     The limit is not stored, so it also restarts when a leader takes the job over.
  * backup-job/parked. A job that ends its node would end each next leader too. So an attempt is recorded before it
- *     begins, and is struck out at a checkpoint, or when its node outlives it. After three open attempts the job fails,
- *     and its schedule pauses. After three more, it ends without a cleanup.
+ *     begins, and is struck out when the job comes further, or when its node outlives it. After three open attempts the
+ *     job fails, and its schedule pauses. After three more, it ends without a cleanup.
  * backup-job/untrusted-input. A job reads what others may have written to its target, so a failed assertion in it
  *     fails the job and not the node.
  * backup-job/stops-cleanly. The decision to stop is stored before anything is removed, so a job never resumes on
@@ -118,6 +118,7 @@ export class JobRun {
   #phaseStart = { atMs: 0, doneBytes: 0 };
   #error: JobError | null = null;
   #isDirty = false;
+  #hasExactProgress = false;
 
   /** `row` has this node's attempt. */
   constructor(options: JobRunOptions, row: JobRow) {
@@ -128,6 +129,7 @@ export class JobRun {
   /** Resolves with the final state, or undefined if the job was abandoned. Fails as transactions do. */
   async run(): Promise<JobView["state"] | undefined> {
     const kind = await this.#options.kind();
+    this.#hasExactProgress = kind.hasExactProgress === true;
     const lostAttempts = (this.#row.openAttempts?.length ?? 1) - 1;
     let end: JobEnd;
     try {
@@ -154,14 +156,19 @@ export class JobRun {
     else if (row.state !== "running") this.#stopped.abort();
     else if (this.#isDirty) {
       this.#isDirty = false;
-      await this.#update((it) =>
-        it.state === "running" ? { ...it, progress: this.#progress, error: this.#error } : it,
-      )
+      await this.#update((it) => (it.state === "running" ? this.#withProgress(it) : it))
         // The job has just ended.
         .catch((error: unknown) => {
           if (!hasCode(error, "ABORTED")) throw error;
         });
     }
+  }
+
+  #withProgress(row: JobRow): JobRow {
+    const doneBytes = this.#hasExactProgress ? (this.#progress?.doneBytes ?? 0) : 0;
+    // backup-job/parked
+    const further = doneBytes > (row.furthestBytes ?? 0) && { furthestBytes: doneBytes, openAttempts: [row.attempt] };
+    return { ...row, ...further, progress: this.#progress, error: this.#error };
   }
 
   abandon(): void {
