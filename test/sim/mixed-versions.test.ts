@@ -1,7 +1,9 @@
 /** Upgrades, rollbacks and finalization with two builds in one cluster (ADR 134). With processes: `upgrade.test.ts`. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { hasCode } from "../../src/base/errors.ts";
 import { supportedVersions } from "../../src/config/cluster-version.ts";
+import { AlarmType } from "../../src/coordination/messages.ts";
+import { StoreSpace } from "../../src/group/snapshots/store-space.ts";
 import { MixedCluster } from "./lib/mixed-builds.ts";
 import { testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
@@ -75,6 +77,18 @@ test("sequence/in-order begins with the finalized upgrade, and repeats no value 
     await finalize(cluster, 1);
     for (const node of [1, 2]) await reaches(cluster, node, NEWEST);
     expect(await values()).toEqual([65, 66, 67]);
+  });
+});
+
+test("a full disk raises no alarm that an old node does not know", async () => {
+  using isFull = vi.spyOn(StoreSpace.prototype, "isFull", "get");
+  await MixedCluster.run({ builds: ["old", "new", "new"] }, async (cluster) => {
+    const alarms = () => cluster.at(1, ({ node }) => node.store.alarms.map(({ alarm }) => alarm));
+    await reaches(cluster, 2, 1);
+    isFull.mockReturnValue(true);
+    await cluster.until("each node has raised an alarm", async () => (await alarms()).length >= 3);
+    expect(await alarms()).toEqual([AlarmType.NOSPACE, AlarmType.NOSPACE, AlarmType.NOSPACE]);
+    isFull.mockReturnValue(false);
   });
 });
 

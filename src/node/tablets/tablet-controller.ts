@@ -47,6 +47,7 @@ import type { TabletChange, TabletDescriptor } from "../../keyspace/tablet-descr
 import { completeSplit, declareMerge, declareSplit, hasSameEpoch } from "../../keyspace/tablet-map.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
+import { verifyReplica } from "../scrub/verify-replica.ts";
 import type { LeaderPlacement } from "./leader-placement.ts";
 import { LockDrain } from "./lock-drain.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
@@ -132,6 +133,8 @@ export class TabletController {
   #lastMerge: { readonly right: GroupId; readonly atMs: number } | undefined;
   /** Since when a member is to be removed. */
   #removingSinceMs: number | undefined;
+  /** verify-replica/before-removal. The `#removingSinceMs` of the removals for which this replica was verified. */
+  #verifiedForMs: number | undefined;
   #isClosed = false;
 
   constructor(options: TabletControllerOptions) {
@@ -272,6 +275,11 @@ export class TabletController {
       return false;
     }
     if (!replicas.every((id) => upToDate.has(id))) return true;
+    if (replicas.length < 3 && this.#verifiedForMs !== this.#removingSinceMs && !replica.isDamaged()) {
+      const isStopped = (): boolean => this.#isClosed || !group.isLeader;
+      if (await verifyReplica(ports, replica, isStopped)) this.#verifiedForMs = this.#removingSinceMs;
+      return true; // the members may have changed meanwhile
+    }
     if (replica.isDamaged()) return false; // replicas/damage-is-local: the extra member may have the only intact copy
     await group.changeMembers((now) => now.filter(({ id }) => id !== extra.id));
     ports.observer.observe({ type: "tablet-replica-removed", tablet, node: extra.id });
