@@ -199,6 +199,17 @@ whenInstalled(hasMariadb, "mysqlBarrier() (MariaDB, Debian: mariadb-server-core)
       expect(await service.pass("f", "action")).toMatchObject({ type: "done" });
       expect(await service.effects()).toEqual([...before, "action f"]);
     });
+    it("rejects a prepared statement after its handler has ended", async () => {
+      const before = await service.effects();
+      let late: (() => Promise<unknown>) | undefined;
+      await mysqlBarrier(pool).pass({ run: "r".repeat(200), branch: "prepared", op: "action" }, async (db) => {
+        const statement = await db.prepare("insert into effect (what) values (?)");
+        await statement.execute(["in time"]);
+        late = () => statement.execute(["late"]);
+      });
+      await expect(late?.()).rejects.toThrow("its handler has ended");
+      expect(await service.effects()).toEqual([...before, "in time"]);
+    });
     it("keeps the connection that Kysely releases, so that no other request commits it", async () => {
       const before = await service.effects();
       const passing = mysqlBarrier(pool).pass({ run: "r".repeat(200), branch: "g", op: "action" }, async (db) => {

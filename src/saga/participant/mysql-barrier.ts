@@ -116,6 +116,25 @@ async function guarded<C extends MysqlConnection>(
     if (committing !== undefined) return reject(committing, "this statement would commit it");
     return control === undefined ? undefined : reject(control);
   };
+  /** A prepared statement refers to the connection itself, and outlives the handler. */
+  const lendPrepare =
+    (prepare: (...args: unknown[]) => unknown, fail: Fail) =>
+    (...args: Parameters<typeof errorOf>): unknown => {
+      const error = errorOf(...args);
+      if (error !== undefined) return fail(error, args);
+      const lent = (statement: { execute(...values: unknown[]): unknown }): unknown => {
+        const execute = (...values: unknown[]): unknown => {
+          const late = errorOf("");
+          return late === undefined ? running.track(values, (own) => statement.execute(...own)) : fail(late, values);
+        };
+        return Object.create(statement, { execute: { value: execute } });
+      };
+      type Prepared = Parameters<typeof lent>[0];
+      if (fail === failPromise) return (prepare(...args) as Promise<Prepared>).then(lent);
+      const lending = (arg: unknown): unknown =>
+        isCallback(arg) ? (cause: Error | null, statement?: Prepared) => arg(cause, statement && lent(statement)) : arg;
+      return prepare(...args.map(lending));
+    };
   const lend = <T extends object>(target: T, fail: Fail): T => {
     const get = (_: unknown, name: PropertyKey): unknown => {
       if (name === "release") return () => undefined; // the pool would lend the open transaction
@@ -123,6 +142,7 @@ async function guarded<C extends MysqlConnection>(
       const member: unknown = Reflect.get(target, name);
       // Kysely and Knex use the wrapped connection, which has callbacks. Kysely releases it after each statement.
       if (name === "connection" && typeof member === "object" && member !== null) return lend(member, failCall);
+      if (typeof member === "function" && name === "prepare") return lendPrepare(member.bind(target), fail);
       if (typeof member !== "function" || (name !== "query" && name !== "execute")) return member;
       return (...args: Parameters<typeof errorOf>): unknown => {
         const error = errorOf(...args);
