@@ -14,6 +14,7 @@ import { Lifetime } from "./lifetime.ts";
 import { DecisionLog } from "./log/decision-log.ts";
 import { Epoch } from "./log/epoch.ts";
 import { checkKey, claimKeys, decodeResult, readKey } from "./log/idempotency-keys.ts";
+import { KeyReleases } from "./log/key-releases.ts";
 import { LogRows } from "./log/log-rows.ts";
 import type { ForgetOptions, InDoubtTransaction, ResolveOptions } from "./log/log-views.ts";
 import { type Decision, isRequestList, type KeyRecord, type ResourceScan, type ScanRequest } from "./log/records.ts";
@@ -57,6 +58,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
   readonly #shutdownTimeoutMs: number;
   readonly #release: ManagerPorts["release"];
   readonly #running = new Map<string, RunningTransaction>();
+  readonly #releases: KeyReleases;
   #epoch: Epoch;
   #calls = 0;
   #closing: Promise<void> | undefined;
@@ -123,6 +125,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
     this.#context = context;
     this.#resources = resources;
     this.#log = parts.log;
+    this.#releases = new KeyReleases(context);
     this.#release = parts.release;
     this.#shutdownTimeoutMs = shutdownTimeoutMs;
     this.#epoch = epoch;
@@ -131,7 +134,25 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
     this.#recovery = new Recovery(context, host, parts.requests);
   }
 
-  async run<T>(work: (tx: Transaction<R>) => T | Promise<T>, options: RunOptions = {}): Promise<RunResult<T>> {
+  run<T>(work: (tx: Transaction<R>) => T | Promise<T>, options: RunOptions = {}): Promise<RunResult<T>> {
+    return this.#run(work, options, false);
+  }
+
+  /** For `ctx.atomic`, and not public. As `run`, but the retention of its key begins only with `releaseKeys`. */
+  runHeld<T>(work: (tx: Transaction<R>) => T | Promise<T>, options: RunOptions): Promise<RunResult<T>> {
+    return this.#run(work, options, true);
+  }
+
+  /** The keys must never be used again. */
+  releaseKeys(keys: readonly string[]): void {
+    this.#releases.add(keys);
+  }
+
+  async #run<T>(
+    work: (tx: Transaction<R>) => T | Promise<T>,
+    options: RunOptions,
+    isHeld: boolean,
+  ): Promise<RunResult<T>> {
     checkRun(work, options);
     const { clock, rows } = this.#context;
     const { timeoutMs = TIMEOUT_MS, signal, ack = "applied", key } = options;
@@ -151,7 +172,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
       if (earlier !== undefined) return await this.#replay(earlier, ack, deadline);
       if (!this.#epoch.session.isValid) await deadline.race(this.#whenValid(deadline.signal)).catch(unavailable);
       if (deadline.signal.aborted) throw new TransactionAborted(undefined, reason());
-      const { txId, running } = this.#begin({ key, ack, deadlineMs });
+      const { txId, running } = this.#begin({ key, isHeld, ack, deadlineMs });
       deadline.signal.addEventListener("abort", () => running.interrupt(reason(), signal?.reason));
       const reply = await running.run(work).catch(async (error: unknown) => {
         // The work may have failed because of the changes of a concurrent attempt with its key
@@ -244,7 +265,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
     for (const running of this.#running.values()) running.abort("closed");
     await wait(ROLLBACK_WAIT_MS, allEnded);
     this.#recovery.stop();
-    await wait(BRIEF_WAIT_MS, () => this.#epoch.session.end());
+    await wait(BRIEF_WAIT_MS, () => Promise.all([this.#releases.flush(), this.#epoch.session.end()]));
     lifetime.stop();
     for (const running of this.#running.values()) running.interrupt("closed");
     await this.#release?.();
@@ -252,6 +273,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
 
   #begin(call: {
     readonly key: string | undefined;
+    readonly isHeld: boolean;
     readonly ack: "decided" | "applied";
     readonly deadlineMs: number;
   }): {

@@ -38,6 +38,8 @@ export interface TransactionPlan {
   readonly epoch: Epoch;
   readonly resources: readonly ManagedResource[];
   readonly key: string | undefined;
+  /** As in `KeyClaim`. */
+  readonly isHeld: boolean;
   readonly ack: "decided" | "applied";
   /** On the monotonic clock. The manager calls `interrupt` then. */
   readonly deadlineMs: number;
@@ -120,14 +122,14 @@ export class RunningTransaction {
   }
 
   async #work<R extends Resources>(work: (tx: Transaction<R>) => unknown): Promise<void> {
-    const { txId, key } = this.#plan;
+    const { txId, key, isHeld } = this.#plan;
     const { clock, retentionMs } = this.#context;
     const use = (name: string): Promise<never> => this.#use(name) as Promise<never>; // typed by `Transaction<R>`
     try {
       this.#value = await work({ id: txId, signal: this.#aborted.signal, use });
       this.#isWorking = false;
       for (const name of this.#beginning) this.#abortUnawaited(name);
-      if (key !== undefined) this.#claim = { key, record: { txId, value: encodeResult(this.#value) } };
+      if (key !== undefined) this.#claim = { key, isHeld, record: { txId, value: encodeResult(this.#value) } };
     } catch (error) {
       this.#fail(error);
     }

@@ -73,6 +73,7 @@ async function work(start: WorkerStart): Promise<void> {
         return await from.sink(location);
       },
       runs: new RunsDirectory(runsDirectory),
+      isHeld: async (job) => await (await import("../../saga/journals/job-holds.ts")).isJobHeld(db, job),
       authorize: (jobs) => grants.authorize(jobs),
       openProcesses: async (job, onLine) =>
         await openProcesses(start, { grants, ask }, job, { onLine, s3: await s3Of(job.id) }),

@@ -65,3 +65,11 @@ it("list() scans running jobs, then ended ones from the newest, until enough of 
   expect(await listed(3, isRare)).toEqual(["j360", "j260", "j160"]);
   expect(await listed(9, isRare)).toEqual(["j360", "j260", "j160", "j100"]);
 });
+
+it("purge() passes a job that is held", async () => {
+  const cluster = new MemoryCluster();
+  const db = cluster.db.withValues(textValues, "reserved");
+  await cluster.until(Promise.all(["a", "b"].map((id) => db.put(key("ended", 5, id), ""))));
+  while (await cluster.until(new JobStore(cluster.db).purge(10, (id) => Promise.resolve(id === "a"))));
+  expect(await cluster.collect(db.scan({ prefix: key() }))).toEqual([[key("ended", 5, "a"), ""]]);
+});

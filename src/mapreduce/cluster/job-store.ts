@@ -271,11 +271,15 @@ export class JobStore {
     return false;
   }
 
-  /** Deletes the oldest job that ended before this time. Resolves with whether there was one. */
-  async purge(beforeMs: number): Promise<boolean> {
+  /** Deletes the oldest job that ended before this time, and is not held. Resolves with whether there was one. */
+  async purge(beforeMs: number, isHeld?: (id: string) => Promise<boolean>): Promise<boolean> {
     let old: readonly (string | number)[] | undefined;
-    for await (const [row] of this.#db.scan({ from: key("ended"), to: key("ended", beforeMs), limit: 1 }))
-      old = restOf(row, 2);
+    for await (const [row] of this.#db.scan({ from: key("ended"), to: key("ended", beforeMs), pageRows: 1 })) {
+      const rest = restOf(row, 2);
+      if (isValidKey("ended", rest) && (await isHeld?.(String(rest[1]))) === true) continue;
+      old = rest;
+      break;
+    }
     if (old === undefined) return false;
     const [endedMs = 0, id = ""] = old;
     // A row that contradicts its job's state must not delete that job.

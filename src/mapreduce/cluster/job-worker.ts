@@ -57,6 +57,8 @@ export interface WorkerPorts {
    * fail, by id. `storages` may be used only for the others. Absent: all jobs may run.
    */
   readonly authorize?: (jobs: readonly JobHeader[]) => Promise<ReadonlyMap<string, string>>;
+  /** Whether an ended job must outlast its retention, because a saga has yet to record its result. */
+  readonly isHeld?: (job: string) => Promise<boolean>;
   /** Fetches the functions of the job, and prepares processes that run them. */
   readonly openProcesses: (job: JobHeader, print: (line: string) => void) => Promise<JobProcesses>;
 }
@@ -505,7 +507,12 @@ export class JobWorker {
     }
     this.#purgeMs = nowMs + PURGE_MS;
     const wallMs = Math.floor(clock.wallMs());
-    while (await jobStore.purge(wallMs - this.#settings.retentionMs));
+    const held = new Set<string>(); // each call passes them again
+    const isHeld = async (id: string): Promise<boolean> => {
+      if (!held.has(id) && (await this.#ports.isHeld?.(id)) === true) held.add(id);
+      return held.has(id);
+    };
+    while (await jobStore.purge(wallMs - this.#settings.retentionMs, isHeld));
     for (const { id, staging } of await jobStore.abandoned(wallMs - ABANDONED_MS)) {
       await this.#removeStaging("cluster", staging);
       await jobStore.deleteUpload(id);

@@ -124,7 +124,7 @@ export interface EnginePorts {
   readonly sizes?: BatchSizes | undefined;
   /** For schedules. */
   readonly calendar?: Calendar | undefined;
-  readonly services?: Omit<RunServices, "locks">;
+  readonly services?: Omit<RunServices, "locks" | "share">;
 }
 
 export interface EngineSettings {

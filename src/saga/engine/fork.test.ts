@@ -199,3 +199,25 @@ describe("saga-fork/whole-history: a fork fails if its source", () => {
     expect(await rig.failureOf(client.run("b").status())).toMatchObject({ code: "NOT_FOUND" });
   });
 });
+
+it("saga-fork/locks: a fork executes no step until it holds the locks that it has copied", async () => {
+  const rig = new SagaRig();
+  const done: string[] = [];
+  const order = saga("order", async (ctx) => {
+    await ctx.lock("customer");
+    await ctx.step("ship", () => void done.push(ctx.run));
+    await ctx.sleep(5_000);
+  });
+  const engine = await rig.engine([order]);
+  await rig.until((await rig.until(engine.start(order, undefined, { id: "a" }))).result());
+  await rig.until(engine.start(order, undefined, { id: "holder" }));
+  await rig.clock.advance(1_000);
+  const fork = await rig.until(engine.fork("a", { id: "fork", before: "ship" }));
+  await rig.clock.advance(1_000);
+  const next = await rig.until(engine.start(order, undefined, { id: "next" }));
+  await rig.clock.advance(1_000);
+  expect(done).toEqual(["a", "holder"]);
+  await rig.clock.advance(5_000);
+  expect(done).toEqual(["a", "holder", "fork"]);
+  await rig.until(Promise.all([fork.result(), next.result()]));
+});

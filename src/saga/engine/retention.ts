@@ -13,20 +13,14 @@
 import { AlthingError } from "../../base/errors.ts";
 import { withDeadline } from "../../ports/deadline.ts";
 import { storedTime } from "../admission/due-list.ts";
-import { decodeEntries } from "../entry.ts";
 import { type DueRun, instanceOf, type Purge } from "../journal.ts";
-import { corruptState, hasEnded } from "../journals/journal-rules.ts";
-import { beginningOf } from "../run/beginning.ts";
-import { RunRecord } from "../run/run-record.ts";
+import { type AwaitsStep, awaitedSteps } from "../run/awaited-steps.ts";
 import { type EnginePorts, type EngineSettings, RETENTION_MS, sizesOf, workerTimings } from "./engine-options.ts";
 
 /** An expired run that is still needed is checked again after the retention, but no later than this. */
 const RECHECK_MS_MAX = 86_400_000;
 /** The history of a parent may be in a home without a quorum (saga-home/isolated). */
 const READ_TIMEOUT_MS = 10_000;
-
-/** Whether a run has yet to record the outcome of the step at `path`, which has begun in this instance of it. */
-type AwaitsStep = (instance: string, path: string) => boolean;
 
 export class Retention {
   readonly #ports: EnginePorts;
@@ -88,16 +82,7 @@ export class Retention {
   /** A run that cannot be read awaits every step. */
   async #readSteps(run: string): Promise<AwaitsStep> {
     const { journal, clock } = this.#ports;
-    const read = async (): Promise<AwaitsStep> => {
-      const [view] = await journal.views([run], true);
-      if (view === undefined || hasEnded(view.status)) return () => false;
-      if (view.note === corruptState.note) return () => true;
-      const record = new RunRecord();
-      const { entries } = beginningOf((await journal.entries(run)).flatMap(decodeEntries), undefined);
-      for (const entry of entries) record.apply(entry);
-      const [own, open] = [instanceOf(view.seed), new Set([...record.open].map(({ path }) => path))];
-      return (instance, path) => instance === own && open.has(path);
-    };
+    const read = (): Promise<AwaitsStep> => awaitedSteps(journal, run);
     try {
       return await withDeadline(clock, `read the run ${run}`, { timeoutMs: READ_TIMEOUT_MS }, read);
     } catch (error) {

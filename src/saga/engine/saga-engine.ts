@@ -85,7 +85,7 @@ export class SagaEngine implements api.SagaEngine {
     const share = journal.share.bind(journal);
     const emit = settings.onEvent;
     this.#locks = new Locks(ports, share, emit, () => this.#queues.expect(0));
-    this.#services = { ...services, locks: this.#locks };
+    this.#services = { ...services, share, locks: this.#locks };
     this.#queues = new Queues(ports, settings, {
       handlers: {
         releaseLocks: (run) => this.#locks.release(run),

@@ -380,6 +380,7 @@ export class Worker implements RunHost {
     run.dispatch({ type: "written", entries });
     if (!run.isReplaced || entries < run.recorded) return;
     // Its last entry is the checkpoint
+    run.releaseSteps();
     void this.#guard("trim", () => this.#ports.journal.trim(run.run, entries - 1));
   }
 

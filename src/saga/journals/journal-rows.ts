@@ -18,7 +18,7 @@ import type { DatabaseTransaction, Reader, ScanOptions } from "../../database/da
 import type { KeyAccess } from "../../database/reserved-rows.ts";
 import { textValues, type ValueCodec } from "../../database/value-codec.ts";
 import type { InboxMessage } from "../journal.ts";
-import { DEFAULT_NAMESPACE, SAGA_SPACE, spaceOf } from "../namespace.ts";
+import { DEFAULT_NAMESPACE, namespaceOf, SAGA_SPACE, spaceOf } from "../namespace.ts";
 import { isId, isString } from "../stored-data.ts";
 import { messageOf } from "./journal-rules.ts";
 
@@ -162,6 +162,19 @@ export async function scanned(reader: RowScanner, span: ScanOptions): Promise<re
   const rows: JournalRow[] = [];
   for await (const row of reader.scan(span)) rows.push(row);
   return rows;
+}
+
+/** The namespaces that have rows. It needs access to all reserved keys. */
+export async function* namespacesIn(db: Database): AsyncGenerator<string> {
+  const rows = db.withValues(rowValues, "reserved");
+  for (let from = SAGA_SPACE; ; ) {
+    const [first] = await scanned(rows, { from: [from], to: [`${SAGA_SPACE}!`], limit: 1, pageRows: 1 });
+    const space: unknown = Array.isArray(first?.[0]) ? first[0][0] : undefined;
+    if (typeof space !== "string") return;
+    const namespace = namespaceOf(space);
+    if (namespace !== undefined) yield namespace;
+    from = `${space}\u0000`;
+  }
 }
 
 /** The last part of each key below the prefix, with its value. Keys of another form than prefix and id are skipped. */

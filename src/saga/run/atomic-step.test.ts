@@ -1,7 +1,9 @@
 /** `ctx.atomic` with real transaction managers, and resources in memory. */
 // @slow
 import { describe, expect, it } from "vitest";
+import { hexOf, utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
+import { sha256 } from "../../base/sha256.ts";
 import { internalDatabase } from "../../database/database.ts";
 import { sleep } from "../../ports/clock.ts";
 import { crashEverywhere, memoryDatabase, rehearse } from "../../saga-testing.ts";
@@ -15,6 +17,7 @@ import {
 } from "../../two-phase-commit.ts";
 import type { AtomicManager, SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
+import { stepKey } from "../journal.ts";
 import { saga } from "../saga.ts";
 import { type JournalKind, journalKinds, SagaRig } from "../testing/saga-rig.ts";
 
@@ -73,7 +76,7 @@ async function open(kind: JournalKind) {
   const rig = new SagaRig(kind);
   const resources = ledgers();
   const ports = { db: internalDatabase(memoryDatabase()), clock: rig.clock, random: rig.random };
-  const manager = () => rig.until(Manager.open(ports, { resources }));
+  const manager = () => rig.until(Manager.open(ports, { resources, keyRetentionMs: 60_000 }));
   return { rig, resources, first: await manager(), tm: await manager() };
 }
 
@@ -294,4 +297,20 @@ describe.each(journalKinds)("with the journal in %s", (kind) => {
     expect(await rig.until(run.result())).toBe(id);
     expect(resources.bank.lines).toEqual([id]);
   });
+});
+
+it("saga-atomic/held-key: a key outlasts its retention while its run may need it, and expires after the run", async () => {
+  const { rig, resources, tm } = await open("memory");
+  const order = saga("order", (ctx) => ctx.atomic("pay", tm, (tx) => write(tx, "pay")));
+  const first = await rig.engine([order], { onAttempt: (at) => at === "end" && first.kill() });
+  const { id } = await rig.until(first.start(order, undefined));
+  await rig.clock.advance(120_000);
+  await rig.until((await rig.engine([order])).run(id).result());
+  expectLines(resources, ["pay"]);
+  const [view] = await rig.until(rig.openJournal().views([id]));
+  const key = `saga/${hexOf(sha256(utf8(stepKey(view ?? expect.unreachable(), "pay"))))}`;
+  const isKnown = async (): Promise<boolean> => (await rig.until(tm.run(() => ({}), { key }))).replayed;
+  expect(await isKnown()).toBe(true);
+  await rig.clock.advance(120_000);
+  expect(await isKnown()).toBe(false);
 });

@@ -10,6 +10,8 @@
  *     given up after its grace period has stored nothing, so it is never the last one.
  * saga-atomic/undo-committed. A compensation runs only if the work has committed. If the journal does not know, the key
  *     is settled, which prevents a later commit.
+ * saga-atomic/held-key. The retention of a step's keys begins when its run has ended or has made a checkpoint. Until
+ *     then a replay may need them, however long the run was paused.
  *
  * An example of saga-atomic/final-failure, with 10 in the account:
  *     attempt 1   withdraws 10, prepares, and is suspended … commits
@@ -33,6 +35,12 @@ export interface AtomicHost extends Pick<TxHost, "stored"> {
   readonly errors: readonly ErrorClass[] | undefined;
   /** Whether the journal has a result for this step. */
   isDone(path: string): boolean;
+}
+
+/** The methods of `tm/manager.ts` for saga-atomic/held-key. A manager of the application's own may lack them. */
+interface KeyHolder<X> {
+  readonly runHeld?: AtomicManager<X>["run"];
+  readonly releaseKeys?: (keys: readonly string[]) => void;
 }
 
 interface Settings<T, I, X> {
@@ -59,14 +67,15 @@ const keyOf = (stepKey: string): string => `saga/${hexOf(sha256(utf8(stepKey)))}
 
 export function atomicStep<T, I, X>(
   host: AtomicHost,
-  manager: AtomicManager<X>,
+  manager: AtomicManager<X> & KeyHolder<X>,
   work: (tx: X) => T | Promise<T>,
   { compensate, timeoutMs, maxAttempts = Number.POSITIVE_INFINITY }: Settings<T, I, X>,
-): TxStep<T, I> {
+): TxStep<T, I> & { readonly release: (key: string) => void } {
   const { hasPivoted } = host; // at the call: a failure may be committed just before a concurrent pivot completes
   const once = async ({ key, signal }: Attempt, inner: (tx: X) => Recorded | Promise<Recorded>): Promise<Recorded> => {
     try {
-      return (await manager.run(inner, { key: keyOf(key), signal, timeoutMs })).value;
+      const options = { key: keyOf(key), signal, timeoutMs };
+      return (await (manager.runHeld?.(inner, options) ?? manager.run(inner, options))).value;
     } catch (error) {
       throw translated(error);
     }
@@ -109,6 +118,7 @@ export function atomicStep<T, I, X>(
       return decodePayload<T>(data);
     },
     compensate: compensate === undefined ? undefined : undo,
+    release: (key) => manager.releaseKeys?.((compensate === undefined ? [key] : [key, key + UNDO_SUFFIX]).map(keyOf)),
   };
 }
 

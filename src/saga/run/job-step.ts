@@ -70,6 +70,22 @@ export function jobFileOf(name: string, file: unknown, hasPivoted: boolean): str
   throw invalid(doing, "its second argument must be the path or the file: URL of the file that exports the job");
 }
 
+/** saga-job/held: the step that a job belongs to. */
+export interface JobHold {
+  readonly run: string;
+  readonly instance: string;
+  readonly path: string;
+}
+
+export const jobHoldRow = (job: string): string => `job/${job}`;
+
+/** The step of an attempt. `sinceMs` is from `childTimesOf`. */
+export interface JobStep {
+  readonly sinceMs?: number | undefined;
+  /** Writes the row `jobHoldRow(job)`. */
+  hold(job: string): Promise<void>;
+}
+
 export class JobSteps {
   readonly #runner: JobRunner;
   readonly #clock: Clock;
@@ -86,10 +102,10 @@ export class JobSteps {
     this.#whenOwned = whenOwned;
   }
 
-  /** One attempt of the step. Its signal ends the wait, and not the job. `sinceMs` is from `childTimesOf`. */
-  async run(file: string, settings: JobSettings, { key, signal }: Attempt, sinceMs?: number): Promise<JobStepResult> {
+  /** One attempt of the step. Its signal ends the wait, and not the job. */
+  async run(file: string, settings: JobSettings, { key, signal }: Attempt, step: JobStep): Promise<JobStepResult> {
     const id = jobIdOf(key);
-    if ((await this.#runner.find(id)) === undefined) await this.#submit(id, file, settings, signal, sinceMs);
+    if ((await this.#runner.find(id)) === undefined) await this.#submit(id, file, settings, signal, step);
     for (;;) {
       signal.throwIfAborted();
       const found = await this.#runner.find(id);
@@ -110,13 +126,15 @@ export class JobSteps {
     return found?.type === "running" ? this.#clock.wallMs() + EVICTED_POLL_MS : undefined;
   }
 
-  async #submit(id: string, file: string, settings: JobSettings, signal: AbortSignal, sinceMs?: number): Promise<void> {
+  async #submit(id: string, file: string, settings: JobSettings, signal: AbortSignal, step: JobStep): Promise<void> {
+    const { sinceMs } = step;
     // saga-child/expired
     if (sinceMs !== undefined && sinceMs < this.#clock.wallMs() - JOB_RETENTION_MS) {
       const reason = `${EXPIRED_CHILD}, or it was never submitted; check whether its output exists`;
       throw new UsageError(`Cannot find the job ${id} a week after its step began: ${reason}, then ${EXPIRED_NEXT}`);
     }
     const confirm = async (): Promise<void> => {
+      await step.hold(id); // saga-job/held
       await withDeadline(this.#clock, "submit the job", { signal }, this.#whenOwned);
       signal.throwIfAborted();
     };

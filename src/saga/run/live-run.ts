@@ -26,6 +26,7 @@ import {
   type RowWrite,
   type RunHeader,
   randomPartOf,
+  SEED_MARK,
   stepKey,
   UNDO_SUFFIX,
 } from "../journal.ts";
@@ -39,7 +40,7 @@ import { type Beginning, beginningOf } from "./beginning.ts";
 import { type ChildRuns, childTimesOf } from "./child-runs.ts";
 import type { SqlTarget } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
-import { JobSteps } from "./job-step.ts";
+import { type JobHold, type JobStep, JobSteps, jobHoldRow } from "./job-step.ts";
 import type { CallOutcome } from "./outcome.ts";
 import { BranchScope, type ProgramHost, type StepWork } from "./program.ts";
 import { type Publication, type Published, Publisher } from "./publisher.ts";
@@ -145,6 +146,10 @@ export class LiveRun implements ProgramHost {
   #childTimes: Map<string, number> | undefined;
   /** The steps that have had a URL to poll, for their action or their compensation. */
   #polling: Set<string> | undefined;
+  /** By the path of their step. */
+  #releases: Map<string, (key: string) => void> | undefined;
+  /** In a fork: the paths of the lock steps that are done, until this process has confirmed their locks. */
+  #copiedLocks: readonly string[] | undefined;
   #stallTimer: Timer | undefined;
   #recorded: number;
   #durable: number;
@@ -180,6 +185,11 @@ export class LiveRun implements ProgramHost {
     this.#attempts = new StepAttempts(host, this, this.#settlements, this.#trace);
     // The run may end before the replay reaches its locks. The locks of its children belong to it too.
     this.#hasLocks = before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? entry.lock));
+    if (this.#hasLocks && start.seed.includes(SEED_MARK) && start.placement?.parent === undefined) {
+      const operations = [...this.#machine.record.operations.values()];
+      const held = operations.filter(({ request, outcome }) => request === "lock" && outcome?.type === "done");
+      if (held.length > 0) this.#copiedLocks = held.map(({ path }) => path);
+    }
     this.#last = { status: this.#machine.status, data: undefined, note: start.note };
   }
 
@@ -336,6 +346,7 @@ export class LiveRun implements ProgramHost {
 
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue> {
     this.#hasLocks ||= call.type === "step" && call.role === "lock";
+    if (work?.release !== undefined) (this.#releases ??= new Map()).set(path, work.release);
     return new Promise((resolve, reject) => {
       const settle = (outcome: CallOutcome): void => {
         if (outcome.type === "done" && call.type === "step" && call.role === "pivot") this.hasPivoted = true;
@@ -455,10 +466,42 @@ export class LiveRun implements ProgramHost {
   async child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
     this.#hasLocks = true; // its locks are ours
     const id = { id: `${this.run}/${path}`, parent: this.run, instance: this.instance, depth: this.#start.depth };
-    return await this.#host.children.child(id, saga, input, signal, this.sinceMs(path));
+    return await this.#host.children.child(id, saga, input, signal, this.#sinceMs(path));
   }
 
-  sinceMs(path: string): number | undefined {
+  jobStep(path: string): JobStep {
+    const hold: JobHold = { run: this.run, instance: this.instance, path };
+    const { share } = this.#host.services;
+    return {
+      sinceMs: this.#sinceMs(path),
+      hold: async (job) => await share?.((rows) => Promise.resolve(rows.put(jobHoldRow(job), JSON.stringify(hold)))),
+    };
+  }
+
+  /** The run has ended or has made a checkpoint, and that is durable. */
+  releaseSteps(): void {
+    for (const [path, release] of this.#releases ?? []) release(stepKey(this.#start, path));
+    this.#releases = undefined;
+  }
+
+  /** saga-fork/locks. Undefined: an attempt need not wait. */
+  copiedLocks(attempt: Pick<Attempt, "signal">): Promise<void> | undefined {
+    const paths = this.#copiedLocks;
+    if (paths === undefined) return undefined;
+    const acquire = async (): Promise<void> => {
+      for (const path of paths)
+        await this.lock(
+          lockNameOf(path),
+          { key: stepKey(this.#start, path), number: 1, signal: attempt.signal },
+          undefined,
+        );
+      this.#copiedLocks = undefined;
+    };
+    return acquire();
+  }
+
+  /** Call it for each attempt of a child or job step (saga-child/expired). Undefined: the step has just begun. */
+  #sinceMs(path: string): number | undefined {
     this.#childTimes ??= childTimesOf(this.#beginning.entries);
     const sinceMs = this.#childTimes.get(path);
     if (sinceMs === undefined) this.#childTimes.set(path, this.#host.clock.wallMs()); // for its later attempts
@@ -549,6 +592,7 @@ export class LiveRun implements ProgramHost {
       case "finish":
         this.drop();
         if (hasEnded(this.#last.status)) this.#trace?.ended(this.#last.status, this.#last.note);
+        if (hasEnded(this.#last.status)) this.releaseSteps();
         this.#host.finished(this, this.#last);
     }
   }

@@ -56,7 +56,7 @@ import { ATOMIC_GRACE_MS, type AtomicHost, atomicStep } from "./atomic-step.ts";
 import { clusterSqlStep, type SqlStepHost } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
 import { httpStep } from "./http-step.ts";
-import { type JobSteps, jobFileOf } from "./job-step.ts";
+import { type JobStep, type JobSteps, jobFileOf } from "./job-step.ts";
 import type { Publication } from "./publisher.ts";
 import { retryOf } from "./retry-rule.ts";
 import type { Call, RaceBranch, StepRole } from "./run-events.ts";
@@ -72,6 +72,8 @@ export interface StepWork {
   /** False: an attempt that times out is repeated, and does not count as a failure (saga-atomic/final-failure). */
   readonly countsTimeouts: boolean;
   readonly confirm: ConfirmWait | undefined;
+  /** Called with the step's key when no replay can reach the step any more. */
+  readonly release: ((key: string) => void) | undefined;
 }
 
 /**
@@ -94,8 +96,8 @@ export interface ProgramHost extends TxHost, SqlStepHost, AtomicHost {
   child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
   /** Fails with `UsageError` if the engine cannot run jobs. */
   jobs(): JobSteps;
-  /** Call it for each attempt of a child or job step (saga-child/expired). Undefined: the step has just begun. */
-  sinceMs(path: string): number | undefined;
+  /** Call it for each attempt of a job step. */
+  jobStep(path: string): JobStep;
   /** `nextCall` identifies the call, and is not used inside a step. */
   publish(what: Publication, nextCall: () => string): void;
   confirmChild(path: string): Promise<number | undefined>;
@@ -225,7 +227,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
         maxAttempts: rest.retry?.maxAttempts,
       });
       const settings = { ...rest, timeoutMs: timeoutMs + ATOMIC_GRACE_MS, compensate: step.compensate };
-      return this.#step(name, step.action, settings, "atomic");
+      return this.#step(name, step.action, settings, "atomic", undefined, step.release);
     });
   }
 
@@ -248,7 +250,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       const { compensate, ...settings } = copyOfArgument({ ...options });
       const path = jobFileOf(name, file, this.#host.hasPivoted);
       const wait = (attempt: Attempt, step: string): Promise<JobStepResult> =>
-        this.#host.jobs().run(path, settings, attempt, this.#host.sinceMs(step));
+        this.#host.jobs().run(path, settings, attempt, this.#host.jobStep(step));
       return this.#step(name, wait, { compensate, timeoutMs: SLEEP_MS_MAX }, "job", (step) =>
         this.#host.confirmJob(step),
       );
@@ -450,6 +452,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
     options: PathOptions<T, I> = {},
     role: StepRole = "plain",
     confirm?: ConfirmWait,
+    release?: StepWork["release"],
   ): Promise<T> {
     return this.#exclusive("do a step", name, async (path) => {
       const doing = `do the step ${name}`;
@@ -477,6 +480,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
         isWait,
         countsTimeouts: role !== "atomic",
         confirm,
+        release,
       };
       return decodePayload<T>(await this.#host.call(path, call, work));
     });

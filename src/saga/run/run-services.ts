@@ -1,6 +1,7 @@
 /** Optional services that steps can use besides the journal. A step that needs a missing one reports an error. */
 import type { Sql } from "../../database/sql-api.ts";
 import type { Participants } from "../http/participants.ts";
+import type { Share } from "../shared-rows.ts";
 import type { Tracing } from "../tracing.ts";
 import type { JobRunner } from "./job-step.ts";
 
@@ -13,6 +14,8 @@ export interface RunServices {
   readonly tracing?: Tracing | undefined;
   /** For `ctx.sql` and `engine.start(…, { tx })`. Absent: the journal is not in a cluster. */
   readonly cluster?: { readonly sql: Sql | undefined; readonly namespace: string } | undefined;
+  /** For the holds of `ctx.job`. Absent: the journal has no shared rows. */
+  readonly share?: Share | undefined;
   /** For `ctx.lock`. */
   readonly locks?: LockService | undefined;
   /** Remembers which run the code of an attempt belongs to, also after an `await`. */

@@ -32,6 +32,8 @@ export interface AttemptHost {
 interface AttemptOwner {
   readonly run: string;
   readonly isDropped: boolean;
+  /** Resolves when a fork holds the locks of the steps that it has copied. Undefined: there are none to wait for. */
+  copiedLocks(attempt: Pick<Attempt, "signal">): Promise<void> | undefined;
   dispatch(event: RunEvent): void;
   /** Serializes the result of a step. */
   stored(value: unknown): JsonValue;
@@ -104,6 +106,8 @@ export class StepAttempts {
     this.#running.set(path, running);
     try {
       if (!isAction && !this.#settlements.isIdle) await this.#settlements.whenIdle(); // saga-run/undo-after-replay
+      const locks = this.#owner.copiedLocks(controller);
+      if (locks !== undefined) await locks;
       await this.#host.mayBegin(this.#owner.run); // saga-run/no-reentry too: it resolves later
       controller.throwIfAborted();
       this.#host.attempting("begin", running.isWait ? 0 : work.timeoutMs);

@@ -7,9 +7,8 @@ import type { Clock } from "../../ports/clock.ts";
 import { withEffectiveStatus } from "../../saga/engine/unserved.ts";
 import type { RunView } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
-import { rowValues, scanned } from "../../saga/journals/journal-rows.ts";
+import { namespacesIn } from "../../saga/journals/journal-rows.ts";
 import { hasEnded, isSuspended } from "../../saga/journals/journal-rules.ts";
-import { namespaceOf, SAGA_SPACE } from "../../saga/namespace.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
 import { SCHEDULES, scheduleIn } from "../../saga/schedules/schedule-rows.ts";
 
@@ -59,7 +58,7 @@ export async function* countRuns(
   const sagas = new Map<string, Record<RunStatus, number>>();
   const flows = new Map<string, FlowCounts>();
   let queueCount = 0;
-  for await (const namespace of namespaces(db)) {
+  for await (const namespace of namespacesIn(db)) {
     const label = sagas.size < NAMESPACES_MAX ? namespace : OTHERS;
     const counts = sagas.get(label) ?? noRuns();
     sagas.set(label, counts);
@@ -116,18 +115,5 @@ async function* missedStarts(journal: DatabaseJournal, limit: number): AsyncGene
     }
     if (page.length < limit) return missed;
     yield;
-  }
-}
-
-/** Reads the first row of each namespace, and skips the rest. */
-async function* namespaces(db: Database): AsyncGenerator<string> {
-  const rows = db.withValues(rowValues, "reserved");
-  for (let from = SAGA_SPACE; ; ) {
-    const [first] = await scanned(rows, { from: [from], to: [`${SAGA_SPACE}!`], limit: 1, pageRows: 1 });
-    const space: unknown = Array.isArray(first?.[0]) ? first[0][0] : undefined;
-    if (typeof space !== "string") return;
-    const namespace = namespaceOf(space);
-    if (namespace !== undefined) yield namespace;
-    from = `${space}\u0000`;
   }
 }

@@ -19,6 +19,8 @@ const VALUE_CHARS_MAX = 256_000;
 export interface KeyClaim {
   readonly key: string;
   readonly record: KeyRecord;
+  /** Its retention begins only with `releaseKeys`. */
+  readonly isHeld?: boolean | undefined;
 }
 
 /** Throws REQUEST_INVALID. */
@@ -76,9 +78,17 @@ export async function claimKeys(
     if (texts[index] === text) owned.add(claim); // an earlier attempt of this write has committed
     if (texts[index] !== undefined || written.has(key)) continue;
     tx.put(rows.key("key", key), text);
-    tx.put(rows.key("expiry", dueMs, "key", key), "");
+    if (claim.isHeld !== true) tx.put(rows.key("expiry", dueMs, "key", key), "");
     written.add(key);
     owned.add(claim);
   }
   return owned;
+}
+
+/** Begins the retention of keys that were claimed as held. The expiry of a key without a row has no effect. */
+export async function releaseKeys({ rows, keyRetentionMs }: ManagerContext, keys: readonly string[]): Promise<void> {
+  const dueMs = await expiryAfter(rows, rows.db, keyRetentionMs);
+  await rows.db.transaction((tx) => {
+    for (const key of keys) tx.put(rows.key("expiry", dueMs, "key", key), "");
+  });
 }
