@@ -13,6 +13,24 @@ const ofSteps = "src/saga/run/sql-step.test.ts";
 
 export const sagaJournalMutants: readonly Mutant[] = [
   {
+    name: "awaited-child-is-deleted",
+    engine: "unit",
+    invariant: "saga-retention/awaited",
+    test: "src/saga/engine/retention.test.ts",
+    edits: [
+      { file: "src/saga/engine/retention.ts", find: "return isAwaited ? recheckMs : undefined;", replace: "return;" },
+    ],
+    why: "a paused parent starts its deleted child again, which pays twice",
+  },
+  {
+    name: "decision-answers-any-request",
+    engine: "unit",
+    invariant: "saga-approval/named-request",
+    test: "src/saga/run/approval.test.ts",
+    edits: [{ file: "src/saga/run/approval.ts", find: "(isFirst && id === idOf(name, undefined))", replace: "true" }],
+    why: "an approval that arrives just after its timeout approves the next question",
+  },
+  {
     name: "ended-worker-writes-to-postgresql",
     engine: "unit",
     invariant: "saga-journal/fenced",

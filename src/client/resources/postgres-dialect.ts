@@ -39,8 +39,8 @@ const FIRST_USER_OID = 16_384;
 const IS_READ_ONLY = `SELECT pg_current_xact_id_if_assigned() IS NULL
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE is_holdable AND creation_time >= now())`;
 /**
- * resource/hidden-effects. In PostgreSQL, a notification and a write to a foreign table take no transaction id. The locks
- *     of a branch show an attempt to write, and the views that it has read. The functions that it has called are
+ * resource/hidden-effects. In PostgreSQL, a notification and a write to a foreign table take no transaction id. The
+ *     locks of a branch show an attempt to write, and the views that it has read. The functions that it has called are
  *     unknown, so any function that notifies counts. Such a branch is prepared, which fails if it has those effects.
  */
 const HAS_NO_HIDDEN_EFFECTS = `(current_setting('transaction_read_only') = 'on' OR NOT EXISTS (

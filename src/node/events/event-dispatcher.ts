@@ -4,8 +4,8 @@
  *
  * event-dispatch/isolated. Each subscription has its own log and its own task, so one that fails or hangs delays no
  *     other. Its backlog is bounded by the limit of its log.
- * event-dispatch/check-after-read. The owner is checked after each page is read. So it gets no change that has committed
- *     after a revocation.
+ * event-dispatch/check-after-read. The owner is checked after each page is read. So it gets no change that has
+ *     committed after a revocation.
  */
 import { AssertionError } from "../../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";

@@ -8,7 +8,8 @@
  *     and has not compensated yet. Otherwise it might ship an order whose charge is being refunded.
  * saga-fork/no-compensation. Steps that had ended at the fork point belong to the original run. The fork does not
  *     compensate them. It executes those that were in progress, and so owes their compensation.
- * saga-fork/locks. A fork acquires the locks of the steps that it has copied before it begins an attempt (`live-run.ts`).
+ * saga-fork/locks. A fork acquires the locks of the steps that it has copied before it begins an attempt
+ *     (`live-run.ts`).
  * saga-fork/entry-numbers. Entries keep the numbers that a copied checkpoint relies on: entry numbers have no gaps.
  * saga-fork/whole-history. The original run must still exist after its entries were read. Otherwise a purge may have
  *     deleted some of them, and the fork would execute completed steps again.

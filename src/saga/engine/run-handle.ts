@@ -139,8 +139,8 @@ export class Run<O = unknown> {
   }
 
   /**
-   * Approves the `request` of `ctx.approve(name)`. Without one, it approves the run's first request with this name, also
-   * in advance. Only the first decision for a request is delivered. Fails like `signal`, also with CONFLICT if the
+   * Approves the `request` of `ctx.approve(name)`. Without one, it approves the run's first request with this name,
+   * also in advance. Only the first decision for a request is delivered. Fails like `signal`, also with CONFLICT if the
    * request is decided or has timed out, or if `request` is missing and the run has asked twice.
    */
   async approve(name: string, options: ApprovalDecision & WaitOptions = {}): Promise<void> {

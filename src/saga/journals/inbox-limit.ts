@@ -1,8 +1,8 @@
 /**
  * The size limit of a run's inbox. A worker reads the whole inbox, so an unbounded one could exhaust its memory.
  *
- * saga-inbox/bounded. A signal is rejected while the inbox is full. Commands have twice the limit, so that a flooded run
- *     can still be cancelled, and a wake-up has none.
+ * saga-inbox/bounded. A signal is rejected while the inbox is full. Commands have twice the limit, so that a flooded
+ *     run can still be cancelled, and a wake-up has none.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { InboxMessage } from "../journal.ts";

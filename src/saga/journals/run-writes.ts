@@ -115,9 +115,9 @@ export interface SendOptions {
 }
 
 /**
- * saga-inbox/bounded. Measuring the inbox for each message would be quadratic, and one counter would serialize the
- * senders. So each of several tallies sums up what was sent, and has the inbox measured when it reaches `TALLY_MAX`.
- * The inbox exceeds its limit by at most a tenth and one message for each concurrent sender.
+ * Measuring the inbox for each message would be quadratic, and one counter would serialize the senders. So each of
+ * several tallies sums up what was sent, and has the inbox measured when it reaches `TALLY_MAX`. The inbox exceeds its
+ * limit (saga-inbox/bounded) by at most a tenth, and one message for each concurrent sender.
  */
 const TALLIES = 16;
 const TALLY_MAX = INBOX_MAX.chars / 10 / TALLIES;

@@ -142,7 +142,8 @@ async function guarded<C extends MysqlConnection>(
       const member: unknown = Reflect.get(target, name);
       // Kysely and Knex use the wrapped connection, which has callbacks. Kysely releases it after each statement.
       if (name === "connection" && typeof member === "object" && member !== null) return lend(member, failCall);
-      if (typeof member === "function" && name === "prepare") return lendPrepare(member.bind(target), fail);
+      if (typeof member === "function" && name === "prepare")
+        return lendPrepare((...args): unknown => Reflect.apply(member, target, args), fail);
       if (typeof member !== "function" || (name !== "query" && name !== "execute")) return member;
       return (...args: Parameters<typeof errorOf>): unknown => {
         const error = errorOf(...args);

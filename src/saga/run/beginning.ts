@@ -10,8 +10,8 @@
  * saga-checkpoint/races. The exception is a branch of `ctx.race` or `ctx.any` whose win would cancel such a step. It
  *     receives its signals and its timers fire, because the step may never end otherwise.
  * saga-checkpoint/keeps-pivot. A run that has passed its pivot is not aborted after a checkpoint either, until it
- *     begins its next transaction: a step with a compensation, or another pivot. A cancellation takes effect just before
- *     that, so a loop with a pivot in each round can still be stopped.
+ *     begins its next transaction: a step with a compensation, or another pivot. A cancellation takes effect just
+ *     before that, so a loop with a pivot in each round can still be stopped.
  * saga-checkpoint/yields. After a checkpoint, the run continues in a later turn of the event loop. Otherwise a loop of
  *     checkpoints without I/O would block the process, and fill its heap with unwritten entries.
  */
