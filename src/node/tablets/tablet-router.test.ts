@@ -42,6 +42,7 @@ class Cluster {
         handleClosed: () => undefined,
         readNow: () => undefined,
         lockNow: () => undefined,
+        drawNow: () => undefined,
         leader: undefined,
       };
       Object.defineProperty(local, "leader", { get: () => this.leaders.get(id) });

@@ -133,7 +133,7 @@ export class SharedBlocks {
   #sourceOf(sequence: Sequence): Source {
     let source = this.#sources.get(sequence.storage);
     if (source !== undefined) return source;
-    const [key, runs, taken] = [keyOf(sequence), new Map(), new WeakMap()];
+    const [key, runs, taken] = [keyOf(sequence), new Map<SequenceCaller, Run>(), new WeakMap<SequenceCaller, number>()];
     source = { key, waiting: [], isServing: false, runs, taken, last: undefined, known: undefined };
     if (this.#sources.size >= SOURCES_MAX) this.#sources.clear(); // nothing reports a dropped sequence
     this.#sources.set(sequence.storage, source);

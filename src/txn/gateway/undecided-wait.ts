@@ -2,6 +2,7 @@
  * Limits how long the reads of one statement wait for *undecided* writes: intents and entries in flight, whose outcome
  * may depend on a tablet without a quorum. Their transaction holds the rows, so such a wait is a wait for a lock.
  * Leaves  the wait itself to the tablet's leader, which responds `undecided` after the time that a read allows.
+ * Source  lock timeouts: Gray & Reuter 1993, chapter 7; SKIP LOCKED: PostgreSQL's documentation of SELECT.
  *
  * undecided/deadline. A statement with a lock timeout fails with it when one read has waited that long. Only the time
  *     that a leader reports counts, so a slow or unavailable tablet is no lock timeout.
@@ -78,7 +79,7 @@ export class UndecidedWait {
       [this.#sinceMs, this.#leftMs] = [undefined, this.#limitMs];
     if (response.type !== "undecided") return response;
     if (this.#skips && response.at.length > 0) {
-      const ignored = (this.#state.ignored ??= new Map());
+      const ignored = (this.#state.ignored ??= new Map<Timestamp, readonly Timestamp[]>());
       ignored.set(snapshot, [...new Set([...(ignored.get(snapshot) ?? NONE), ...response.at])]);
       return RETRY;
     }

@@ -1,6 +1,7 @@
 /**
  * Repeats an `unlock` that a tablet has not executed, because its locks were passing to another leader or tablet
  * (`tablet/lock-handover.ts`). Otherwise they would block other transactions until `lockTtlMs` has passed.
+ * Source  idempotent requests: Gray & Reuter 1993, section 10.4.
  */
 import type { Clock } from "../../ports/clock.ts";
 import { keysByTablet, retryDelayMs } from "../retried-request.ts";

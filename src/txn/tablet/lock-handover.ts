@@ -4,7 +4,7 @@
  * them with their grant numbers, so the commits of their holders pass (row-lock/lost-lock).
  * Owns    when the leader is suspended, and the commands `park` and `unpark`.
  * Leaves  the rows to `parked-locks.ts`; what a suspended leader rejects to `tablet-leader.ts`.
- * Source  the cooperative lease transfers of CockroachDB, which also write their locks to the log.
+ * Source  leadership transfer: Ongaro 2014, section 3.10. Beyond it: the volatile state travels through the log.
  *
  * lock-handover/suspended. While the tablet may have parked rows, its leader grants no lock, draws no ticket and
  *     accepts no write. So the rows are current whenever a leader finds them, also after a crash or a failed change.

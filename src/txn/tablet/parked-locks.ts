@@ -2,6 +2,7 @@
  * The row locks and ticket counters of a leader while they pass to the next one (`lock-handover.ts`). They are rows
  * next to the transaction records, one for each key, so a split or a merge moves them with their keys.
  * Owns    the encoding of these rows, and what the commands `park` and `unpark` do on every replica.
+ * Source  locks that are stored with their rows: Peng & Dabek 2010 (Percolator), section 2.2.
  */
 import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
 import type { Term } from "../../base/ids.ts";

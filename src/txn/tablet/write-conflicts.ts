@@ -69,7 +69,8 @@ export class WriteConflicts {
     if (this.#state.runs.length > 0) this.#addSealed(blockers, range, at, transaction);
     if (this.#inFlight.size === 0) return blockers;
     for (const [flight, key] of this.#inFlight.within(range)) {
-      if (flight.at > at || flight.transaction === transaction || wait?.ignored.includes(flight.at)) continue;
+      if (flight.at > at || flight.transaction === transaction) continue;
+      if (wait?.ignored.includes(flight.at) === true) continue;
       blockers.push({ transaction: flight.transaction, key, anchor: undefined, at: flight.at });
       if (blockers.length === BLOCKERS_MAX) break;
     }
