@@ -238,8 +238,8 @@ it("temporary-files/leave-reserve, temporary-files/user-share: one user leaves r
   };
   const [ada, bob] = [await fill("ada"), await fill("bob")];
   expect([ada.outcome, bob.outcome]).toEqual([
-    [8_000, "53400"],
-    [800, "53400"],
+    [8_000, "53100"],
+    [800, "53100"],
   ]);
   for (const { file } of [ada, bob]) await file.remove();
   [dataBytes, fileBytes] = [10_000, 0];
@@ -247,6 +247,6 @@ it("temporary-files/leave-reserve, temporary-files/user-share: one user leaves r
   expect(full.outcome).toEqual([0, "53100"]);
   dataBytes = 0;
   const again = await fill("ada");
-  expect(again.outcome).toEqual([8_000, "53400"]);
+  expect(again.outcome).toEqual([8_000, "53100"]);
   for (const { file } of [full, again]) await file.remove();
 });

@@ -76,13 +76,13 @@ export class TemporaryFiles {
     return new TemporaryFile(this.#disk, file, held, (bytes, write) => this.#withSpace(held, bytes, write));
   }
 
-  /** Charges `bytes`, and then runs `write`. Fails with 53100 or 53400. */
+  /** Charges `bytes`, and then runs `write`. Fails with 53100. */
   async #withSpace(held: Holding, bytes: number, write: () => Promise<void>): Promise<void> {
     if (this.#reserveBytes > 0) {
       this.#unmeasuredBytes += bytes;
       const isStale = this.#unmeasuredBytes >= MEASURED_FRACTION * this.#reserveBytes;
       if (isStale || !this.#fits(held.account, bytes)) await this.#measure();
-      if (!this.#fits(held.account, bytes)) throw this.#rejection(held.account, bytes);
+      if (!this.#fits(held.account, bytes)) throw this.#rejection(held.account);
     }
     held.charge(bytes);
     this.#unwrittenBytes += bytes;
@@ -108,14 +108,12 @@ export class TemporaryFiles {
     this.#bytesMax = Math.max(0, Math.floor(spareBytes * (1 - FRACTION_LEFT)));
   }
 
-  #rejection(account: Account, bytes: number): SqlError {
+  #rejection(account: Account): SqlError {
     this.#bytes.rejections++;
     const detail =
       `User ${account} holds ${this.#bytes.heldBy(account)} ${SPEC.unit}, and more would exceed its share of the ` +
       `${this.#bytesMax} that the disk can spare (limits.diskReserveBytes); ${SPEC.next}.`;
-    return this.#bytes.heldBy(account) > 0 && this.#bytes.used + bytes <= this.#bytesMax
-      ? new SqlError("53400", "temporary file size exceeds the share of this user", { detail })
-      : new SqlError("53100", "could not write to temporary file: the disk is nearly full", { detail });
+    return new SqlError("53100", "could not write to temporary file: too little free disk space", { detail });
   }
 }
 
