@@ -35,6 +35,8 @@ const SLICE_MS = 1;
 /** After a longer step the statement sleeps for a share of that time: other requests need several iterations. */
 const LONG_STEP_MS = 40;
 const SLEEP_FRACTION = 0.25;
+/** A large statement charges this much ahead, so that it need not call the ledger for each row. */
+const AHEAD_BYTES = 4 * 1024;
 /** A session inspects the heap after each allocation of this total size. Thousands may allocate concurrently. */
 const HEAP_CHECK_BYTES = 2 * 1024 * 1024;
 /**
@@ -94,7 +96,7 @@ export class Budget {
   readonly account: Account;
   readonly #options: BudgetOptions;
   #heldBytes = 0;
-  /** `#heldBytes` as a whole number, so that the sums of the ledger are exact. */
+  /** What the ledger has: `#heldBytes` as a whole number, and up to `AHEAD_BYTES` more. */
   #chargedBytes = 0;
   #isClosed = false;
   #work = 0;
@@ -176,8 +178,13 @@ export class Budget {
   /** sql-budget/memory-limit. Charges nothing if it fails. */
   hold(bytes: number): void {
     if (this.#isClosed) return;
-    if (bytes > 0) this.checkCapacity(bytes);
-    this.#setHeld(this.#heldBytes + bytes);
+    const heldBytes = this.#heldBytes + bytes;
+    if (bytes <= 0) return this.#setHeld(heldBytes);
+    if (heldBytes <= Math.min(this.#chargedBytes, this.pool.statementBytesMax)) this.#heldBytes = heldBytes;
+    else {
+      this.checkCapacity(bytes);
+      this.#setHeld(heldBytes, heldBytes > 16 * AHEAD_BYTES ? AHEAD_BYTES : 0);
+    }
   }
 
   /** Without an argument, releases everything, because the session has no statement or cursor left. */
@@ -185,9 +192,9 @@ export class Budget {
     this.#setHeld(this.#heldBytes - bytes);
   }
 
-  #setHeld(bytes: number): void {
+  #setHeld(bytes: number, aheadBytes = 0): void {
     this.#heldBytes = bytes > 0 ? bytes : 0; // an operator may close after its session
-    const change = Math.round(this.#heldBytes) - this.#chargedBytes;
+    const change = Math.round(this.#heldBytes) + aheadBytes - this.#chargedBytes;
     if (change === 0) return;
     this.#chargedBytes += change;
     this.pool.statements.charge(this.account, change);
