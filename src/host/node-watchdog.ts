@@ -15,8 +15,6 @@ const COLLECTED_SHARE_MAX = 0.9;
 /** A heap of this size is collected in about 0.1 s, and ordinary garbage can fill it. So any thread collects it. */
 const SMALL_HEAP_BYTES = 384 * 2 ** 20;
 
-export const heapBytesMax = (): number => getHeapStatistics().heap_size_limit;
-
 let collect: (() => void) | undefined;
 
 /** The heap of this thread, with its buffers. */
@@ -47,12 +45,8 @@ export class NodeWatchdog implements Watchdog {
   readonly #shared: SharedHeap | undefined;
   readonly #lowBytes: number;
 
-  constructor({
-    mayCollect = false,
-    heapBytesMax: givenBytes = Number.POSITIVE_INFINITY,
-    shared,
-  }: WatchdogOptions = {}) {
-    const limitBytes = Math.min(givenBytes, heapBytesMax());
+  constructor({ mayCollect = false, heapBytesMax = Number.POSITIVE_INFINITY, shared }: WatchdogOptions = {}) {
+    const limitBytes = Math.min(heapBytesMax, getHeapStatistics().heap_size_limit);
     this.#mayCollect = mayCollect || limitBytes <= SMALL_HEAP_BYTES;
     this.#shared = shared;
     this.#lowBytes = HEAP_SHARE_MAX * limitBytes;
