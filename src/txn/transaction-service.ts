@@ -470,7 +470,7 @@ export type Statement = ByteLimit &
 export interface UndecidedLimit {
   /** A longer wait for such a row is a lock timeout. Default: as for the statement's locks, if it takes any. */
   readonly undecidedMs?: number | undefined;
-  /** READ COMMITTED: after a short wait, it reads the version before, and the row is `busy` or `changed` when locked. */
+  /** READ COMMITTED: after a short wait it reads the version before. The row is then `busy` or `changed` if locked. */
   readonly skipsUndecided?: boolean | undefined;
 }
 
