@@ -176,7 +176,8 @@ export class ConstraintChecks {
     const context: FiringContext = {
       ...this.#firingContext(block),
       statementOf: (it) => events.statement(it.firing),
-      stableExecution: cause && ((catalog) => this.#setup.execution(block, catalog as CatalogVersion, [], cause)), // as in `plan`
+      // The catalog is that of an execution, which has a version.
+      stableExecution: cause && ((catalog) => this.#setup.execution(block, catalog as CatalogVersion, [], cause)),
     };
     try {
       for await (const chunk of events.chunks()) await fireEvents(chunk, context);

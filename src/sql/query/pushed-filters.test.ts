@@ -4,7 +4,7 @@
  * Scan threads run the same row programs as the tablets here; `tablet-reader-thread.test.ts` has a real thread.
  */
 // @slow
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { nodeCompression } from "../../host/node-compression.ts";
@@ -72,10 +72,6 @@ beforeAll(async () => {
     tabletLoops: await connect(5, 1, "on"),
   };
   await ok(sessions.closures, "CREATE TYPE mood AS ENUM ('sad', 'glad'); ALTER TYPE mood ADD VALUE 'fine' AFTER 'sad'");
-});
-
-afterAll(() => {
-  expect(Math.min(used.programs, used.indexes, used.parquetReads, loopCache.rows.generated)).toBeGreaterThan(0);
 });
 
 interface Row {
@@ -165,4 +161,8 @@ test.each(cases)("filters on a column of type %s", { timeout: isLong ? 600_000 :
       for (const [form, first] of tries) await check(paths, form, operandType, [first, pick()], random.chance(0.3));
     }
   }
+});
+
+test("the filters have taken every path", () => {
+  expect(Math.min(used.programs, used.indexes, used.parquetReads, loopCache.rows.generated)).toBeGreaterThan(0);
 });

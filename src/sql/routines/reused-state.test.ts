@@ -144,12 +144,13 @@ class RandomFunction {
       [`DECLARE item int; BEGIN FOR item IN ${select} ${step} END;`, true],
       [`DECLARE item int; BEGIN FOREACH item IN ARRAY (ARRAY[1, 2, 3])[1:${upTo}] ${step} END;`, true],
       [
-        `DECLARE ${cursor} CURSOR (k int) FOR SELECT t.n FROM numbers t WHERE t.n <= k ORDER BY 1; BEGIN ${cursor} := NULL;
-         FOR item IN ${cursor} (${upTo}) ${step.replace("item", "item.n")} END;`,
+        `DECLARE ${cursor} CURSOR (k int) FOR SELECT t.n FROM numbers t WHERE t.n <= k ORDER BY 1;
+         BEGIN ${cursor} := NULL; FOR item IN ${cursor} (${upTo}) ${step.replace("item", "item.n")} END;`,
         true,
       ],
       [
-        `DECLARE item int := 0; k int := ${upTo}; BEGIN WHILE item < k ${step.replace("n :=", "item := item + 1; n :=")} END;`,
+        `DECLARE item int := 0; k int := ${upTo};
+         BEGIN WHILE item < k ${step.replace("n :=", "item := item + 1; n :=")} END;`,
         false,
       ],
     ] as const);
