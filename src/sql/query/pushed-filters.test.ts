@@ -84,6 +84,7 @@ interface Path {
   readonly session: TestSession;
   /** FROM, and the start of WHERE. */
   readonly source: string;
+  readonly suffix?: string;
   readonly rows: readonly Row[];
 }
 
@@ -107,7 +108,11 @@ async function pathsOf(type: string, values: readonly LadderValue[]): Promise<re
   const plan = await ok(closures, `EXPLAIN SELECT id FROM up WHERE v = ${literal(values[0])}`);
   if (plan.flat().join().includes("Index")) used.indexes++;
   const paths: Path[] = [
-    ...Object.entries(sessions).map(([name, session]) => ({ name, session, source: "plain WHERE", rows })),
+    ...Object.entries(sessions).map(([name, session]) => {
+      // The session's own node generates code only below an aggregate or a join.
+      const suffix = name === "loops" ? "GROUP BY id, id + 0 HAVING count(*) = 1" : "";
+      return { name, session, source: "plain WHERE", suffix, rows };
+    }),
     { name: "index", session: closures, source: "up WHERE", rows },
     { name: "descending index", session: closures, source: "down WHERE g = 0 AND", rows },
     { name: "primary key", session: closures, source: "keyed WHERE", rows: keys },
@@ -132,8 +137,8 @@ async function check(
 ): Promise<void> {
   const [a = null, b = null] = operands.map((it) => it?.step);
   const texts = operands.map((it) => `${literal(it)}::${type}`);
-  for (const { name, session, source, rows } of paths) {
-    const select = `SELECT id FROM ${source} ${form.sql}`;
+  for (const { name, session, source, suffix = "", rows } of paths) {
+    const select = `SELECT id FROM ${source} ${form.sql} ${suffix}`;
     const text = isPrepared
       ? `DEALLOCATE ALL; PREPARE p (${type}, ${type}) AS ${select}; EXECUTE p (${texts.join()})`
       : select.replace(/\$(\d)/g, (_, number: string) => texts[Number(number) - 1] ?? "");
