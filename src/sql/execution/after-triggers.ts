@@ -39,8 +39,8 @@ function isStable(catalog: Catalog, trigger: Trigger): boolean {
 }
 
 /**
- * routines/snapshots. A STABLE function in an AFTER trigger does not see the changes of its statement. Call this before
- * the statement's writes end, because a statement that has read nothing has no snapshot yet.
+ * A STABLE function in an AFTER trigger does not see the changes of its statement (routines/snapshots). Call this
+ * before the statement's writes end, because a statement that has read nothing has no snapshot yet.
  */
 export function keepSnapshot({ work, catalog, statement }: SessionExecution): MaybePromise<unknown> {
   if (work.triggers === undefined) return undefined;
