@@ -37,10 +37,9 @@ class LocalConnection implements SqlConnection {
       if (parameters === undefined) return await runScript(session, text, signal);
       await bind(session, text, parameters);
       throwIfCancelled(signal);
-      return await responseOf(
-        session,
-        await session.execute("", 0, true, { limits: { needsSafeIntegers, isHeld: true } }),
-      );
+      const reserved = { bytes: 0 };
+      const result = await session.execute("", 0, true, { limits: { needsSafeIntegers, reserved } });
+      return await responseOf(session, result, reserved.bytes);
     } catch (error) {
       session.fail(); // the session has not seen an invalid parameter or a cancellation between two calls
       throw error;
@@ -88,14 +87,14 @@ async function bind(session: SqlSession, text: string, parameters: readonly (str
   await session.bind("", "", values);
 }
 
-async function responseOf(session: SqlSession, result: SqlResult): Promise<SqlResponse> {
+async function responseOf(session: SqlSession, result: SqlResult, reservedBytes = 0): Promise<SqlResponse> {
   switch (result.type) {
     case "empty":
       return EMPTY_RESPONSE;
     case "done":
       return { columns: [], rows: [], tag: result.tag };
     case "rows": {
-      const rows = await readRows(session, result);
+      const rows = await readRows(session, result, reservedBytes);
       const columns = result.columns.map(({ name, type }) => ({
         name,
         oid: (type.base ?? type).oid,
@@ -111,10 +110,15 @@ async function responseOf(session: SqlSession, result: SqlResult): Promise<SqlRe
 }
 
 /** The whole result is in memory immediately, so it counts against the statement's budget. */
-async function readRows({ environment }: SqlSession, result: RowsResult): Promise<SqlResponse["rows"]> {
+async function readRows(
+  { environment }: SqlSession,
+  result: RowsResult,
+  reservedBytes: number,
+): Promise<SqlResponse["rows"]> {
   const rows: (readonly (string | null)[])[] = [];
   const { budget } = environment;
-  let bytes = 0;
+  budget.hold(reservedBytes);
+  let [bytes, heldBytes] = [0, reservedBytes];
   try {
     for (let batch = await result.next(); batch !== undefined; batch = await result.next()) {
       for (const row of batch) {
@@ -126,13 +130,14 @@ async function readRows({ environment }: SqlSession, result: RowsResult): Promis
           (sum, text) => sum + HELD_OVERHEAD_BYTES + (text?.length ?? 0),
           HELD_OVERHEAD_BYTES,
         );
-        budget.hold(size);
         bytes += size;
+        if (bytes > heldBytes) budget.hold(bytes - heldBytes);
+        heldBytes = Math.max(heldBytes, bytes);
         rows.push(strings);
       }
     }
     return rows;
   } finally {
-    budget.release(bytes);
+    budget.release(heldBytes);
   }
 }

@@ -28,7 +28,7 @@ async function setUp(client: "node.sql" | "connect().sql") {
     create domain big as int8;
     create function put(n int8) returns int8 language sql as 'insert into t values (n) returning id';
     create procedure put_out(inout n int8) language sql as 'insert into t values (n) returning id'`);
-  return { sql, count: async () => (await sql`select from t`).count };
+  return { sql, pool: options.pool, count: async () => (await sql`select from t`).count };
 }
 
 describe.each(["node.sql", "connect().sql"] as const)("%s", (client) => {
@@ -87,4 +87,14 @@ test("a result that is too large for node.sql fails before the commit", async ()
   expect(await count()).toBe(0);
   await sql.exec(text); // a script discards its results
   expect(await count()).toBe(60);
+});
+
+test("concurrent results of node.sql share the node's memory, and only those that fit it commit", async () => {
+  const { sql, pool, count } = await setUp("node.sql");
+  const text = `insert into t select generate_series(1, 25) returning array[row(row(row(row(repeat('"', 4000)))))]`;
+  const outcomes = await Promise.allSettled(Array.from({ length: 5 }, () => sql.query(text)));
+  const committed = outcomes.filter(({ status }) => status === "fulfilled").length;
+  expect(committed).toBeLessThan(5);
+  expect([await count(), pool.heldBytes]).toEqual([25 * committed, 0]);
+  expect(await sql.query(text)).toHaveLength(25);
 });

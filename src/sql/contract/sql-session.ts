@@ -217,8 +217,11 @@ export interface ExecuteOptions {
 export interface ResultLimits {
   /** The client converts `bigint` to a JavaScript number. */
   readonly needsSafeIntegers?: boolean | undefined;
-  /** The caller keeps the text of all rows in memory, and charges it to the statement. */
-  readonly isHeld?: boolean;
+  /**
+   * The caller keeps the text of all rows in memory. A statement that commits reserves that memory until `execute`
+   * returns, and sets `bytes`. The caller then charges them at once, so that other sessions cannot take them.
+   */
+  readonly reserved?: { bytes: number };
 }
 
 export interface DirectResult {

@@ -31,7 +31,20 @@ type Rows = Extract<StatementRun, { readonly type: "rows" }>;
 /** Does nothing unless the rows go to the client. Fails with 22003, 53200, 54000, 54001 and as output functions do. */
 export function* checkResult(session: SessionContext, run: Rows, { formats, limits }: RunOptions): Coroutine<void> {
   if (formats === undefined || run.all?.length === 0) return;
-  const check = new ResultCheck(session, run.columns, formats, limits ?? {});
+  const release = (): void => {
+    if (limits?.reserved === undefined) return;
+    session.budget.release(limits.reserved.bytes);
+    limits.reserved.bytes = 0;
+  };
+  release(); // of an earlier attempt
+  try {
+    yield* checkRows(new ResultCheck(session, run.columns, formats, limits ?? {}), run);
+  } finally {
+    if (session.block?.isExplicit === true) release(); // a later error still fails the transaction
+  }
+}
+
+function* checkRows(check: ResultCheck, run: Rows): Coroutine<void> {
   if (run.all !== undefined) return yield* check.add(run.all);
   const batches = run.preview?.();
   if (batches === undefined) return;
@@ -49,7 +62,6 @@ class ResultCheck {
   readonly #columns: readonly ResultColumn[];
   readonly #formats: readonly number[];
   readonly #limits: ResultLimits;
-  #heldBytes = 0;
 
   constructor(
     session: SessionContext,
@@ -79,8 +91,11 @@ class ResultCheck {
         else bytes = yield* this.#measure(this.#piecesOf(value, type, i, isLong), bytes);
       }
       budget.spend(PIECE_WORK * row.length);
-      this.#heldBytes += bytes + HELD_OVERHEAD_BYTES * (row.length + 1);
-      if (this.#limits.isHeld === true) budget.checkCapacity(this.#heldBytes);
+      const { reserved } = this.#limits;
+      if (reserved === undefined) continue;
+      bytes += HELD_OVERHEAD_BYTES * (row.length + 1);
+      budget.hold(bytes);
+      reserved.bytes += bytes;
     }
   }
 
