@@ -6,6 +6,20 @@ const feedTest = "src/sql/feed/feed.test.ts";
 
 export const changeFeedMutants: readonly Mutant[] = [
   {
+    name: "changes-counted-in-one-page",
+    engine: "unit",
+    invariant: "feed/own-lsn",
+    test: feedTest,
+    edits: [
+      {
+        file: "src/sql/feed/change-counter.ts",
+        find: "this.#beyond = { at, count };",
+        replace: "this.#beyond = { at, count: 0 * count };",
+      },
+    ],
+    why: "the changes of a transaction that spans pages get LSNs beyond its commit",
+  },
+  {
     name: "log-ordered-by-read-time",
     engine: "unit",
     invariant: "changes/commit-order",
