@@ -392,7 +392,7 @@ export class OpenFiles {
     }
   }
 
-  /** Tells the cluster that the last writer has closed a changed file, which ends its draft and notifies subscribers. */
+  /** Reports that the last writer has closed a changed file, which ends its draft and notifies subscribers. */
   async #reportClose(file: OpenFile): Promise<void> {
     const { inode, handles } = file;
     const isChanged = file.reportedEtag !== inode.attributes.etag;

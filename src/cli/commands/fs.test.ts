@@ -122,6 +122,19 @@ describe("mv between buckets", () => {
     expect((await run("stat", "box/in/a")).code).not.toBe(0);
   });
 
+  test("leaves a file that is changed just before its removal", async () => {
+    await ok("mkdir", "other");
+    await ok("append", "box/a", "old");
+    const { objects } = world;
+    const remove = objects.delete.bind(objects);
+    vi.spyOn(objects, "delete").mockImplementationOnce(async (...args) => {
+      await objects.append({ bucket: "box", key: "a" }, { type: "inline", bytes: new TextEncoder().encode("new") });
+      return await remove(...args);
+    });
+    expect((await run("mv", "box/a", "other/a")).stderr).toContain("it was changed");
+    expect(await ok("cat", "box/a")).toBe("oldnew");
+  });
+
   test("leaves a file that is changed meanwhile, and fails", async () => {
     expect((await moveWhileWriting("in/a")).stderr).toContain("Cannot move box/in/a: it was changed");
     expect(await ok("cat", "box/in/a")).toBe("oldnew");
@@ -463,7 +476,7 @@ test("a folder comes back from a snapshot, deleted files from the trash, and quo
   expect(await ok("quota", "box")).toMatch(/QUOTA OF\n +2 +box\/a\/\n$/);
 });
 
-test("object-lock enables the lock only when configured to, and a locked file cannot be appended to", async () => {
+test("object-lock enables the lock only when configured to, and an append adds a version to a locked file", async () => {
   await ok("mkdir", "vault");
   expect(await run("object-lock", "vault", "--compliance", "1")).toMatchObject({ code: 2 });
   expect(await ok("object-lock", "vault")).toBe("vault: object lock is disabled\n");
@@ -471,8 +484,9 @@ test("object-lock enables the lock only when configured to, and a locked file ca
     "vault: new files are retained for 30 days in governance mode\n",
   );
   await ok("append", "vault/a", "1");
-  expect((await run("append", "vault/a", "2")).stderr).toContain("retained in governance mode until");
-  expect(await ok("cat", "vault/a")).toBe("1");
+  await ok("append", "vault/a", "2");
+  expect(await ok("cat", "vault/a")).toBe("12");
+  expect(await ok("du", "vault")).toMatch(/3 B +2 +vault/);
 });
 
 test("erasure rejects a layout with the reason, and changes nothing", async () => {

@@ -61,8 +61,8 @@ export class SealedBlobs {
   }
 
   /**
-   * encryption/authenticated. `stored`: the blocks of the part, which the result overwrites. `position`: as in `seal`.
-   * Fails with DATA_CORRUPT.
+   * `stored`: the blocks of the part, which the result overwrites. `position`: as in `seal`. Fails with DATA_CORRUPT
+   * (encryption/authenticated).
    */
   open(cipher: BlockCipher, stored: Uint8Array, part: BlobPart, position: number): Uint8Array {
     const size = this.#blockBytes;

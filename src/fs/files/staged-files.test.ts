@@ -74,7 +74,7 @@ describe("StagedFiles", () => {
       expect(await world.store.usage("photos")).toEqual({ bytes: 7, objects: 1 });
     }, TUNING));
 
-  test("encryption/stays-encrypted: a node without a key file cannot replace an encrypted file", async () => {
+  test("encryption/key-before-bytes: a node without a key file cannot replace an encrypted file", async () => {
     const world = new InodeWorld(TUNING, () => Promise.resolve([new Uint8Array(32)]));
     const store = world.open({ contents: world.contents, masterKeys: undefined });
     const replace = async (): Promise<void> => {
@@ -84,7 +84,7 @@ describe("StagedFiles", () => {
       await host.commit();
     };
     await world.bucket();
-    await expect(world.until(replace())).rejects.toThrow("it is encrypted, and the new bytes are not");
+    await expect(world.until(replace())).rejects.toThrow("has no master key file");
   });
 
   test("joined-txn/locked-reads, joined-txn/ordered-locks: concurrent hosts share new folders, counters and keys", () =>

@@ -2,6 +2,8 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
+import { outcomeOf as errnoOf } from "../testing/inode-paths.ts";
+import { inWorld } from "../testing/inode-world.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 
 const outcomeOf = (work: Promise<unknown>): Promise<unknown> =>
@@ -56,3 +58,17 @@ test.each([
     expect(rejected).toBeGreaterThan(0);
   },
 );
+
+test("a mount cannot nest directories beyond its longest path, so the bucket can still be listed", () =>
+  inWorld(async (world, paths) => {
+    const name = "n".repeat(250);
+    await paths.mkdir("0");
+    await paths.create("0/file");
+    let [depth, outcome]: [number, unknown] = [0, "ok"];
+    for (; outcome === "ok" && depth < 50; depth++) {
+      await paths.mkdir(`${depth + 1}`);
+      outcome = await errnoOf(paths.rename(`${depth}`, `${depth + 1}/${name}`));
+    }
+    expect([depth, outcome]).toEqual([33, "ENAMETOOLONG"]);
+    expect((await world.store.list({ bucket: "photos", limit: 99 })).objects).toHaveLength(35);
+  }));

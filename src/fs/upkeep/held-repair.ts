@@ -56,7 +56,7 @@ export class HeldRepair {
     return this.#pending.size + this.#requested.size;
   }
 
-  /** Takes the unreferenced pieces that an audit has found. `epochOf` changes with each loss. Fails as `isHeld` does. */
+  /** Takes the unreferenced pieces of an audit. `epochOf` changes with each loss. Fails as `isHeld` does. */
   async note(pieces: readonly BlobId[], epochOf: () => Promise<string>, isHeld: () => Promise<boolean>): Promise<void> {
     // The epoch costs a call to each node, and most audits find no piece.
     const name = pieces.length === 0 ? this.#epoch.name : await epochOf();

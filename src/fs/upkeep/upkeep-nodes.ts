@@ -25,7 +25,7 @@ export interface UpkeepState {
   readonly damaged: number;
   /** Disks of `blobDirs` that have failed or are not mounted. No other count includes their blobs. */
   readonly absentDisks: number;
-  /** Blobs that this node should have but still lacks, and those of deleted files that a backup holds and owners lack. */
+  /** Blobs that this node should have but still lacks, and held ones (`held-repair.ts`) that their owners lack. */
   readonly missing: number;
   /** Blobs that files need and no node has intact. */
   readonly lost: number;
