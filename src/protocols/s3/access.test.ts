@@ -18,7 +18,7 @@ let reader: AccessKey;
 const Bucket = "photos";
 
 beforeAll(async () => {
-  rig = await S3Rig.open({ settings: withV2Urls });
+  rig = await S3Rig.open({ s3Settings: withV2Urls });
   client = rig.client();
   await client.send(new s3.CreateBucketCommand({ Bucket }));
   await client.send(new s3.PutObjectCommand({ Bucket, Key: "open/a", Body: "hello" }));

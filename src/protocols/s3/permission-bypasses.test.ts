@@ -13,7 +13,7 @@ const Bucket = "photos";
 
 beforeAll(async () => {
   keyspace = memoryKeyspace();
-  rig = await S3Rig.open({ keyspace, settings: withV2Urls });
+  rig = await S3Rig.open({ keyspace, s3Settings: withV2Urls });
   await rig.client().send(new s3.CreateBucketCommand({ Bucket }));
 });
 afterAll(async () => {

@@ -17,7 +17,7 @@ const Bucket = "photos";
 
 beforeAll(async () => {
   keyspace = memoryKeyspace();
-  rig = await S3Rig.open({ keyspace, settings: withV2Urls, domains: ["s3.test"] });
+  rig = await S3Rig.open({ keyspace, s3Settings: withV2Urls, domains: ["s3.test"] });
   client = rig.client();
   await client.send(new s3.CreateBucketCommand({ Bucket }));
 });
