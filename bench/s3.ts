@@ -139,6 +139,7 @@ const socket = new Socket();
 const http = new S3Http({
   budget: testBudget().budget,
   store: openObjectStore({
+    features: { isActive: () => true },
     timeBounds: () => Promise.resolve({ earliestMs: Date.now(), latestMs: Date.now() }),
     database: openDatabase(new Gateway({ process: 1, link, timestamps: link, clock }), { clock, random }).withValues(
       jsonValues,

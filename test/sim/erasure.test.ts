@@ -255,6 +255,21 @@ test.each([wide, null])(
   },
 );
 
+test("held-repair/once-per-loss: the deleted files that a backup holds return to a replaced disk", async () => {
+  const loss: Fault = { type: "lost-directory", atMs: BEGIN_MS + 4_000, node: 3, directory: "blobs", downMs: 200 };
+  const run = { seed: 4, nodes: 3, durationMs: BEGIN_MS + 4_500, faults: [loss], layouts: [] };
+  await ErasureCluster.run(run, async (cluster) => {
+    await cluster.createBucket();
+    await cluster.store(SIZES, 1);
+    await cluster.settled(null);
+    await cluster.until("a backup holds the blobs", ({ database }) => blobHoldRows(database).create("backup", {}));
+    await cluster.removeFiles({ isHeld: true });
+    while (cluster.restarts() === 0) await cluster.client.sleep(5);
+    expect(cluster.survives).toBe(1);
+    await cluster.until("the blobs are repaired", async () => (cluster.survives === 2 ? undefined : "not yet"), 1);
+  });
+});
+
 test("an encrypted file with holes and slices is encoded, and the shards of overwritten blobs are deleted", async () => {
   await ErasureCluster.run({ seed: 3, nodes: 3, durationMs: 1_000, faults: [], layouts: [small] }, async (cluster) => {
     await cluster.createBucket();

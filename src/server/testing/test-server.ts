@@ -14,7 +14,7 @@ import { acceptorProtocols, type DataServices, fileContents, keyspaceApi, runCop
 
 export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "runs">> & {
   readonly subscriptions?: Subscriptions;
-  readonly settings?: ClusterSettings;
+  readonly s3Settings?: ClusterSettings;
 };
 
 export function openTestServer(
@@ -27,7 +27,7 @@ export function openTestServer(
       keyspace && keyspaceApi(port, { keyspace, ...(objects && { objects }) }),
       objects && fileContents(port, { objects }),
       keyspace && runs && runCopy(port, { runs, keyspace }),
-      objects && s3(port, { objects, settings: options.settings, events: subscriptions && { subscriptions } }),
+      objects && s3(port, { objects, settings: options.s3Settings, events: subscriptions && { subscriptions } }),
     ].filter((protocol) => protocol !== undefined);
   };
   const defaults = {
