@@ -107,3 +107,35 @@ test("clear-range/tablets-isolated: many unavailable tablets share a timeout", a
   cluster.link.onSend = ({ type }) => (type === "read" ? undefined : "lost");
   expect(await cluster.link.until(cluster.gateway.clearRange(range, marker), 5_000)).toBe(false);
 });
+
+test.each([
+  { kind: "consecutive", step: 1, waitingMax: 2, clearingMax: 2 },
+  { kind: "scattered", step: 2, waitingMax: 40, clearingMax: 600 },
+])("dropped-storage/quiet-wait: the requests for 300 $kind storages", async ({ step, waitingMax, clearingMax }) => {
+  const { cluster, counts } = await setUp();
+  const value = encodeCatalogValue({});
+  const listed = Array.from({ length: 300 }, (_, i) => ({ key: garbageKey(DROPPED + i * step), value }));
+  await cluster.until(cluster.gateway.begin({ level: "read-committed" }).commit(listed));
+  const cleaner = new StorageCleaner(cluster.gateway, cluster.link.clock);
+  const clearings = async (): Promise<number> => {
+    let count = 0;
+    cluster.link.onSend = ({ type }) => void (count += Number(type === "clear-range"));
+    await cluster.until(cleaner.cleanAll());
+    return count - 2; // the first storage is in three tablets
+  };
+  expect(await clearings()).toBeLessThanOrEqual(waitingMax);
+  expect(cleaner.backlog).toBe(300);
+  cluster.link.collectGarbage();
+  expect(await clearings()).toBeLessThanOrEqual(clearingMax);
+  expect(await counts()).toEqual([ROWS, 0, step === 1 ? 0 : ROWS, 0]);
+});
+
+test("clear-range/after-horizon: consecutive storages wait for the one that was listed last", async () => {
+  const { cluster, counts, clean, drop } = await setUp();
+  const list = (storage: number) => [{ key: garbageKey(storage), value: encodeCatalogValue({}) }];
+  await cluster.until(cluster.gateway.begin({ level: "read-committed" }).commit([...list(7), ...list(9)]));
+  cluster.link.collectGarbage();
+  await drop();
+  await cluster.until(clean());
+  expect((await counts())[1]).toBe(ROWS);
+});

@@ -166,7 +166,7 @@ test.each(["temporary", ""])("create-table-as/same-columns: CREATE %s TABLE AS",
   expect(await second.run("select to_json(c) from c")).toEqual(['{"y":"one","z":"zed"}']);
 });
 
-/** Statements name their target with its schema. Stored SQL uses the search path, so a new name can shadow an old one. */
+/** Statements name their target with its schema. Stored SQL uses the search path, so names can be shadowed. */
 function randomStatement(random: Prng): string {
   const pick = (...items: readonly string[]): string => random.pick(items);
   const [schema, name, column] = [pick("a", "b"), pick("t", "t", "u"), pick("n", "n", "k")];
