@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
-import { decodeTuple, encodeTuple, type Tuple } from "../keyspace/tuple.ts";
+import { decodeTuple, encodeTuple } from "../keyspace/tuple.ts";
 import { RESTORE_MARK } from "../saga/journals/restore-mark.ts";
 import { SAGA_SPACE } from "../saga/namespace.ts";
 import type { KeyspaceRows } from "./keyspace-rows.ts";
 import { RestoredSagas } from "./restored-sagas.ts";
 
 const SHOP = `${SAGA_SPACE} shop`;
-const keys: readonly Tuple[] = [
+const keys: readonly (readonly string[])[] = [
   ["a"],
   [SAGA_SPACE, "dispatch", "worker", "w"],
   [SAGA_SPACE, "run", "1"],
@@ -24,7 +24,7 @@ async function restored(sagas: RestoredSagas): Promise<readonly string[]> {
   };
   const seen: string[] = [];
   const pages = sagas.rowsOf(rows)((key, length, bytes, start, end) => {
-    seen.push(`${decodeTuple(key.subarray(0, length)).join("/")}=${fromUtf8(bytes.subarray(start, end))}`);
+    seen.push(`${decodeTuple(key.subarray(0, length)).map(String).join("/")}=${fromUtf8(bytes.subarray(start, end))}`);
   });
   for await (const _ of pages) continue;
   return seen;

@@ -8,8 +8,15 @@ import type { SlotLog, WalDamage } from "../storage/wal/write-ahead-log.ts";
 import type { AwakeGroups } from "./awake-groups.ts";
 import type { Lag } from "./lag-monitor.ts";
 import type { Peers } from "./peers/peers.ts";
-import type { MemberSpace } from "./space-guard.ts";
 import type { StateMachine } from "./state-machine.ts";
+
+/** What a node knows about the disks of a group's members. */
+export interface MemberSpace {
+  /** The nodes that have announced a full disk. */
+  readonly full: () => readonly number[];
+  /** Whether this node must stop storing the group's entries. Called only while `full` lists it. */
+  readonly isExhausted: () => boolean;
+}
 
 /** The settings that every part of a group may read. They do not depend on the state machine. */
 export interface GroupSettings {

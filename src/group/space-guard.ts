@@ -21,14 +21,6 @@ import type { NodeId } from "../base/ids.ts";
 import type { CoreDriver } from "./driver.ts";
 import { hasQuorum } from "./members/majority.ts";
 
-/** What a node knows about the disks of a group's members. */
-export interface MemberSpace {
-  /** The nodes that have announced a full disk. */
-  full(): readonly number[];
-  /** Whether this node must stop storing the group's entries. Called only while `full` lists it. */
-  isExhausted(): boolean;
-}
-
 export class SpaceGuard {
   readonly #driver: CoreDriver;
   readonly #changed: () => void;

@@ -1,5 +1,5 @@
 /** What the groups of a cluster node know about full disks (`group/space-guard.ts`), from the members' alarms. */
-import type { MemberSpace } from "../group/space-guard.ts";
+import type { MemberSpace } from "../group/group-options.ts";
 import type { Clock } from "../ports/clock.ts";
 
 const MEASURE_MS = 100;
