@@ -1,10 +1,10 @@
 /**
  * `npm run docs` builds the documentation site into `site/dist`; `npm run docs -- --serve` also serves it.
- * VitePress and TypeDoc are installed in `site/`, separately from the root package (ADR 86).
+ * VitePress and TypeDoc are installed in `site/`, separately from the root package (design/package.md#bundles).
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { parseArgs } from "node:util";
 import { invariantsPage, invariantsPagePath } from "./lib/invariants-page.ts";
 import { entryPoints } from "./lib/manifest.ts";
@@ -33,10 +33,6 @@ function stagePages(): void {
       .concat(filesBelow("docs", isPage), filesBelow("bench/results", isPage))
       .map((path) => [path, read(path)]),
   );
-  const decisions = filesBelow("docs/adr", isPage).map(
-    (path) => `- [${/^# (.*)/.exec(read(path))?.[1] ?? path}](${basename(path)})`,
-  );
-  pages.set("docs/adr/README.md", `# Decision records\n\n${decisions.join("\n")}\n`);
 
   const sources = filesBelow(".", (path) => /^(src|test)\/.*\.(ts|txt)$/.test(path));
   pages.set(invariantsPagePath, invariantsPage(new Map(sources.map((path) => [path, read(path)]))));

@@ -1,7 +1,7 @@
 /**
- * Whether a node should merge what its maps have emitted before reduces fetch it (ADR 35). The input of one reduce lies
- * on a real node, and is fetched through another one and merged: once as the maps have left it, and once merged into a
- * run for each of three nodes before.
+ * Whether a node should merge what its maps have emitted before reduces fetch it (design/jobs.md#the-shuffle). The
+ * input of one reduce lies on a real node, and is fetched through another one and merged: once as the maps have left
+ * it, and once merged into a run for each of three nodes before.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";

@@ -6,7 +6,8 @@
  * console/token-in-fragment. A link carries the token in its fragment, which browsers do not send. The page removes it
  *     from the address bar and the history before it renders.
  * console/token-per-origin. The page's own token is never sent to another origin. Each other node gets one that only it
- *     accepts (ADR 114). Those are not stored, because the next program on this port can read the storage.
+ *     accepts (design/security.md#browsers). Those are not stored, because the next program on this port can read the
+ *     storage.
  */
 import type { Identity } from "../../src/protocols/api/login-routes.ts";
 import { Observable } from "./observable.ts";

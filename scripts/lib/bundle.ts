@@ -192,7 +192,10 @@ const peersOutside: Plugin = {
     id === "@opentelemetry/api" && importer?.startsWith(join(root, "src")) === true ? { id, external: true } : null,
 };
 
-/** V8 stores a file with even one non-ASCII character as UTF-16, which doubles its memory (ADR 87). */
+/**
+ * V8 stores a file with even one non-ASCII character as UTF-16, which doubles its memory
+ * (design/package.md#runtime-flags).
+ */
 const onlyAscii: Plugin = {
   name: "only-ascii",
   generateBundle: (_, files) => {

@@ -1,4 +1,4 @@
-/** The limits of what the package installs into an empty project, dependencies included (ADR 192). */
+/** The limits of what the package installs into an empty project, dependencies included (design/package.md#bundles). */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 

@@ -119,7 +119,7 @@ export function s3Page(): string {
     "",
     "Also rejected are ACL grants by email address, storage classes other than `STANDARD`, the checksums SHA-512, MD5 (use `Content-MD5`)",
     "and XXHASH, SSE-KMS, and unknown parameters, conditions and `x-amz-` headers on writes",
-    "([ADR 64](../adr/0064-s3-rejects-what-it-does-not-enforce.md)).",
+    "([design: S3 requests](../design/files.md#s3-requests)).",
     "",
     "These headers are accepted without effect, because the features that they modify cannot be enabled:",
     "`x-amz-request-payer`, `x-amz-transition-default-minimum-object-size` and",

@@ -40,9 +40,9 @@ export default {
     outline: [2, 3],
     search: {
       provider: "local",
-      // Guides rank above the generated reference and the decision records. VitePress sends the function as source.
+      // Guides rank above the generated reference and the design pages. VitePress sends the function as source.
       options: {
-        miniSearch: { searchOptions: { boostDocument: (id) => (/^\/(api|adr|internals)\//.test(id) ? 0.3 : 1) } },
+        miniSearch: { searchOptions: { boostDocument: (id) => (/^\/(api|design|internals)\//.test(id) ? 0.3 : 1) } },
       },
     },
   },

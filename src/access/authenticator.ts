@@ -122,7 +122,7 @@ export class Authenticator {
   readonly temporaryKeys: TemporaryKeys;
   /**
    * `NODE_ID-RANDOM` while this process listens on the public port. It is no secret. A token with this audience is
-   * useless to a process that listens there later (ADR 114).
+   * useless to a process that listens there later (design/security.md#browsers).
    */
   instance: string | undefined;
   readonly #options: AuthenticatorOptions;

@@ -1,6 +1,7 @@
 /**
- * The cluster's side of join tokens (ADR 106). An administrator deposits the certificate and key of a new node,
- * encrypted with a key from the token, and the new node claims them. Nodes see neither the token nor the CA's key.
+ * The cluster's side of join tokens (design/security.md#certificates). An administrator deposits the certificate and
+ * key of a new node, encrypted with a key from the token, and the new node claims them. Nodes see neither the token nor
+ * the CA's key.
  *
  * join/one-time. A deposit is returned at most once, even if several nodes are asked concurrently, and only before it
  *     expires or its member is removed.

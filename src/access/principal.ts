@@ -1,6 +1,6 @@
 /**
- * Principals, actions and resources, and the one function that decides between them (ADR 107). Every protocol
- * authenticates its client to a `Principal`, and every operation calls `allow`.
+ * Principals, actions and resources, and the one function that decides between them (design/security.md#principals).
+ * Every protocol authenticates its client to a `Principal`, and every operation calls `allow`.
  * Source  Lampson 1971, "Protection" (the access matrix); Saltzer & Schroeder 1975 (fail-safe defaults, complete
  *         mediation).
  *

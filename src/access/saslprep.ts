@@ -2,7 +2,8 @@
  * Normalizes a password, so that it has the same bytes with every keyboard and every client. For example, "é" is one
  * code point on some systems, and "e" followed by an accent on others.
  * Source  RFC 4013 (SASLprep) over RFC 3454, as PostgreSQL and libpq implement it: characters are checked before
- *         normalization, and a rejected password is used unchanged. Libraries check after normalization (ADR 79).
+ *         normalization, and a rejected password is used unchanged. Libraries check after normalization
+ *         (design/package.md#dependencies).
  */
 import { forbidden, ignored, leftToRight, rightToLeft, spaces } from "./stringprep-tables.ts";
 

@@ -1,6 +1,6 @@
 /**
- * The cluster's users as the roles of SQL (ADR 132). Every user is a role, and CREATE ROLE creates a user.
- * `stored-sql-roles.ts` implements the interface on the directory.
+ * The cluster's users as the roles of SQL (design/security.md#sql-roles). Every user is a role, and CREATE ROLE creates
+ * a user. `stored-sql-roles.ts` implements the interface on the directory.
  */
 import type { ActionOn } from "./principal.ts";
 

@@ -1,6 +1,6 @@
 /**
- * Temporary access keys for S3 (ADR 169). Nothing is stored: the session token is a signed principal, and the secret is
- * derived from it.
+ * Temporary access keys for S3 (design/security.md#principals). Nothing is stored: the session token is a signed
+ * principal, and the secret is derived from it.
  *
  * temporary-key/token-is-no-credential. A session token appears in URLs, so it is useless without the secret. Its
  *     audience keeps it from being accepted as a bearer token, and no other token is accepted in its place.

@@ -4,7 +4,8 @@
  *
  *     alt_BASE64URL( the key's version, principal, HMAC-SHA-256(key, both) )
  *
- * The key is derived from the cluster secret and a random salt in the directory, which a rotation replaces (ADR 112).
+ * The key is derived from the cluster secret and a random salt in the directory, which a rotation replaces
+ * (design/security.md#removed-nodes).
  *
  * token/signed. A token's principal is used only after its signature was verified. Signing requires the
  *     cluster secret, which is in no backup or snapshot.

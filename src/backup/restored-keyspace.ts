@@ -2,7 +2,8 @@
  * Restores the keyspace offline: declares its tablets in the tablet directory, and fills them.
  * Owns    the tablet directory of the restored cluster, and the engine that all tablets of a node share.
  * Leaves  the rows to `keyspace-rows.ts`, and later splits and merges to the tablet leaders.
- * Source  Chang et al. 2006 (Bigtable), section 5.3 (a tablet that starts with data, as after a split); ADR 15.
+ * Source  Chang et al. 2006 (Bigtable), section 5.3 (a tablet that starts with data, as after a split);
+ *         design/consensus.md#the-directory.
  *
  * restore/replica-has-tablet. The tablet directory lists a node as a replica of a tablet only if the node holds the
  *     whole tablet. All entries of the old cluster's tablets and nodes are therefore removed first.

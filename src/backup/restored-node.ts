@@ -21,7 +21,7 @@
  *     generated once.
  * restore/revision-bump. The new cluster continues at a revision that the old one never reached, and all earlier
  *     revisions count as compacted, as with etcd's `--bump-revision --mark-compacted`. The revision follows the clock,
- *     so it also exceeds those of clusters from earlier restores (ADR 208).
+ *     so it also exceeds those of clusters from earlier restores (design/storage.md#restores).
  *
  * Example of restore/revision-bump: the backup is at revision 100, the old cluster reached 120, and a client resumes
  * its watch at 121. If the new cluster continued at 101, the client would miss the new revisions 101 to 120, and never

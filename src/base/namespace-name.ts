@@ -1,4 +1,4 @@
-/** The names of namespaces, which sagas and transaction managers share (ADR 109). */
+/** The names of namespaces, which sagas and transaction managers share (design/transactions.md#reserved-rows). */
 import { AlthingError } from "./errors.ts";
 
 export const isNamespace = (name: unknown): name is string =>

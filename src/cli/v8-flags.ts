@@ -1,4 +1,4 @@
-/** The V8 flags of a node's process. ADR 87 has their measurements. */
+/** The V8 flags of a node's process. design/package.md#runtime-flags has their measurements. */
 import { flushCompileCache } from "node:module";
 import { setFlagsFromString } from "node:v8";
 

@@ -1,5 +1,5 @@
 /**
- * `InodeService` over HTTP, for the mount and for file handles (ADR 163).
+ * `InodeService` over HTTP, for the mount and for file handles (design/files.md#the-mount).
  * Leaves  connections to `http/transport.ts`, the order of the nodes to `http/failover.ts`, and the routes to
  *         `protocols/api/inode-routes.ts` and `inode-contents.ts`.
  *

@@ -3,7 +3,7 @@
  * `docs/reference/settings.md` is the user documentation.
  * Leaves  storing and replicating them to `coordination/replicated-settings.ts`, and the options of one node to
  *         `node-config.ts`.
- * Source  ADR 136.
+ * Source  design/consensus.md#the-directory.
  */
 import { choiceSetting, durationSetting, optionalDurationSetting, type Setting } from "./setting-types.ts";
 

@@ -1,6 +1,7 @@
 /**
  * Cluster versions, and the features that each one enables. A *cluster version* is an integer that names a set of
- * stored and wire formats. A build supports a range of them, and a cluster has one *active* version (ADR 134).
+ * stored and wire formats. A build supports a range of them, and a cluster has one *active* version
+ * (design/consensus.md#cluster-versions).
  * Leaves  raising the active version to `node/version/`.
  * Source  the version gates of CockroachDB, and the cluster version of etcd.
  *

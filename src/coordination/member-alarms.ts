@@ -7,7 +7,7 @@
  *   compactions still work. A member also has it while its index has reached the quota (index-quota/alarm).
  * - STORE_FULL, while its disk is full. It rejects nothing.
  * - CORRUPT, while its copy of the store is corrupt. In etcd this alarm stops the whole cluster. Here it stops only
- *   that member, because the other copies are intact (docs/adr/0009).
+ *   that member, because the other copies are intact (design/storage.md#damage).
  *
  * The leader clears the alarms of members that were removed, and NOSPACE of a member that is no longer needed, which
  * may have stopped meanwhile.

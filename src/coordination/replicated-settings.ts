@@ -2,7 +2,7 @@
  * The cluster settings on one node. Each setting that an operator has set is an entry of the directory, so it is
  * replicated with the meta group and read from memory.
  * Leaves  the names, types and defaults to `config/cluster-settings.ts`.
- * Source  ADR 136.
+ * Source  design/consensus.md#the-directory.
  *
  * settings/always-valid. `get` returns only values that the setting's type accepts. Invalid input is rejected before
  *     it is stored, and a stored value that this build does not accept counts as the default.

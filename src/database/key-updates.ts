@@ -1,7 +1,8 @@
 /**
  * Combines concurrent updates of one key from this process. They share one transaction, so a counter with 64 callers
  * costs one commit instead of 64 sequential ones.
- * Source  flat combining: Hendler, Incze, Shavit & Tzafrir 2010. Why locks are not released early instead: ADR 30.
+ * Source  flat combining: Hendler, Incze, Shavit & Tzafrir 2010. Why locks are not released early instead:
+ *         design/transactions.md#row-locks.
  *
  * key-update/call-order. The updates of a key are applied in call order, each to the result of the previous one.
  * key-update/result-after-commit. A caller gets its result only after the commit, even if its update threw. It may have

@@ -1,5 +1,6 @@
 /**
- * Liveness sessions: the lease mechanism for everything that a process holds and must release when it dies (ADR 76).
+ * Liveness sessions: the lease mechanism for everything that a process holds and must release when it dies
+ * (design/transactions.md#liveness-sessions).
  * Owns    heartbeats, the time to live (TTL), and the decision that a session has expired.
  * Leaves  the rows and the fence to `session-rows.ts`, or to another `SessionStore`.
  * Source  Gray & Cheriton 1989 (Leases), section 2; Kleppmann 2016 (fencing).

@@ -1,5 +1,6 @@
 /**
- * The reserved rows, in which Althing stores its own data next to application rows (ADR 33):
+ * The reserved rows, in which Althing stores its own data next to application rows
+ * (design/transactions.md#reserved-rows):
  *
  *     ["althing …", …]     sagas, jobs, held snapshots     nodes and saga workers (`protocols/api/system-rows.ts`)
  *     ["fs", …]            files                           only nodes read and write them

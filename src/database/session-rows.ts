@@ -32,7 +32,10 @@ export interface SessionState<Data> {
 
 export interface SessionScan<Data> {
   readonly sessions: readonly SessionState<Data>[];
-  /** Rows below the prefix that belong to no valid session. Clients can write such rows (ADR 63). */
+  /**
+   * Rows below the prefix that belong to no valid session. Clients can write such rows
+   * (design/transactions.md#reserved-rows).
+   */
   readonly invalid: readonly Key[];
 }
 

@@ -1,6 +1,6 @@
 /**
  * Counts a node's awake groups, and staggers the wake-up of groups that no caller is waiting for.
- * Source  ADR 37.
+ * Source  design/consensus.md#groups.
  * Owns    the queue. Leaves the meaning of "awake" to `quiescence.ts`.
  *
  * An awake group costs heartbeats and timers. When a node fails or returns, every group has work. If ten thousand woke

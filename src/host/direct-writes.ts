@@ -1,7 +1,7 @@
 /**
- * Writes that bypass the page cache, with Linux's `O_DIRECT` (ADR 34). The kernel then allocates no pages for the data,
- * copies nothing, and evicts nothing from the cache. Only `fdatasync` makes such data durable, as with other writes:
- * the device has a cache too, and the file's length is in the journal.
+ * Writes that bypass the page cache, with Linux's `O_DIRECT` (design/files.md#large-transfers). The kernel then
+ * allocates no pages for the data, copies nothing, and evicts nothing from the cache. Only `fdatasync` makes such data
+ * durable, as with other writes: the device has a cache too, and the file's length is in the journal.
  *
  * direct-io/whole-pages. Only whole pages are written directly. The bytes before the first and after the last one go
  *     through the page cache, so no page is written in both ways.

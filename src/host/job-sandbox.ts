@@ -1,5 +1,6 @@
 /**
- * Confines a process with bubblewrap: new user, mount, process, network, IPC and UTS namespaces (ADR 110).
+ * Confines a process with bubblewrap: new user, mount, process, network, IPC and UTS namespaces
+ * (design/security.md#the-job-sandbox).
  * Source  bwrap(1); user_namespaces(7); pid_namespaces(7), "The namespace init process".
  *
  * sandbox/own-files. The process sees the system's programs, libraries and Althing's code read-only, and otherwise only

@@ -1,7 +1,7 @@
 /**
  * The watchdog of Node.js: `vm` terminates a script after a timeout, including the functions that the script calls.
  * V8 notices that in loops, function calls, regular expressions and bigint arithmetic, but not inside every built-in
- * function. Limits on the size of values bound those (ADR 60).
+ * function. Limits on the size of values bound those (design/sql.md#budgets).
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { type Context, createContext, runInNewContext, Script } from "node:vm";

@@ -1,4 +1,4 @@
-/** Starts SQL's query threads as Node.js worker threads (ADR 97). */
+/** Starts SQL's query threads as Node.js worker threads (design/sql.md#budgets). */
 import { Worker } from "node:worker_threads";
 import { assert } from "../base/assert.ts";
 import type { QueryThreadOptions, ThreadMessage } from "../sql/contract/query-threads.ts";

@@ -1,7 +1,7 @@
 /**
  * A range of a tablet at one timestamp, exported to a reader thread: where its rows are in the engine, and the versions
  * and segments that are not in the engine yet.
- * Source  ADR 18 (reader threads) and ADR 31.
+ * Source  design/storage.md#large-reads (reader threads) and design/sql.md#scans.
  *
  * handed-range/same-view. The thread sees what the tablet itself would return at that timestamp. Its view of the engine
  *     is opened later than the memtables were copied, so each version is in one of the two, or in both. This needs the

@@ -2,8 +2,8 @@
  * The writes that are allowed on a full disk: deletions, and the few small rows without which SQL, the file system and
  * restores cannot delete anything. `DROP TABLE` writes to the catalog, and the deletion of an object changes the count
  * of its bucket.
- * Source  ADR 39. The keys are those of `sql/storage/row-keys.ts`, `fs/objects/object-keys.ts` and
- *         `backup/jobs/job-rows.ts`.
+ * Source  design/storage.md#full-disks. The keys are those of `sql/storage/row-keys.ts`, `fs/objects/object-keys.ts`
+ *         and `backup/jobs/job-rows.ts`.
  */
 import { containsKey, type KeyRange, prefixRange } from "./key-range.ts";
 import { encodeTuple, tupleRange } from "./tuple.ts";

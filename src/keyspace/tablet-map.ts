@@ -4,7 +4,8 @@
  *         out.
  * Leaves  storing the records, and applying an update atomically, to the directory (`coordination/`);
  *         executing changes to the tablets' leaders.
- * Source  Chang et al. 2006 (Bigtable), section 5.1. A change is declared first and executed afterwards: ADR 15.
+ * Source  Chang et al. 2006 (Bigtable), section 5.1. A change is declared first and executed afterwards:
+ *         design/consensus.md#the-directory.
  *
  * tablet-map/ranges-tile. The ranges of all descriptors tile the keys: each key is in exactly one range. So an update
  *     that moves a boundary writes the descriptors on both sides of it.

@@ -1,7 +1,7 @@
 /**
  * Encodes the versions of a range between two timestamps as a segment, one page at a time. Backups consist of these
  * pages. The work runs in a reader thread, on a range from `exported-range.ts`.
- * Source  incremental backups by timestamp: Taft et al. 2020 (CockroachDB); ADR 142.
+ * Source  incremental backups by timestamp: Taft et al. 2020 (CockroachDB); design/storage.md#the-backup-format.
  *
  * version-export/complete. The pages of a range have every version in (after, at], deletions included. With `withBase`
  *     they also have the value that each key has at `after`.

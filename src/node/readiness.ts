@@ -1,6 +1,6 @@
 /**
  * Whether this node can serve SQL and files, beyond the state of its own meta replica (`AlthingNode.unreadiness`).
- * Source  ADR 140.
+ * Source  design/consensus.md#readiness-and-shutdown.
  * Owns    the checks `oracle`, `tablets` and `files` of `readyz`.
  *
  * readiness/proven-by-a-read. The oracle counts as reachable only if the latest linearizable read of the meta group has

@@ -1,6 +1,6 @@
 /**
  * Decides that a node was removed from the cluster permanently, and stores the list of such nodes in the identity
- * file, so that it applies from the first connection after a restart (ADR 112).
+ * file, so that it applies from the first connection after a restart (design/security.md#removed-nodes).
  * Leaves  rejecting these nodes, and sending the list to other nodes, to `group/peers/`.
  *
  * removal-recorder/marked-first. A member gets an entry in the directory before it is removed. So no crash can leave a

@@ -1,7 +1,7 @@
 /**
- * The directory `retained/`: the state that a node had when it found its log lost (ADR 202). The node cannot use that
- * state, because it is older than what the node has acknowledged. But the other nodes may have lost their logs too.
- * A store that was found corrupt is kept there too, because the other copies may be corrupt as well.
+ * The directory `retained/`: the state that a node had when it found its log lost (design/storage.md#damage). The node
+ * cannot use that state, because it is older than what the node has acknowledged. But the other nodes may have lost
+ * their logs too. A store that was found corrupt is kept there too, because the other copies may be corrupt as well.
  * Owns    moving the engines and the rest of the log there, and deleting them.
  * Leaves  reading them to `backup/survivor/surviving-node.ts`.
  * Layout  `wal/`, `meta/`, `tablets/`, `groups`; and an empty file `moving`, which is then renamed to `complete`.

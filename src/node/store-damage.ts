@@ -1,7 +1,7 @@
 /**
- * Handles damage that a running node finds in its copy of the store (ADR 9): the node reports it, writes a marker file
- * into its directory, and stops. The next startup moves the marked engine to `retained/`, and gets a new copy from the
- * other nodes. A node without peers fails to start and changes nothing.
+ * Handles damage that a running node finds in its copy of the store (design/storage.md#damage): the node reports it,
+ * writes a marker file into its directory, and stops. The next startup moves the marked engine to `retained/`, and gets
+ * a new copy from the other nodes. A node without peers fails to start and changes nothing.
  *
  * store-damage/never-read-again. An engine that was found damaged is never read again. The marker is durable before the
  *     node stops itself, and is removed only after the engine was moved. If the marker cannot be written, only the

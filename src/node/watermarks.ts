@@ -1,5 +1,6 @@
 /**
- * Detects that a node runs on an old copy of its data directory, such as a disk snapshot (ADR 195).
+ * Detects that a node runs on an old copy of its data directory, such as a disk snapshot
+ * (design/storage.md#old-copies).
  * Owns    reporting this node's watermark (how far its WAL is durable) to its peers; storing theirs; stopping the node.
  * Leaves  returning a peer's watermark in the hello to `group/peers/handshake.ts`.
  *

@@ -9,7 +9,8 @@
  * task/quiescent. An idle task without an interval has no timer.
  * task/backoff. After a step throws, the next one is delayed exponentially, by at most the interval. `wake()` shortens
  *     the delay only to that of the first retry, so frequent events cannot turn a failing task into a busy loop.
- * task/errors-contained. Only a failed assertion leaves a task and stops the node (ADR 63).
+ * task/errors-contained. Only a failed assertion leaves a task and stops the node
+ *     (design/transactions.md#reserved-rows).
  * task/close-waits. No step starts after `stop()` or `close()`, and none is running when `close()` resolves.
  *
  * Example for task/no-lost-wake: a step scans for garbage and finds none. Before it returns "idle", a request adds

@@ -18,7 +18,7 @@ export const SMALL_REQUEST_BYTES: number = 16 * 1024;
 export const SMALL_RESPONSE_BYTES: number = 64 * 1024;
 export const FIRST_STREAMS = 4;
 
-/** What a client can keep in memory by stalling: the parts that a download reads ahead, and the open blob of an upload. */
+/** What a client can keep in memory by stalling: the read-ahead of a download, and the open blob of an upload. */
 export const DOWNLOAD_BYTES_MAX: number = 4 * 1024 * 1024;
 export const UPLOAD_BYTES_MAX: number = 8 * 1024 * 1024;
 

@@ -1,5 +1,6 @@
 /**
- * TLS on the public port (ADR 105). After the handshake, the listener detects the protocol again inside it.
+ * TLS on the public port (design/security.md#certificates). After the handshake, the listener detects the protocol
+ * again inside it.
  * Source  RFC 7301 (ALPN); PostgreSQL's documentation, "SSL Session Encryption" (SSLRequest and direct TLS).
  *
  * client-tls/protocol-as-negotiated. Inside TLS a client must speak the protocol that it has negotiated. So an attacker

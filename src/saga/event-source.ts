@@ -1,5 +1,6 @@
 /**
- * The option `on` of a saga, and the events that start its runs. Nodes start them (`node/events/`, ADR 175).
+ * The option `on` of a saga, and the events that start its runs. Nodes start them (`node/events/`,
+ * design/sagas.md#events).
  *
  * saga-event/bounded-depth. A run whose event ends a chain of more than `maxDepth` runs is parked before its first
  *     step. So a saga that triggers itself through `ctx.sql` or the file API stops, and no event is dropped.

@@ -1,6 +1,6 @@
 /**
- * Namespaces of sagas (ADR 109). Each has its own journal in its own key range: run ids, workers, locks and queues. So
- * the permission to execute the sagas of a namespace is a permission on one range.
+ * Namespaces of sagas (design/transactions.md#reserved-rows). Each has its own journal in its own key range: run ids,
+ * workers, locks and queues. So the permission to execute the sagas of a namespace is a permission on one range.
  */
 import { invalidNamespace, isNamespace } from "../base/namespace-name.ts";
 

@@ -1,4 +1,7 @@
-/** Which addresses a node may listen on with its certificates, and what it reports about them (ADR 105). */
+/**
+ * Which addresses a node may listen on with its certificates, and what it reports about them
+ * (design/security.md#certificates).
+ */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { AlthingError } from "../base/errors.ts";

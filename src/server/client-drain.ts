@@ -1,6 +1,6 @@
 /**
  * Lets the clients of the public port leave before the node stops.
- * Source  ADR 140.
+ * Source  design/consensus.md#readiness-and-shutdown.
  * Owns    the order and the timing of the stages. Leaves what a stage means to each protocol.
  *
  * drain/work-completes. Within the grace period, no connection is closed while it has a request in progress or an open

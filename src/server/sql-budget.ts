@@ -1,4 +1,4 @@
-/** The limits of SQL on this node, from its configuration and its memory (ADR 60, ADR 97). */
+/** The limits of SQL on this node, from its configuration and its memory (design/sql.md#budgets). */
 import { availableParallelism } from "node:os";
 import type { Ledger } from "../base/ledger.ts";
 import type { Limits, Timings } from "../config/limits.ts";

@@ -1,4 +1,7 @@
-/** Copies the zone of a node's configuration into its placement record, once after each start (ADR 149). */
+/**
+ * Copies the zone of a node's configuration into its placement record, once after each start
+ * (design/consensus.md#monitoring).
+ */
 import type { NodeId } from "../base/ids.ts";
 import type { Directory } from "../coordination/directory.ts";
 import { nodeRecord, nodeRecordUpdate } from "../node/tablets/node-records.ts";

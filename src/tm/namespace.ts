@@ -1,4 +1,7 @@
-/** Each namespace has its own decision log, in its own key range. The names are those of saga namespaces (ADR 109). */
+/**
+ * Each namespace has its own decision log, in its own key range. The names are those of saga namespaces
+ * (design/transactions.md#reserved-rows).
+ */
 import { invalidNamespace, isNamespace } from "../base/namespace-name.ts";
 
 export const DEFAULT_NAMESPACE = "default";

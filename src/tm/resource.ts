@@ -1,6 +1,6 @@
 /**
  * The contract between the transaction manager and a resource: a database or service that takes part in transactions.
- * Source  X/Open XA 1991, chapter 5; the witness row is ADR 186.
+ * Source  X/Open XA 1991, chapter 5; the witness row is design/transactions.md#transaction-managers.
  *
  *     begin → the application's work → prepare → commit | rollback
  *                                    → commitOnePhase → (after a failure) rollback, which reports what happened

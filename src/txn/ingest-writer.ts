@@ -1,6 +1,6 @@
 /**
  * Encodes sorted rows for the step `ingest` of a transaction, without an object per row.
- * Source  Chang et al. 2006 (Bigtable), section 4 (sorted, immutable files); ADR 89.
+ * Source  Chang et al. 2006 (Bigtable), section 4 (sorted, immutable files); design/storage.md#segments.
  *
  *     const insert = rowRule({ strength: "no-key-update", isAbsent: true });
  *     const writer = new IngestWriter(kernels);

@@ -4,7 +4,8 @@
  *         Putzolu & Traiger 1976 (conversions in a partial order of modes).
  *
  * The row strengths are totally ordered. With the table strengths the order is partial: `table-share` and `key-share`
- * are each compatible with themselves, conflict with each other, and combine to `share-row-exclusive` (ADR 71).
+ * are each compatible with themselves, conflict with each other, and combine to `share-row-exclusive`
+ * (design/sql.md#table-locks).
  */
 import { assert } from "../base/assert.ts";
 import { type LockStrength, lockStrengths, rowLockStrengths } from "./tablet-protocol.ts";

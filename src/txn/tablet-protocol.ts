@@ -177,7 +177,10 @@ export interface PreparedRun {
   readonly key: Uint8Array;
 }
 
-/** The requests of a large transaction (ADR 89, ADR 98). Each is idempotent, and is for one tablet. */
+/**
+ * The requests of a large transaction (design/storage.md#segments, design/transactions.md#large-transactions). Each is
+ * idempotent, and is for one tablet.
+ */
 export type RunRequest =
   | FlushRequest
   /** Rolls rows back, and rejects later flushes up to `attempt`. The response is `done`. */

@@ -9,7 +9,8 @@
  * costs no round trip, and a transaction that only writes is one call.
  *
  * A transaction has no size limit. When the gateway holds many writes or row locks, it moves them to the tablets before
- * the next step (ADR 89). That step may then wait for other transactions, and fail as the commit would have.
+ * the next step (design/storage.md#segments). That step may then wait for other transactions, and fail as the commit
+ * would have.
  *
  * Source  statements that read, lock and write records: Gray & Reuter 1993, chapter 7; isolation levels: Berenson et
  *         al. 1995; calls that do not wait for earlier responses: Liskov & Shrira 1988, "Promises"; outcomes:
@@ -100,7 +101,10 @@ export interface PreparedTransaction extends Omit<PreparedState, "type"> {
   readonly anchor: Uint8Array;
 }
 
-/** The prepared transactions of the cluster (ADR 188). They are found by a key that they have locked, their name. */
+/**
+ * The prepared transactions of the cluster (design/transactions.md#prepared-transactions). They are found by a key that
+ * they have locked, their name.
+ */
 export interface PreparedTransactions {
   /** Includes transactions that are about to be prepared, or were just finished. Fails with UNREACHABLE or CLOSED. */
   holders(names: KeyRange, signal?: AbortSignal): Promise<readonly PreparedRun[]>;
@@ -121,7 +125,8 @@ export interface PreparedTransactions {
 
 /**
  * A promise that the caller holds up to a timestamp: no other transaction changes certain keys, or takes a lock on them
- * that conflicts with `key-share`. While it lasts, a transaction needs no request to read or lock them (ADR 94).
+ * that conflicts with `key-share`. While it lasts, a transaction needs no request to read or lock them
+ * (design/sql.md#catalog-leases).
  */
 export interface Lease {
   /** False once `transferLocks` may have been called for it. */

@@ -12,7 +12,7 @@ export const accessMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "users/key-has-user",
     test: ofUsers,
-    edits: [{ file: users, find: "changes: [...changes, ...keys.map(", replace: "changes: [...changes, ...[].map(" }],
+    edits: [{ file: users, find: "...record.keys.map(", replace: "...[].map(" }],
     why: "the access keys of a user who was removed stay in the directory, and the next user of this name has them",
   },
   {

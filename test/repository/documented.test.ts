@@ -40,13 +40,7 @@ import { scrubMetrics } from "../../src/server/scrub-metrics.ts";
 import { versionMetrics } from "../../src/server/version-metrics.ts";
 import { ManualClock } from "../../src/sim/testing/manual-clock.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
-import {
-  misnumberedDecisions,
-  section,
-  undocumentedCommands,
-  undocumentedDefaults,
-  undocumentedMetrics,
-} from "./lib/documented.ts";
+import { section, undocumentedCommands, undocumentedDefaults, undocumentedMetrics } from "./lib/documented.ts";
 import { existsInRepository, repositoryTree } from "./lib/tree.ts";
 
 const repository = repositoryTree();
@@ -166,21 +160,6 @@ describe("undocumentedCommands()", () => {
       "stop is not there",
       "set two is not there",
       "`althing run: --slow does not exist",
-    ]);
-  });
-});
-
-describe("misnumberedDecisions()", () => {
-  it("finds none", () => expect(misnumberedDecisions(repository)).toEqual([]));
-  it("finds a number that two have, and a title with another one", () => {
-    const tree = new Map([
-      ["docs/adr/0001-a.md", "# 1. A"],
-      ["docs/adr/0002-b.md", "# 2. B"],
-      ["docs/adr/0002-c.md", "# 3. C"],
-    ]);
-    expect(misnumberedDecisions(tree)).toEqual([
-      "docs/adr/0002-c.md has the number of docs/adr/0002-b.md",
-      'docs/adr/0002-c.md does not begin with "# 2. "',
     ]);
   });
 });

@@ -1,4 +1,4 @@
-/** No stored or wire format changes unnoticed (ADR 134). */
+/** No stored or wire format changes unnoticed (design/consensus.md#cluster-versions). */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

@@ -134,10 +134,10 @@ describe("bannedWords()", () => {
 
 describe("nonStandardTerms()", () => {
   it("finds none in the repository", () => expect(nonStandardTerms(repository)).toEqual([]));
-  it("finds paraphrases in user documentation and messages, and not in code or decision records", () => {
+  it("finds paraphrases in user documentation and messages, and not in code or internal pages", () => {
     const planted = tree({
       "docs/guide/a.md": "The node refuses writes.\n`refused` and connection refused\n```\ngo on\n```\n",
-      "docs/adr/0001-a.md": "Somebody decided.",
+      "docs/design/consensus.md#pure-cores": "Somebody decided.",
       "src/a.ts": 'fail(`Cannot use the data folder ${path}`);\nconst type = "refused";\n',
     });
     expect(nonStandardTerms(planted)).toEqual([

@@ -1,5 +1,6 @@
 /**
- * Catalog leases (ADR 94) on whole nodes: what statements cost on one tablet and on eight, and DDL under faults.
+ * Catalog leases (design/sql.md#catalog-leases) on whole nodes: what statements cost on one tablet and on eight, and
+ * DDL under faults.
  */
 import { afterEach, beforeAll, expect, test, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";

@@ -1,6 +1,7 @@
 /**
- * With any one link cut, in one direction or both, every node serves every kind of request (ADR 141). Node 1 leads the
- * tablet and node 2 the meta group, so the links cover the paths to both, and the one between them.
+ * With any one link cut, in one direction or both, every node serves every kind of request
+ * (design/consensus.md#connections-between-nodes). Node 1 leads the tablet and node 2 the meta group, so the links
+ * cover the paths to both, and the one between them.
  */
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";

@@ -1,7 +1,7 @@
 /**
- * Follower reads (ADR 91) on whole nodes. Under faults, while tablets split, merge and move, a stale snapshot must
- * have exactly the commits up to its timestamp, and must not be older than its limit. A SQL session must see its
- * writes.
+ * Follower reads (design/transactions.md#leaders-and-follower-reads) on whole nodes. Under faults, while tablets split,
+ * merge and move, a stale snapshot must have exactly the commits up to its timestamp, and must not be older than its
+ * limit. A SQL session must see its writes.
  */
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";

@@ -1,6 +1,6 @@
 /**
- * Reads in one round trip (ADR 90) on whole nodes: what they cost, and that they are strictly serializable under faults
- * while tablets split, merge and move.
+ * Reads in one round trip (design/transactions.md#reads) on whole nodes: what they cost, and that they are strictly
+ * serializable under faults while tablets split, merge and move.
  */
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";

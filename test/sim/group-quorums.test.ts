@@ -151,8 +151,8 @@ test("an initial member with other quorums keeps a new cluster from starting, an
       },
     },
   });
-  // All initial members must agree before a key is drawn (ADR 17). Two of them alone would start a cluster while the
-  // third one may still have the data of an older one.
+  // All initial members must agree before a key is drawn (design/security.md#certificates). Two of them alone would
+  // start a cluster while the third one may still have the data of an older one.
   await expect(run).rejects.toThrow(/sim\/heals-in-time: waited 5000 ms for the cluster to be ready/);
   expect(scenario.acknowledged.length).toBe(0);
   const ours = "members 1,2,3 with quorums";

@@ -1,4 +1,7 @@
-/** The leaders of SQL's tablets follow the timestamp oracle until its node is busy (ADR 91). */
+/**
+ * The leaders of SQL's tablets follow the timestamp oracle until its node is busy
+ * (design/transactions.md#leaders-and-follower-reads).
+ */
 import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";

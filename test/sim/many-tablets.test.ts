@@ -1,6 +1,6 @@
 /**
- * More tablets than a node keeps awake (ADR 37). The limit is tiny here, so that a few tablets do what ten thousand do
- * with the usual one. `lib/keyspace-scenario.ts` says what must hold in the end.
+ * More tablets than a node keeps awake (design/consensus.md#groups). The limit is tiny here, so that a few tablets do
+ * what ten thousand do with the usual one. `lib/keyspace-scenario.ts` says what must hold in the end.
  */
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";

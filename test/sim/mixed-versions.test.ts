@@ -1,4 +1,7 @@
-/** Upgrades, rollbacks and finalization with two builds in one cluster (ADR 134). With processes: `upgrade.test.ts`. */
+/**
+ * Upgrades, rollbacks and finalization with two builds in one cluster (design/consensus.md#cluster-versions). With
+ * processes: `upgrade.test.ts`.
+ */
 import { describe, expect, test, vi } from "vitest";
 import { hasCode } from "../../src/base/errors.ts";
 import { supportedVersions } from "../../src/config/cluster-version.ts";

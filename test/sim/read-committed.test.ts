@@ -89,7 +89,8 @@ describe.each(workloadNames)("%s", (workload) => {
     busierThan(TRANSACTIONS_MIN),
   );
 
-  // Not guaranteed for every seed: a reset can change a leader, which loses its locks (ADR 69).
+  // Not guaranteed for every seed: a reset can change a leader, which loses its locks
+  // (design/transactions.md#read-committed).
   test.each([1, 2])(
     "isolation/no-retry: lost requests are retried without failing a transaction, seed %i",
     async (seed) => {

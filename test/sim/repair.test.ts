@@ -1,4 +1,7 @@
-/** Self-repair and placement on whole nodes (ADR 137, 138). Every run ends with the checks of `keyspace-scenario.ts`. */
+/**
+ * Self-repair and placement on whole nodes (design/consensus.md#placement-and-repair). Every run ends with the checks
+ * of `keyspace-scenario.ts`.
+ */
 import { expect, test, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { nodeId } from "../../src/base/ids.ts";

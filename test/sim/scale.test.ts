@@ -1,4 +1,7 @@
-/** What must not grow with the cluster (ADR 151, ADR 152). `ALTHING_LONG=1` runs the sizes of `npm run bench scale`. */
+/**
+ * What must not grow with the cluster (design/consensus.md#members, design/consensus.md#failure-detection).
+ * `ALTHING_LONG=1` runs the sizes of `npm run bench scale`.
+ */
 import { expect, test } from "vitest";
 import { isLong } from "../../src/sim/testing/engines.ts";
 import { runUnderFaults } from "./lib/scale-faults.ts";

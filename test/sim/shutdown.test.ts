@@ -1,4 +1,7 @@
-/** A node that shuts down, is down or returns costs no transaction its locks (ADR 140). */
+/**
+ * A node that shuts down, is down or returns costs no transaction its locks
+ * (design/consensus.md#readiness-and-shutdown).
+ */
 import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { utf8 } from "../../src/base/bytes.ts";

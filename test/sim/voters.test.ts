@@ -1,4 +1,4 @@
-/** The voters of the meta group as members join, fail and leave (ADR 151). */
+/** The voters of the meta group as members join, fail and leave (design/consensus.md#members). */
 import { describe, expect, test } from "vitest";
 import { META_GROUP, nodeId } from "../../src/base/ids.ts";
 import { MemberAddRequest } from "../../src/coordination/messages.ts";

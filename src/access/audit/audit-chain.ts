@@ -1,5 +1,6 @@
 /**
- * One hash chain of the audit log, as numbered segment files in the node's data directory (ADR 111).
+ * One hash chain of the audit log, as numbered segment files in the node's data directory
+ * (design/security.md#the-audit-log).
  * Owns    appending, rotation, reading and verification.
  * Leaves  the format of a line to `audit-record.ts`, and which events belong to the chain to `node-audit.ts`.
  *

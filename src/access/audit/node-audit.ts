@@ -1,6 +1,6 @@
 /**
- * The audit log of one node (ADR 111). It is on the node's own disk, so it works without a quorum, and clients without
- * credentials cause no replicated writes.
+ * The audit log of one node (design/security.md#the-audit-log). It is on the node's own disk, so it works without a
+ * quorum, and clients without credentials cause no replicated writes.
  * Owns    which chain an event belongs to, the queues of unwritten entries, and the counters.
  * Leaves  files to `audit-chain.ts`, repetitions to `event-aggregator.ts`, the rate limit to `login-limiter.ts`.
  *

@@ -1,6 +1,6 @@
 /**
- * The job that creates a backup (ADR 143): it chooses the interval, has the nodes copy rows and then blobs, copies the
- * meta group, and publishes the manifest. Every data file is a checkpoint.
+ * The job that creates a backup (design/storage.md#backup-jobs): it chooses the interval, has the nodes copy rows and
+ * then blobs, copies the meta group, and publishes the manifest. Every data file is a checkpoint.
  *
  * backup-job/all-referenced-blobs. A chain has every blob that any of its versions references.
  * backup-job/same-files. An attempt publishes only files that are checkpoints. So a deposed leader that still writes

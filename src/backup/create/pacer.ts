@@ -1,6 +1,6 @@
 /**
  * Limits the share of time in which a node copies data for a backup while it also serves clients.
- * Source  ADR 143.
+ * Source  design/storage.md#backup-jobs.
  *
  * backup-pace/yields-to-clients. On a busy node, each slice of work is followed by a pause in proportion to its length.
  *     An idle node does not pause.

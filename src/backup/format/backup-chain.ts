@@ -175,7 +175,10 @@ export class BackupChain {
     this.last = last;
   }
 
-  /** A time of day is used as a timestamp (ADR 144), so it selects other rows than intended if the two differed. */
+  /**
+   * A time of day is used as a timestamp (design/transactions.md#reads-at-a-past-time), so it selects other rows than
+   * intended if the two differed.
+   */
   warnings(): readonly string[] {
     const { to, takenAtMs } = this.last.manifest;
     const aheadMs = to / 1_000 - takenAtMs;

@@ -1,5 +1,5 @@
 /**
- * The files of a backup target, and the JSON documents among them (ADR 142).
+ * The files of a backup target, and the JSON documents among them (design/storage.md#the-backup-format).
  *
  *     althing-backup.json     the marker: format version, cluster, and the id of the encryption key
  *     backups/ID              the manifest of a backup

@@ -1,5 +1,6 @@
 /**
- * The rows of backup and restore jobs, of schedules, and of the history that is held for increments (ADR 143).
+ * The rows of backup and restore jobs, of schedules, and of the history that is held for increments
+ * (design/storage.md#backup-jobs).
  *
  *     ["althing backup", "job", id]              a job
  *     ["althing backup", "step", id, name]       one of its checkpoints
@@ -92,7 +93,7 @@ const holdSchema: Schema<HoldRow> = v.object({
   untilMs: v.number(),
 });
 
-/** An invalid row counts as absent (ADR 63). */
+/** An invalid row counts as absent (design/transactions.md#reserved-rows). */
 export function rowOf<T>(schema: Schema<T>, value: unknown): T | undefined {
   const parsed = v.safeParse(schema, value);
   return parsed.success ? parsed.output : undefined;

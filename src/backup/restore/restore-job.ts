@@ -1,5 +1,5 @@
 /**
- * The job that restores a database, a table or a bucket into the running cluster (ADR 145).
+ * The job that restores a database, a table or a bucket into the running cluster (design/storage.md#restores).
  * Leaves  loading and publishing to `sql/restore/` and `fs/objects/bucket-restore.ts`.
  *
  * restore-job/fixed-time. The backup and the point in time are chosen before the job starts, so that all its attempts

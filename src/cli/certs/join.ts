@@ -1,5 +1,6 @@
 /**
- * Join tokens: `althing member add` creates one, and `althing node` exchanges it for the node's certificate (ADR 106).
+ * Join tokens: `althing member add` creates one, and `althing node` exchanges it for the node's certificate
+ * (design/security.md#certificates).
  * Source  the bootstrap tokens of kubeadm, which also pin the CA by its hash.
  *
  * join/pinned-ca. The new node presents its claim only to a server that the CA in the token has certified, or a public

@@ -1,5 +1,5 @@
 /**
- * `althing debug bundle`: collects the state of all nodes for a bug report (ADR 148).
+ * `althing debug bundle`: collects the state of all nodes for a bug report (design/consensus.md#monitoring).
  *
  * bundle/best-effort. A node or request that fails does not prevent the rest. The manifest says what is missing.
  */

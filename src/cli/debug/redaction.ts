@@ -1,5 +1,5 @@
 /**
- * Removes stored keys and credentials from the JSON of a debug bundle (ADR 148).
+ * Removes stored keys and credentials from the JSON of a debug bundle (design/consensus.md#monitoring).
  *
  * bundle/no-secrets. A bundle contains no password, token, access key, private key, stored value or stored key. The
  *     routes that it reads return no credentials or values. This filter removes the keys that they do return, and

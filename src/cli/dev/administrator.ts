@@ -50,7 +50,7 @@ export class Administrator {
     }));
   }
 
-  /** A token that only this node accepts, until it exits (ADR 114). */
+  /** A token that only this node accepts, until it exits (design/security.md#browsers). */
   consoleToken(node: ProfileNode): Promise<string | undefined> {
     return this.#attempt([node], "The console's link has no token", async (client) => {
       return (await client.post("console/token", {}, tokenResponse, { reads: true })).token;

@@ -1,6 +1,6 @@
 /**
- * Chooses the endpoint for each attempt of an HTTP request, and decides whether to retry (ADR 80). A round tries every
- * endpoint once, without delays. Rounds are separated by a backoff.
+ * Chooses the endpoint for each attempt of an HTTP request, and decides whether to retry (design/package.md#clients). A
+ * round tries every endpoint once, without delays. Rounds are separated by a backoff.
  * Source  RFC 9110, section 9.2.2 (idempotent methods).
  *
  * failover/at-most-once. A request that may have been executed is retried only if the caller declares it idempotent.

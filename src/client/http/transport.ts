@@ -1,6 +1,6 @@
 /**
- * The HTTP transport of all clients (ADR 80). It uses `node:http`, because `fetch` needs twice the CPU time per
- * request.
+ * The HTTP transport of all clients (design/package.md#clients). It uses `node:http`, because `fetch` needs twice the
+ * CPU time per request.
  * Owns    connections, signing, timeouts, and the decision whether a failed request may have reached the server.
  * Leaves  retries and the choice of an endpoint to `failover.ts`, and error responses to `response-error.ts`.
  * Source  RFC 9110, section 9.2.2 (idempotent methods); RFC 9112, section 8 (incomplete messages).

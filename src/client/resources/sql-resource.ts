@@ -1,5 +1,5 @@
 /**
- * A SQL database as a resource of the transaction manager (ADR 187).
+ * A SQL database as a resource of the transaction manager (design/transactions.md#resources).
  * Source  X/Open XA 1991, chapter 5.
  *
  * resource/witness-decides. An error never proves an outcome. Unless the branch's own connection has confirmed it, the

@@ -1,7 +1,7 @@
 /**
- * The journal of a remote cluster, for a client with limited permissions (ADR 109). Starts, signals and operator
- * commands are calls of a node, which checks the saga's name and records the user. A worker writes the runs of its
- * namespace in its own transactions.
+ * The journal of a remote cluster, for a client with limited permissions (design/transactions.md#reserved-rows).
+ * Starts, signals and operator commands are calls of a node, which checks the saga's name and records the user. A
+ * worker writes the runs of its namespace in its own transactions.
  * Leaves  the node's side to `protocols/api/saga-routes.ts`.
  */
 import * as v from "valibot";

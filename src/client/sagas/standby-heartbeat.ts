@@ -1,6 +1,6 @@
 /**
  * Keeps a worker's lease while a step blocks the event loop: a second thread sends the heartbeats that are overdue.
- * Leaves  the heartbeats themselves to `heartbeat-thread.ts`. The decision is ADR 67.
+ * Leaves  the heartbeats themselves to `heartbeat-thread.ts`. The decision is design/sagas.md#workers.
  *
  * The thread ends and stops with its process, so the runs of a dead or suspended process are taken over as before.
  */

@@ -1,6 +1,7 @@
 /**
  * Rules that keep a group with many members as cheap as a small one. Raft and Paxos share them.
- * Source  observers of ZooKeeper (Hunt et al. 2010, section 4); learners: Ongaro 2014, section 4.2.1; ADR 151.
+ * Source  observers of ZooKeeper (Hunt et al. 2010, section 4); learners: Ongaro 2014, section 4.2.1;
+ *         design/consensus.md#members.
  *
  * learners/voter-limit. A leader promotes no learner while the group has `votersMax` voters. A learner that is to be
  *     promoted is a *data-only member* until a voter leaves. Custom quorums and acceptors are chosen by the operator,

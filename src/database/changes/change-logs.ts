@@ -2,7 +2,7 @@
  * Change logs: durable queues that transactions append to, and that one subscriber each reads in commit order. Tables
  * and buckets record their changes in them. Only nodes use this class.
  * Leaves  ordering and trimming to `log-sequencer.ts`, the content of entries to their writers.
- * Source  ADR 172.
+ * Source  design/transactions.md#change-logs.
  *
  * changes/atomic-append. An entry is read if and only if the transaction that appended it has committed. Writers
  *     read nothing and share no row, so they never conflict here.

@@ -1,7 +1,7 @@
 /**
  * Maintains the rows of one change log: moves entries from the inbox into commit order, deletes acknowledged entries,
  * and invalidates a log that exceeds its limit. Any number of nodes may do so concurrently.
- * Source  resolved timestamps: Taft et al. 2020 (CockroachDB), section 5.2; ADR 172.
+ * Source  resolved timestamps: Taft et al. 2020 (CockroachDB), section 5.2; design/transactions.md#change-logs.
  *
  * changes/resolved. When `sequence` returns a timestamp, every entry that has committed or will commit at or below
  *     it has left the inbox. A scan waits for undecided writes below its snapshot, and later commits are above it.

@@ -1,5 +1,5 @@
 /**
- * Opens a Parquet file, and reads its row groups in batches. The file may be hostile (ADR 180).
+ * Opens a Parquet file, and reads its row groups in batches. The file may be hostile (design/jobs.md#file-formats).
  *
  * parquet/safe-skipping. A row group is skipped only if its statistics prove that no row matches. Bounds that are
  *     missing, NaN, in the wrong order, or from a writer that compared bytes as signed, prove nothing.

@@ -8,7 +8,7 @@
  *     creates a new one.
  * blob-id/open-runs. A run of ids is open from `newId` until no transaction can add the first reference to its blobs.
  *     Audits request the open runs (`progress`), so they can delete the other unreferenced blobs of a session that is
- *     still live (ADR 62).
+ *     still live (design/files.md#blobs).
  * blob-id/in-doubt-run. A run whose transaction has an unknown outcome stays open until the session is fenced
  *     (blob-session/fence).
  *

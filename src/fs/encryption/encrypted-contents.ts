@@ -2,7 +2,7 @@
  * Encrypts contents on their way into a `ContentStore`, and decrypts them on their way out. Replication, repair and
  * backups are below it, and see only ciphertext.
  * Leaves  the format of blobs to `sealed-blobs.ts`. Before cluster version 3 they are written in counter mode
- *         (NIST SP 800-38A, section 6.5), without authentication (ADR 168).
+ *         (NIST SP 800-38A, section 6.5), without authentication (design/files.md#encryption).
  *
  * encryption/fresh-keystream. Each write has its own AES key, derived from 128 random bits, and blobs never change. So
  *     no part of a keystream encrypts two plaintexts, even if a file is overwritten in place.

@@ -1,6 +1,6 @@
 /**
  * The data keys of SSE-S3. They are in one row of the database, encrypted with a master key that the nodes read from a
- * file (envelope encryption, ADR 168).
+ * file (envelope encryption, design/files.md#encryption).
  *
  *     first use              master A wraps data key 1
  *     add B to the files     nothing changes in the cluster

@@ -4,7 +4,7 @@
  * own. There is no coordinator and no record of progress, so after a crash the next audit continues.
  * Leaves  when this runs, garbage, and blobs that should be copies to `upkeep/upkeep.ts`. Its task makes all calls, so
  *         no shard appears on this node during an audit.
- * Source  ADR 166.
+ * Source  design/files.md#erasure-coding.
  *
  * erasure/delete-after-complete. A node deletes a piece of a referenced blob only after it has marked the piece as
  *     leaving, and has then seen all k+m shards, or all copies, on their owners: durable, intact and not leaving. So a

@@ -1,5 +1,6 @@
 /**
- * The option `tx` of the file API: it calls the SQL functions that change files with a transaction (ADR 174).
+ * The option `tx` of the file API: it calls the SQL functions that change files with a transaction
+ * (design/files.md#files-in-sql-transactions).
  *
  * sql-writes/begins-at-once. A write sends `put_file` before its first `await`, without data if that needs a wait.
  *     Otherwise the transaction could commit without the file, or the write could run in autocommit after a ROLLBACK.

@@ -1,5 +1,6 @@
 /**
- * The files of one SQL transaction. Their bytes are stored while it runs, and their names with its commit (ADR 174).
+ * The files of one SQL transaction. Their bytes are stored while it runs, and their names with its commit
+ * (design/files.md#files-in-sql-transactions).
  *
  * staged-file/settled. When the host ends, every staged content is referenced by a committed row, deleted, or left to
  *     an audit. If the node stops first, its writer session ends, and an audit finds the blobs.

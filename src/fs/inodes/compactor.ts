@@ -1,5 +1,6 @@
 /**
- * Rewrites the parts of written files that are fragmented, or that keep mostly overwritten blobs alive (ADR 161).
+ * Rewrites the parts of written files that are fragmented, or that keep mostly overwritten blobs alive
+ * (design/files.md#extents).
  * Source  segment cleaning: Rosenblum & Ousterhout 1992, section 3.3.
  *
  * The node that has written a file examines it when the writes pause. It copies the visible bytes of

@@ -257,7 +257,7 @@ function checkRange(from: number, to: number): void {
   check(from <= to, "range", "it ends before it begins");
 }
 
-/** A full disk accepts only transactions that delete rows (ADR 39). */
+/** A full disk accepts only transactions that delete rows (design/storage.md#full-disks). */
 async function evenIfFull<R>(remove: (isDiskFull: boolean) => Promise<R>): Promise<R> {
   try {
     return await remove(false);

@@ -1,5 +1,5 @@
 /**
- * Writes, truncations and holes: what happens to the rows of a file when its bytes change (ADR 161).
+ * Writes, truncations and holes: what happens to the rows of a file when its bytes change (design/files.md#extents).
  *
  * file-write/bytes-first. The new bytes are durable before the transaction that references them. A small file is
  *     changed in its row instead. If the transaction finds that the file does not fit there, it is rolled back and

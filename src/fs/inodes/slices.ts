@@ -1,5 +1,5 @@
 /**
- * Replaces ranges of a file by splicing its extents. No bytes move (ADR 161).
+ * Replaces ranges of a file by splicing its extents. No bytes move (design/files.md#extents).
  *
  *     blob 40 has the file, 8 MiB             40[0, 8M)
  *     write 4 KiB at 1 MiB, as blob 41        40[0, 1M)  41[0, 4K)  40[1M + 4K, 8M)       40 has two references

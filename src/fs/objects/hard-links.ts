@@ -1,6 +1,6 @@
 /**
  * Hard links. Each name of an inode has a complete row, and the rows share their blobs like copies. So listings,
- * snapshots, lifecycle rules, the audit and backups need not know about links (ADR 160).
+ * snapshots, lifecycle rules, the audit and backups need not know about links (design/files.md#inodes).
  *
  * hard-link/same-inode. All names of an inode have the same contents, ETag and POSIX attributes. One transaction
  *     changes them all.

@@ -1,5 +1,6 @@
 /**
- * Finds the paths of an inode by its number (ADR 160). Only renamed and linked inodes have a row, so a put writes none.
+ * Finds the paths of an inode by its number (design/files.md#inodes). Only renamed and linked inodes have a row, so a
+ * put writes none.
  *
  * A row lists *places*: a name, and the folders above it at the time of writing. A renamed folder has its own row, so
  * the current path begins at the innermost folder of the place that has one:

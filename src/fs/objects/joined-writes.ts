@@ -1,5 +1,6 @@
 /**
- * Puts and deletes that commit with another subsystem's transaction, the host (ADR 174).
+ * Puts and deletes that commit with another subsystem's transaction, the host
+ * (design/files.md#files-in-sql-transactions).
  * Leaves  locks to `database/joined-transaction.ts`, and the effect on rows to `object-changes.ts`.
  *
  * joined-write/with-commit. The rows of the objects are writes of the host. Nothing is released before it has ended.

@@ -1,5 +1,6 @@
 /**
- * Events for the subscribers of a bucket. They are rows of the transaction that changes the object (ADR 175).
+ * Events for the subscribers of a bucket. They are rows of the transaction that changes the object
+ * (design/sagas.md#events).
  * Leaves  the order and the delivery to the change logs (`database/changes/`) and to `node/events/`.
  *
  * object-event/with-change. An event commits or is undone with its change. Subscribers are in the bucket's row, which

@@ -1,5 +1,5 @@
 /**
- * Deleted bytes that are still on the disks, and their effect on the quota of a bucket (ADR 70).
+ * Deleted bytes that are still on the disks, and their effect on the quota of a bucket (design/files.md#blobs).
  *
  * Blobs are normally deleted a second after their last reference. A backup or a slow download delays this for hours.
  * Each node reports such bytes in one row for each bucket, which writers read if the bucket has a quota.

@@ -1,5 +1,5 @@
 /**
- * The POSIX attributes in the row of an object, and inode numbers (ADR 160).
+ * The POSIX attributes in the row of an object, and inode numbers (design/files.md#inodes).
  *
  * An object that only S3 has written has no such fields. Its inode number is derived from its name and version, and is
  * stored by the first change that would alter it.

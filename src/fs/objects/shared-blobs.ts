@@ -1,5 +1,6 @@
 /**
- * Reference counts of blobs that several rows share: copies, copied parts, and rows retained for snapshots (ADR 62).
+ * Reference counts of blobs that several rows share: copies, copied parts, and rows retained for snapshots
+ * (design/files.md#blobs).
  *
  * A blob has one reference for each extent that covers it, in the row of a version, a layout or a part. Only the
  * references beyond the first are stored, so an object that is never copied costs no extra row and no extra read.

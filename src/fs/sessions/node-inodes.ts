@@ -1,5 +1,5 @@
 /**
- * The whole `InodeService` of a node: its inodes, with sessions, locks and permissions (ADR 162).
+ * The whole `InodeService` of a node: its inodes, with sessions, locks and permissions (design/files.md#the-mount).
  * Leaves  inodes to `inodes/`, the fence to `replay-slot.ts`, and the permission of each access to the caller.
  *
  * node-inodes/authorize-current-path. Permissions apply to the path that an inode has when the request is executed, not

@@ -1,5 +1,6 @@
 /**
- * The sessions of mounts and file handles, on the node: opens, lists, ends and expires them (ADR 162).
+ * The sessions of mounts and file handles, on the node: opens, lists, ends and expires them
+ * (design/files.md#the-mount).
  * Leaves  heartbeats to the client process (`client-session.ts`), so that a session survives the failure of any node;
  *         the rule for expiry to `database/liveness.ts`.
  *

@@ -1,6 +1,7 @@
 /**
- * Dedicated connections for file data, in addition to the regular ones that the groups share (ADR 34). A lost packet of
- * a file then delays no vote, and a log entry is not interleaved with a blob.
+ * Dedicated connections for file data, in addition to the regular ones that the groups share
+ * (design/files.md#large-transfers). A lost packet of a file then delays no vote, and a log entry is not interleaved
+ * with a blob.
  * Owns    when such a connection is opened, to which process, and when it closes.
  * Leaves  the authenticated handshake, the send window and streams to `peer-link.ts`, as for every connection;
  *         unresponsive connections to `peers.ts`; the traffic to `node-calls.ts`.

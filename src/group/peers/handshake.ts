@@ -2,8 +2,8 @@
  * The handshake on one connection between two nodes: a step machine for either end. Group frames are delivered only
  * after it.
  * Owns    which frames are exchanged, and when the other end counts as a node of this cluster.
- * Leaves  authentication and encryption to the Network port (ADR 105); sending, timeouts and closing to `peers.ts`;
- *         giving a key to a node that has none to `enrolment.ts`.
+ * Leaves  authentication and encryption to the Network port (design/security.md#certificates); sending, timeouts and
+ *         closing to `peers.ts`; giving a key to a node that has none to `enrolment.ts`.
  *
  *   dialler                                   acceptor
  *   hello: who, to whom, cluster          →

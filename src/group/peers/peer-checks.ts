@@ -1,7 +1,8 @@
 /**
  * Selects the peers whose connections get heartbeats (`connection-heartbeats.ts`), so that the idle traffic of a node
  * does not grow with the cluster. A *check* of a peer lasts until it has responded, or its connections are closed.
- * Source  SWIM (Das, Gupta & Motivala 2002): round-robin probing, section 4.3, and suspicion, section 4.2; ADR 152.
+ * Source  SWIM (Das, Gupta & Motivala 2002): round-robin probing, section 4.3, and suspicion, section 4.2;
+ *         design/consensus.md#failure-detection.
  *
  * checks/bounded. A node with at most `ALWAYS_CHECKED_MAX` peers checks all of them all the time. With more, it begins
  *     `CHECKS_PER_ROUND` checks in each round, in turn. So every node is checked about twice per round by some other

@@ -1,6 +1,7 @@
 /**
- * Connections through a third node, for two nodes whose direct link is cut (ADR 141). A tunnel is a `Connection`, so
- * the handshake, heartbeats, flow control, streams and all frames work end to end, as on a socket.
+ * Connections through a third node, for two nodes whose direct link is cut
+ * (design/consensus.md#connections-between-nodes). A tunnel is a `Connection`, so the handshake, heartbeats, flow
+ * control, streams and all frames work end to end, as on a socket.
  * Owns    the tunnels on this node's direct connections (their carriers), and splicing two of them for other nodes.
  * Leaves  when to open one, and through which node, to `peers.ts`.
  *

@@ -1,5 +1,5 @@
 /**
- * The nodes that were removed from the cluster permanently, as one node knows them (ADR 112).
+ * The nodes that were removed from the cluster permanently, as one node knows them (design/security.md#removed-nodes).
  * Owns    the list and its frame. Leaves deciding that a node was removed, and storing the list, to
  *         `node/removal-recorder.ts`.
  *

@@ -1,5 +1,5 @@
 /**
- * TLS 1.3 with mutual authentication on the connections between nodes (ADR 105).
+ * TLS 1.3 with mutual authentication on the connections between nodes (design/security.md#certificates).
  *
  * peer-tls/node-certificate-required. A connection reaches the node only if the other end has a certificate that the
  *     cluster's CA has signed and that names a node. A user's certificate has the same CA, and is rejected.

@@ -1,6 +1,7 @@
 /**
- * A certificate authority (CA) that issues the certificates of nodes and users (ADR 105). All keys are ECDSA P-256, and
- * all signatures use SHA-256, which every client supports and for which SCRAM's channel binding is defined.
+ * A certificate authority (CA) that issues the certificates of nodes and users (design/security.md#certificates). All
+ * keys are ECDSA P-256, and all signatures use SHA-256, which every client supports and for which SCRAM's channel
+ * binding is defined.
  * Source  RFC 5280, section 4; RFC 5758, section 3.2 (ECDSA with SHA-256).
  */
 import {

@@ -1,7 +1,7 @@
 /**
  * The CA of nodes without configured certificates: one for each user of the operating system, created on first use. So
  * the nodes that one user starts on one machine authenticate each other without any setup, and other users cannot
- * connect to their peer ports (ADR 105).
+ * connect to their peer ports (design/security.md#certificates).
  *
  * local-ca/created-once. Nodes that start at the same time all use the same CA. Each writes a complete file and links
  *     it into place, which succeeds for only one.

@@ -1,5 +1,5 @@
 /**
- * The certificates of one node, and the TLS settings of its two ports (ADR 105).
+ * The certificates of one node, and the TLS settings of its two ports (design/security.md#certificates).
  * Source  RFC 9325 (recommendations for TLS); RFC 7301 (ALPN).
  *
  * certificates/reload-on-use. Before a handshake or a report, the files are checked for changes, at most once per

@@ -1,6 +1,6 @@
 /**
- * Runs the tasks of a job on Spark (ADR 185). The command plans each stage and publishes its output as for a local job.
- * Spark schedules, shuffles and retries the tasks between the two.
+ * Runs the tasks of a job on Spark (design/jobs.md#spark). The command plans each stage and publishes its output as for
+ * a local job. Spark schedules, shuffles and retries the tasks between the two.
  *
  * spark/same-output. Tasks get the same commands and run the same code as locally, so the output files are identical.
  */

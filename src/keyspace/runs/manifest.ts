@@ -1,7 +1,7 @@
 /**
  * The manifest of a tablet: which segments it uses, its provisional runs, and its cleared ranges. It is immutable, so a
  * checkpoint or a snapshot keeps the one that it began with. It is stored in the tablet's head.
- * Source  LevelDB's manifest; ADR 89.
+ * Source  LevelDB's manifest; design/storage.md#segments.
  *
  * manifest/cleared-range. A version in a cleared range with a timestamp up to the range's is invisible, wherever it is
  *     stored. The range stays in the manifest until a compaction has removed all such versions.

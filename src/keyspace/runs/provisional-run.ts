@@ -1,7 +1,7 @@
 /**
  * The interface of provisional runs: the rows that a large transaction has flushed to a tablet before its commit. They
  * are replicated state, but no read of versions sees them. `txn/` decides what they mean.
- * Source  ADR 89.
+ * Source  design/storage.md#segments.
  *
  * provisional-run/invisible. The rows of a run change no version until `commitRun`.
  * provisional-run/last-write. `commitRun` creates at most one version per key: from the put or deletion with the

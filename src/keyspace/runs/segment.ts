@@ -1,7 +1,7 @@
 /**
  * A segment: an immutable, sorted sequence of blocks with an index. Its bytes are in memory until a checkpoint has
  * written them, and are read from the engine afterwards. `segment-writer.ts` has the format.
- * Source  the SSTable of Chang et al. 2006 (Bigtable), section 4; ADR 89.
+ * Source  the SSTable of Chang et al. 2006 (Bigtable), section 4; design/storage.md#segments.
  *
  * segment/checksummed-blocks. No block and no index is used before its checksum is verified. The checksum of a block is
  *     in the index, so a block at the wrong position is detected too.

@@ -68,7 +68,7 @@ export interface ReadOptions {
 /** A table's rows are always terminated, so they are limited only by V8's maximum string length. */
 export const TABLE_RECORD_BYTES_MAX: number = 500 * 1024 * 1024;
 
-/** The option `header` for a CSV file. Its default would drop the first row of a file that `csvOutput()` has written. */
+/** The option `header`. Its default would drop the first row of a file that `csvOutput()` has written. */
 export function hasHeaderRow(path: string, { header }: { readonly header?: boolean }): boolean {
   if (header !== undefined || !/(?:^|[/\\])part-\d{5}\.csv(?:\.\w+)?$/.test(path)) return header ?? true;
   throw new FormatError(

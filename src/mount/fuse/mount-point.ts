@@ -1,6 +1,6 @@
 /**
  * Attaches /dev/fuse to a directory, and detaches it. Node.js has no mount(2), so root runs mount(8), and other users
- * run the setuid program fusermount3 (ADR 164).
+ * run the setuid program fusermount3 (design/files.md#the-mount).
  */
 import { spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync, realpathSync, statfs, statfsSync, statSync, writeFileSync } from "node:fs";

@@ -1,6 +1,6 @@
 /**
- * Delivers the events of all subscriptions, on the leader of the meta group (ADR 175). Leadership only avoids duplicate
- * work: a deposed leader that continues starts no run twice (event-run/exactly-once).
+ * Delivers the events of all subscriptions, on the leader of the meta group (design/sagas.md#events). Leadership only
+ * avoids duplicate work: a deposed leader that continues starts no run twice (event-run/exactly-once).
  *
  * event-dispatch/isolated. Each subscription has its own log and its own task, so one that fails or hangs delays no
  *     other. Its backlog is bounded by the limit of its log.

@@ -4,7 +4,7 @@
  * blob-server/memory-reserved. Memory is reserved for a streamed blob before more than the stream's window is accepted.
  *     Until then the sender waits.
  * blob-server/cold-replica. Such a blob is cold: only the node that received it from the client keeps its replica in
- *     the page cache (ADR 34).
+ *     the page cache (design/files.md#large-transfers).
  */
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError, EMPTY_BYTES } from "../../base/bytes.ts";

@@ -1,6 +1,7 @@
 /**
  * Access to the blobs of all nodes for `fs/contents/`: this node's disk directly, the others over their connections.
- * Source  ADR 19 (streams), ADR 34 (bulk connections), and `group/peers/node-calls.ts`.
+ * Source  design/consensus.md#connections-between-nodes (streams), design/files.md#large-transfers (bulk connections),
+ *         and `group/peers/node-calls.ts`.
  * Owns    the choice between a call and a stream, and queueing for streams.
  *
  * peer-blobs/synced-put. A put succeeds only when the blob is synced on the other node, which responds to a call, or

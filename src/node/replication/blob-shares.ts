@@ -2,7 +2,7 @@
  * Lowers the share of the blobs that a node gets, if its disk is too small for it. Pure functions.
  * Owns    the directory entry that says how often the weight of each node is halved in the slot table.
  * Leaves  the table to `tablets/placement.ts`, and moving the blobs to `fs/upkeep/upkeep.ts`.
- * Source  Ceph's `reweight-by-utilization`; ADR 157.
+ * Source  Ceph's `reweight-by-utilization`; design/consensus.md#the-slot-table.
  *
  * blob-shares/receivers-have-room. A share is lowered only if each node that gets more in return is live, and does not
  *     become nearly full. The number of copies and of zones never falls.

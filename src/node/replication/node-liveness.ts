@@ -2,7 +2,7 @@
  * Decides which nodes are down, and which have been down for so long that they are dead. It runs on the leader of the
  * meta group, sends no messages of its own, and records its findings in the directory.
  * Owns    the records `down/ID`. Leaves what follows from them to `placement-controller.ts`.
- * Source  CockroachDB's store states (`server.time_until_store_dead`); ADR 137.
+ * Source  CockroachDB's store states (`server.time_until_store_dead`); design/consensus.md#placement-and-repair.
  *
  * liveness/observed-silence. A node is dead only after leaders have observed its silence for the whole timeout. Time in
  *     which there was no leader, or in which the leader was paused, does not count, and no wall clock is compared.

@@ -4,7 +4,7 @@
  * Owns    when that happens, and the smoothed load of each tablet. It has no state that the next leader would need.
  * Leaves  the slot table to `tablets/placement.ts`, the choice of moves to `placement-planner.ts`, and moving replicas
  *         to the controller of each tablet.
- * Source  ADR 137 and 138.
+ * Source  design/consensus.md#placement-and-repair.
  *
  * placement/planned-from-current. A move is declared only if the tablet's descriptor is still the one that it was
  *     planned from. So it never overwrites an operator's move, or one of another leader.

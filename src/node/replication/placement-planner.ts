@@ -2,7 +2,8 @@
  * Plans the next few changes of the tablets' replicas and preferred leaders. A pure function of a survey.
  * Owns    which tablets move, and in which order. Leaves where a replica may go to `placement-model.ts`, and executing
  *         a move to `tablets/tablet-controller.ts`.
- * Source  CockroachDB's allocator and store rebalancer; the schedulers of TiKV's placement driver; ADR 138.
+ * Source  CockroachDB's allocator and store rebalancer; the schedulers of TiKV's placement driver;
+ *         design/consensus.md#placement-and-repair.
  *
  * The goals, most important first: the replication factor on usable nodes; replicas in different zones; no nearly full
  * disk; even load; even bytes; even numbers of leaders.

@@ -2,7 +2,7 @@
  * Self-repair and the replication report on one node.
  * Owns    wiring the components, surveying the cluster, and responding to the surveys of other nodes.
  * Leaves  each component to its own file.
- * Source  ADR 137.
+ * Source  design/consensus.md#placement-and-repair.
  */
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";

@@ -1,7 +1,8 @@
 /**
  * Combines the reports of all nodes into the state of every node, tablet and slot of blobs. Pure functions. The
  * replication report, the check before a stop and the placement planner all start from this state.
- * Source  the replication reports of CockroachDB, and Ceph's placement group states; ADR 137.
+ * Source  the replication reports of CockroachDB, and Ceph's placement group states;
+ *         design/consensus.md#placement-and-repair.
  *
  * survey/real-copies. A replica counts as a copy only if its node has responded, holds it undamaged and votes in it,
  *     and the tablet's leader agrees that it is a voter and not far behind. A node whose disk has stalled counts as

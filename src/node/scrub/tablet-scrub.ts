@@ -1,6 +1,6 @@
 /**
- * The scrub of all tablets (ADR 150). The leader of the meta group visits them in key order, one at a time, has each
- * replica compute a digest, and has those rebuilt that differ from the majority.
+ * The scrub of all tablets (design/storage.md#damage). The leader of the meta group visits them in key order, one at a
+ * time, has each replica compute a digest, and has those rebuilt that differ from the majority.
  * Leaves  the digests to `replica-checker.ts`, the comparison to `scrub-verdict.ts`, and rebuilding to
  *         `tablets/tablet-replicas.ts`.
  * Source  Chandra, Griesemer & Redstone 2007 (Paxos made live), section 6.2: a checksum request in the log.

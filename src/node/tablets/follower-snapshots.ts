@@ -2,7 +2,8 @@
  * The snapshot that this node offers to readers that accept stale data. Its replicas close that timestamp on demand
  * (`txn/tablet/closed-timestamp.ts`), and then serve it without a message.
  * Owns    the age of the snapshot, and which replicas close the next one.
- * Source  bounded staleness: Terry 2013, "Replicated Data Consistency Explained Through Baseball"; ADR 91.
+ * Source  bounded staleness: Terry 2013, "Replicated Data Consistency Explained Through Baseball";
+ *         design/transactions.md#leaders-and-follower-reads.
  *
  * follower-snapshot/bounded-age. A snapshot is offered only within the reader's limit, counted from before its
  *     timestamp was requested. So it includes every commit that was acknowledged longer ago. Only this bound depends on

@@ -3,7 +3,8 @@
  * event-loop iteration go to the node that leads the timestamp oracle in one call (`fresh-read-server.ts`).
  * Owns    batching; this node's part of the proof of leadership.
  * Leaves  every retry to the gateway, which falls back to separate requests for the timestamp and the reads.
- * Source  ReadIndex (Ongaro 2014, section 6.4), with the response to the reader as the heartbeat; ADR 90.
+ * Source  ReadIndex (Ongaro 2014, section 6.4), with the response to the reader as the heartbeat;
+ *         design/transactions.md#reads.
  *
  * fresh-read/still-following. A tablet's responses are used only if this node's term in the tablet is the same when
  *     they arrive as when the batch was sent. If the two nodes are a quorum, no later leader was then elected before

@@ -3,7 +3,7 @@
  * Owns    the order of timestamp, proof and read; the limits of one batch.
  * Leaves  proofs to `leadership-proofs.ts`. A read that would have to wait is not served: its gateway sends it again as
  *         a regular request, at the same timestamp.
- * Source  ADR 90.
+ * Source  design/transactions.md#reads.
  *
  * fresh-read/timestamp-first. The timestamps are allocated before the proofs begin. So the oracle and all tablets are
  *     proved concurrently, and every later leader of these tablets takes its low-water mark above the timestamps. No

@@ -1,7 +1,7 @@
 /**
  * Restricts transactions to reads and deletions in the tablets that have no quorum with space for new rows. The other
  * tablets continue without their full replicas (space-guard/full-counts-as-down).
- * Source  etcd's alarm NOSPACE; ADR 39.
+ * Source  etcd's alarm NOSPACE; design/storage.md#full-disks.
  * Owns    this node's conditions for the row alarms, and the error, which is raised before anything is sent. A tablet's
  *         leader with a full disk rejects writes too, but the gateway retries briefly, and cannot name the node.
  * Leaves  measuring to `storage/wal/free-space-monitor.ts`; which writes count as deletions to

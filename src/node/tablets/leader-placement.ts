@@ -4,7 +4,7 @@
  * which the planner chooses by load (`replication/placement-planner.ts`).
  * Owns    the load of this node, and which tablets it accepts while it leads the oracle.
  * Leaves  when and how the leadership moves to `tablet-controller.ts`.
- * Source  ADR 91.
+ * Source  design/transactions.md#leaders-and-follower-reads.
  *
  * leader-placement/hysteresis. The oracle's node sheds tablets above its limit. It accepts a tablet only if it then
  *     stays below half of the limit, counting the tablets that are on their way, and only if it has not been busy for

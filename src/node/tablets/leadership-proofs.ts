@@ -2,7 +2,7 @@
  * Proves that this node still leads several groups, in one round trip for all of them.
  * Owns    the call that asks one other node for its terms, and the choice of that node.
  * Leaves  what a term proves to the groups (`GroupHandle.isConfirmedBy`).
- * Source  ReadIndex (Ongaro 2014, section 6.4), with one message for many groups; ADR 90.
+ * Source  ReadIndex (Ongaro 2014, section 6.4), with one message for many groups; design/transactions.md#reads.
  *
  * leadership-proofs/same-term. A claim is proved by a lease, a response or a heartbeat round that began after `prove`
  *     was called, and only if this node then leads in the claim's term. A round alone is not enough: it also succeeds

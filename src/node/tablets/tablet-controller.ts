@@ -1,7 +1,8 @@
 /**
  * Runs on the leader of a tablet and reconciles the tablet with what the directory declares: it changes the group's
  * members, executes splits and merges, and declares a split when the tablet has become too large.
- * Owns    the next step for one tablet. Each step may be retried, including by the next leader (ADR 15).
+ * Owns    the next step for one tablet. Each step may be retried, including by the next leader
+ *         (design/consensus.md#the-directory).
  * Leaves  what the steps do to the state to `txn/tablet/participant.ts`; where replicas should be to the planner.
  *
  * tablet-control/declared-first. Nothing is done that the directory does not declare. A declaration is removed only
@@ -20,8 +21,8 @@
  *     only in the logs of the old tablet, so that tablet is neither merged nor moved.
  * tablet-control/drain-locks. A leadership transfer, and a split or merge that the cluster has planned, waits until no
  *     row locks would move (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split
- *     until the tablet has 16 times its size (ADR 51). The remaining locks move through the log
- *     (`txn/tablet/lock-handover.ts`), or are lost if the cluster version is below 3.
+ *     until the tablet has 16 times its size (design/transactions.md#row-locks). The remaining locks move through the
+ *     log (`txn/tablet/lock-handover.ts`), or are lost if the cluster version is below 3.
  * tablet-control/live-successor. A tablet accepts no write during a leadership transfer. So the leadership moves to its
  *     preferred node only if that node has just agreed, and follows the log. So it does between two voters: a successor
  *     that is about to be rebuilt would only return the leadership (replicas/demoted-first).

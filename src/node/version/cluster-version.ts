@@ -1,5 +1,6 @@
 /**
- * The active version of the cluster, its feature gates, and the finalization of an upgrade (ADR 134).
+ * The active version of the cluster, its feature gates, and the finalization of an upgrade
+ * (design/consensus.md#cluster-versions).
  * Owns    the directory entry `cluster-version`, and the call with which nodes report their build and store a floor.
  * Leaves  the list of features to `config/cluster-version.ts`; keeping older builds out to `version-floor.ts`.
  *

@@ -1,6 +1,6 @@
 /**
  * Chooses the next change of the meta group's voters. A pure function of what the leader knows.
- * Source  ADR 151; the autopilot of Consul (redundancy zones, dead server cleanup).
+ * Source  design/consensus.md#members; the autopilot of Consul (redundancy zones, dead server cleanup).
  *
  * voters/keep-quorum. A change promotes only a member that responds and has caught up, and only if the other voters
  *     that respond are a majority without it. So the quorum survives even if that member has just failed.

@@ -1,6 +1,6 @@
 /**
- * The SQL sessions and statement statistics of all nodes, for operators (ADR 146). It opens no session and reads no
- * row, so it works while SQL is blocked or has no quorum.
+ * The SQL sessions and statement statistics of all nodes, for operators (design/sql.md#activity). It opens no session
+ * and reads no row, so it works while SQL is blocked or has no quorum.
  *
  * sessions-api/no-constants. Statements are returned without constants and comments, because the permission `monitor`
  *     does not include reading data or passwords.

@@ -1,5 +1,5 @@
 /**
- * The jobs of a cluster, as one principal may use them (ADR 109).
+ * The jobs of a cluster, as one principal may use them (design/transactions.md#reserved-rows).
  * Leaves  the required permissions to `job-permissions.ts`, and its rows to `mapreduce/cluster/job-store.ts`.
  *
  * job-access/recorded-submitter. The node, and not the client, supplies the submitter that a job runs as.

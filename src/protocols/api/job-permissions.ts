@@ -1,5 +1,6 @@
 /**
- * The permissions of a job, derived from its header (ADR 109). Nodes check them at submission and while it runs.
+ * The permissions of a job, derived from its header (design/transactions.md#reserved-rows). Nodes check them at
+ * submission and while it runs.
  *
  * job-access/within-submitter. A job runs only while its submitter may submit to its queue, read its inputs and write
  *     its output. The token of its tasks is the submitter's, narrowed to these inputs and this output.

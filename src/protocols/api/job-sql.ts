@@ -1,5 +1,6 @@
 /**
- * The calls with which jobs read queries and load tables (ADR 182), for `jobs/table-sink.ts` and `query-input.ts`.
+ * The calls with which jobs read queries and load tables (design/jobs.md#outputs), for `jobs/table-sink.ts` and
+ * `query-input.ts`.
  * Leaves  the statements to `sql/session/job-session.ts`.
  *
  * job-sql/as-caller. Each call runs in its own SQL session with the caller's permissions, and ends with its connection.

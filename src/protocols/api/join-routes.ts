@@ -1,4 +1,4 @@
-/** The routes of the JSON API with which a new node obtains its certificate (ADR 106). */
+/** The routes of the JSON API with which a new node obtains its certificate (design/security.md#certificates). */
 
 import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";

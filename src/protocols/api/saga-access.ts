@@ -1,5 +1,5 @@
 /**
- * The runs of one namespace, as one principal may use them (ADR 109).
+ * The runs of one namespace, as one principal may use them (design/transactions.md#reserved-rows).
  *
  * A permission names `NAMESPACE/SAGA`, `NAMESPACE/*` or `*`. In the default namespace the saga's name alone suffices.
  * `work` applies to whole namespaces, and includes the other actions there.

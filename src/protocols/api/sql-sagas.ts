@@ -1,5 +1,5 @@
 /**
- * Sagas for SQL: starts, messages and step records that commit with a SQL transaction (ADR 170, ADR 171).
+ * Sagas for SQL: starts, messages and step records that commit with a SQL transaction (design/sagas.md#sagas-and-sql).
  * Leaves  savepoints and retries to `sql/execution/saga-writes.ts`, permissions to `saga-access.ts`.
  *
  * sql-sagas/reserved-id. A start with a given id locks that id when it is called, as an insert locks a unique key. So

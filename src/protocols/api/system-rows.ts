@@ -1,5 +1,5 @@
 /**
- * Who may use the reserved rows that begin with "althing " in a transaction (ADR 109).
+ * Who may use the reserved rows that begin with "althing " in a transaction (design/transactions.md#reserved-rows).
  *
  * system-rows/nodes-only. The rows of jobs and held snapshots are for nodes, their job workers, and administrators, who
  *     can obtain every permission anyway. All other clients use calls of a node.
@@ -7,7 +7,8 @@
  * Clients write three kinds of rows themselves:
  *
  *     ["althing saga NAMESPACE", …]      with `work` on the namespace (saga-access/own-namespace)
- *     ["althing tm NAMESPACE", …]        likewise: the decision log of transaction managers (ADR 186)
+ *     ["althing tm NAMESPACE", …]        likewise: the decision log of transaction managers
+ *     (design/transactions.md#transaction-managers)
  *     ["althing receipt", …KEY]          with the same permission on KEY (row-output/receipt)
  */
 import type { Authorizer } from "../../access/authorizer.ts";

@@ -1,5 +1,6 @@
 /**
- * The decision logs of transaction managers, and the prepared transactions of SQL, in the JSON API (ADR 190).
+ * The decision logs of transaction managers, and the prepared transactions of SQL, in the JSON API
+ * (design/transactions.md#transaction-managers).
  *
  * tm-access/by-namespace. Reading a log needs `monitor` on the cluster, or `read` on its namespace. Changing it, which
  *     includes requesting a scan, needs `operate` or `work`. A list omits what the caller may not read.

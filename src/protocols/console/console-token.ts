@@ -1,6 +1,7 @@
 /**
- * `POST console/token`: exchanges the caller's token for one that a single process of one node accepts (ADR 114).
- * Without TLS a browser cannot tell a node from another user's program that has taken its port.
+ * `POST console/token`: exchanges the caller's token for one that a single process of one node accepts
+ * (design/security.md#browsers). Without TLS a browser cannot tell a node from another user's program that has taken
+ * its port.
  *
  * console/token-ends-with-node. The token for an origin is valid only while the node of that origin holds its port. The
  *     instance comes from the program on that port, and may be another node's. So it must have the member's id.

@@ -82,7 +82,7 @@ export const isPrivateAcl = (stored: string | undefined): boolean =>
 export const ownerIn = (stored: string | undefined): string | undefined =>
   stored?.startsWith("{") === true ? decodeAcl(stored).owner : undefined;
 
-/** `user` is a label, and undefined for an anonymous client. The owner of an object may always read and write its ACL. */
+/** `user` is a label, or undefined if anonymous. The owner of an object may always read and write its ACL. */
 export function aclGrants(
   stored: string | undefined,
   permission: AclPermission,

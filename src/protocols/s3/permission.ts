@@ -145,7 +145,8 @@ export function decisionOf(context: RequestContext, access: Access, settings: Bu
     const { acl } = s3Actions[access.isOfUpload === true ? "s3:PutObject" : action];
     if (acl === undefined || areAclsDisabled(settings)) return false; // s3-ownership/acls-disabled
     const [of, needed] = acl;
-    const grantee = { user: label, ignoresPublic: isBlocked(settings, "IgnorePublicAcls") }; // s3-public/ignored-when-used
+    // s3-public/ignored-when-used
+    const grantee = { user: label, ignoresPublic: isBlocked(settings, "IgnorePublicAcls") };
     if (of === "bucket") return aclGrants(settings?.documents["acl"], needed, grantee);
     if (pathsOutsideSnapshots(key).length > 0) return false; // an ACL in a snapshot could not be revoked
     return (info) => aclGrants(info?.acl, needed, grantee);

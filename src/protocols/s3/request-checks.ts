@@ -1,7 +1,7 @@
 /**
  * Rejects query parameters and headers that an operation would otherwise ignore. S3 chooses the operation by
  * parameters, so `PUT /bucket/key?annotation` would replace the object on a server that skipped what it does not know
- * (ADR 64).
+ * (design/files.md#s3-requests).
  *
  * s3-checks/strict-writes. PUT, POST and DELETE accept only the parameters and conditions of their operation, and only
  *     `x-amz-` headers that this server implements.

@@ -1,6 +1,6 @@
 /**
  * Serves short S3 requests on keep-alive connections without `node:http`. They arrive by the thousands per second, and
- * `node:http` takes a fifth of the CPU time of such a request (ADR 26).
+ * `node:http` takes a fifth of the CPU time of such a request (design/files.md#small-requests).
  * Leaves  every other request to `node:http`, with its connection: uploads of more than a few KB, chunks, `Expect:
  *         100-continue`, malformed or slow requests, and other protocols of the port.
  * Source  RFC 9112, section 9.3 (persistent connections, pipelining).

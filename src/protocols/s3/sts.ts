@@ -1,5 +1,5 @@
 /**
- * The requests of the Security Token Service that issue temporary credentials for S3 (ADR 169).
+ * The requests of the Security Token Service that issue temporary credentials for S3 (design/security.md#principals).
  * Source  AssumeRole, GetSessionToken and GetCallerIdentity of the AWS Security Token Service API reference.
  *
  * sts/no-chaining. Temporary credentials cannot obtain others, which would be free of their expiry and their policy.

@@ -1,6 +1,7 @@
 /**
  * Finds a run that crashes its process, and parks it without parking the runs that crashed with it.
- * Source  Dorfman 1943 (The Detection of Defective Members of Large Populations): group testing. See ADR 67.
+ * Source  Dorfman 1943 (The Detection of Defective Members of Large Populations): group testing. See
+ *         design/sagas.md#workers.
  *
  * The journal counts a crash for every run of a worker that another worker had to end. The count is cleared when the
  * run has survived: its replay and the attempts that followed it have ended. An attempt that times out has

@@ -1,6 +1,6 @@
 /**
  * The liveness session of a worker (`database/liveness.ts`), stored in the journal.
- * Owns    the idle mode, and when the standby thread may send heartbeats (ADR 67).
+ * Owns    the idle mode, and when the standby thread may send heartbeats (design/sagas.md#workers).
  * Leaves  the expiry of other workers to `worker.ts`.
  *
  * saga-worker/idle-heartbeat. A worker without runs is idle: it sends one heartbeat a minute, with a negative number,

@@ -1,6 +1,6 @@
 /**
  * Runs whose saga or version no process has registered. They are parked until one does.
- * Source  ADR 36.
+ * Source  design/sagas.md#workers.
  *
  * saga-unserved/computed. This status is computed, not stored. In the journal the run is unowned, and readers compare
  *     its version with those that the workers registered when they joined. So the first worker that has the version

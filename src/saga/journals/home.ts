@@ -2,7 +2,7 @@
  * The home of an embedded node: the key range where its process writes run entries, on a tablet that this node leads.
  * Owns    creating that tablet, and designating the node as its leader.
  * Leaves  which entries go there to `database-journal.ts`; leadership transfer to the tablet's controller.
- * Source  leaders near the writer: Corbett et al. 2012 (Spanner), section 2.2. The decision is ADR 36.
+ * Source  leaders near the writer: Corbett et al. 2012 (Spanner), section 2.2. The decision is design/sagas.md#workers.
  *
  * saga-home/speed-only. Placement and leadership affect only write speed. Homes are keys that every process can read.
  * saga-home/operator-wins. Operator decisions take precedence: a tablet pinned to other nodes stays there, and a

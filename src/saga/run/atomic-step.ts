@@ -1,5 +1,5 @@
 /**
- * `ctx.atomic`: a transaction of a transaction manager as a step (ADR 189).
+ * `ctx.atomic`: a transaction of a transaction manager as a step (design/transactions.md#resources).
  * Owns    which errors end the step, and what is stored under its key.
  * Leaves  to the manager that at most one transaction with a key commits, and that a repeated call returns its value.
  *

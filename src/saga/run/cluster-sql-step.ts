@@ -1,5 +1,6 @@
 /**
- * `ctx.sql`: a SQL transaction in the cluster that commits together with its record in the journal (ADR 171).
+ * `ctx.sql`: a SQL transaction in the cluster that commits together with its record in the journal
+ * (design/sagas.md#sagas-and-sql).
  * Leaves  the record and the fence to the node (`protocols/api/sql-sagas.ts`), the compensation to `tx-step.ts`.
  *
  *     BEGIN

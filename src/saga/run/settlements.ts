@@ -2,7 +2,7 @@
  * Delivers the outcomes of operations to the saga function in an order that every replay reproduces. This makes
  * `Promise.race`, `any`, `all` and `allSettled` deterministic.
  * Source  Schneider 1990 (Implementing Fault-Tolerant Services Using the State Machine Approach), section 3: replicas
- *         agree if they process the same inputs in the same order. The decision is ADR 66.
+ *         agree if they process the same inputs in the same order. The decision is design/sagas.md#replay.
  *
  * saga-outcome/journal-order. Outcomes are delivered in journal order, both in the first execution and in a replay.
  * saga-outcome/one-at-a-time. Outcomes are delivered one at a time, each after the microtask queue is empty. So the

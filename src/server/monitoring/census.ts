@@ -1,6 +1,6 @@
 /**
- * Counts rows of the cluster for the metrics (ADR 147). Sagas and transaction managers execute in applications, and
- * jobs in worker processes, so their rows are the only place where a node can see them.
+ * Counts rows of the cluster for the metrics (design/consensus.md#monitoring). Sagas and transaction managers execute
+ * in applications, and jobs in worker processes, so their rows are the only place where a node can see them.
  *
  * census/paced. A scrape never waits for a count. A count reads one page in each step, and rests ten times as long as
  *     the step took. Without scrapes nothing is read, so an idle cluster stays idle.

@@ -1,6 +1,6 @@
 /**
- * Maintains the change logs of the cluster on the leader of the meta group, and reports their sizes (ADR 172). Without
- * it a log whose subscriber has disappeared would grow without a limit.
+ * Maintains the change logs of the cluster on the leader of the meta group, and reports their sizes
+ * (design/transactions.md#change-logs). Without it a log whose subscriber has disappeared would grow without a limit.
  */
 import { ChangeLogs, type LogStatus } from "../../database/changes/change-logs.ts";
 import type { RunPorts } from "../../database/transaction-runner.ts";

@@ -1,4 +1,7 @@
-/** `GET debug`: the process, configuration, log and metrics of the node that receives the request (ADR 148). */
+/**
+ * `GET debug`: the process, configuration, log and metrics of the node that receives the request
+ * (design/consensus.md#monitoring).
+ */
 import { availableParallelism, freemem, loadavg, release, totalmem } from "node:os";
 import type { NodeConfig } from "../../config/node-config.ts";
 import type { RecentLog } from "../../host/observers/recent-log.ts";

@@ -1,4 +1,7 @@
-/** The metrics of transactions in doubt. They come from rows, so they do not depend on a live manager (ADR 190). */
+/**
+ * The metrics of transactions in doubt. They come from rows, so they do not depend on a live manager
+ * (design/transactions.md#transaction-managers).
+ */
 import type { LivenessPorts } from "../../database/liveness.ts";
 import type { SampledMetric } from "../../host/observers/sampled-metrics.ts";
 import type { Keyspace } from "../../node/tablets/keyspace.ts";

@@ -1,5 +1,5 @@
 /**
- * Limits the memory and CPU time of the statements of one session (ADR 60).
+ * Limits the memory and CPU time of the statements of one session (design/sql.md#budgets).
  *
  * A step is the work of a statement in one event-loop iteration. Work is counted in units of about a nanosecond. It is
  * an estimate that only decides when to read the CPU clock, so overestimating is cheap.

@@ -1,5 +1,6 @@
 /**
- * Announced checks: constraints that writers already enforce while an ALTER TABLE validates the existing rows (ADR 43).
+ * Announced checks: constraints that writers already enforce while an ALTER TABLE validates the existing rows
+ * (design/sql.md#online-schema-changes).
  *
  * online-ddl/check-resolved. An announcement is eventually published or withdrawn, whatever happens to its statement.
  *     The statement holds the lock of the table's descriptor while it validates (catalog/object-locks), so any other
@@ -7,10 +8,11 @@
  *
  * Withdrawing needs no table lock. A writer with the older catalog only checks more than it has to.
  *
- * online-ddl/log-withdrawn. A change log (ADR 49) is withdrawn if no statement uses it. A statement that uses it holds
- *     that lock, as in online-ddl/check-resolved. The log's storage is discarded only under the table lock, or a
- *     writer could add an entry after the cleanup. The wait for that lock is short, because new writers queue behind
- *     it. Without the lock the log only stops growing, and its storage is left for a later attempt.
+ * online-ddl/log-withdrawn. A change log (design/sql.md#online-schema-changes) is withdrawn if no statement uses it. A
+ *     statement that uses it holds that lock, as in online-ddl/check-resolved. The log's storage is discarded only
+ *     under the table lock, or a writer could add an entry after the cleanup. The wait for that lock is short, because
+ *     new writers queue behind it. Without the lock the log only stops growing, and its storage is left for a later
+ *     attempt.
  */
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { BLOCKED_MS } from "../../txn/deadlock.ts";

@@ -1,6 +1,6 @@
 /**
  * What one role may do in one database, at one version of the roles. All checks of ownership and privileges go through
- * this class (ADR 132).
+ * this class (design/security.md#sql-roles).
  * Source  PostgreSQL 15, sections 5.7 and 22.3 of its documentation.
  *
  * authority/cluster-permissions. A user's permissions on the database count as privileges: `read` as membership in

@@ -1,6 +1,6 @@
 /**
- * One node's lease on a catalog version (ADR 94). While it lasts, the node's statements neither read the catalog's
- * header nor request the shared locks of their tables.
+ * One node's lease on a catalog version (design/sql.md#catalog-leases). While it lasts, the node's statements neither
+ * read the catalog's header nor request the shared locks of their tables.
  * Owns    renewing and returning the lease, and the transactions that rely on it.
  * Leaves  acquiring leases, and waiting for those of other nodes, to `catalog-leases.ts`; the rows to `lease-rows.ts`.
  * Source  Rae et al. 2013 (F1), section 4.2; Gray & Cheriton 1989.

@@ -1,14 +1,15 @@
 /**
- * The order in which a DDL statement at READ COMMITTED locks objects of the catalog and tables (ADR 55).
+ * The order in which a DDL statement at READ COMMITTED locks objects of the catalog and tables
+ * (design/sql.md#table-locks).
  *
  * catalog/no-hold-and-wait. The statement waits long for a lock only while it holds no other lock that it acquired
  *     itself. If a further lock is busy, it releases the others, waits for that one, and retries.
  * catalog/concurrently-yields. A statement with CONCURRENTLY blocks no writer while it waits for earlier transactions,
  *     and afterwards only for a turn. Each turn is twice as long as the one before, so that it eventually outlasts a
- *     series of overlapping transactions (ADR 211).
+ *     series of overlapping transactions (design/sql.md#table-locks).
  *
- * Without catalog/no-hold-and-wait: T1 has written table a. T2 adds a foreign key from b to a, locks b and waits for
- * T1. T1 runs SELECT FOR UPDATE on b, and waits for T2. PostgreSQL takes weaker locks, so it does not deadlock here.
+ * Without catalog/no-hold-and-wait: T1 has written table a. T2 adds a foreign key from b to a, locks b and waits
+ * for T1. T1 runs SELECT FOR UPDATE on b, and waits for T2. PostgreSQL takes weaker locks, so it does not deadlock here.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import type { Clock } from "../../ports/clock.ts";

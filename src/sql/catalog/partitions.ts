@@ -1,6 +1,6 @@
 /**
- * The partitions of a table, and the search for the partitions of a key (ADR 126). Bounds and keys are compared in
- * their index encoding.
+ * The partitions of a table, and the search for the partitions of a key (design/sql.md#partitions). Bounds and keys are
+ * compared in their index encoding.
  *
  * partition/row-in-bounds. Each row of a partition is one that its parent would route to it.
  */

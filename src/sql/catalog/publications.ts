@@ -1,5 +1,5 @@
 /**
- * Publications and subscribers, and what they require of the writers of each table (ADR 173).
+ * Publications and subscribers, and what they require of the writers of each table (design/sql.md#the-change-feed).
  * Source  PostgreSQL's documentation, chapter 31 and CREATE PUBLICATION.
  *
  * feed/no-subscriber-no-cost. A table without subscribers has no capture, and its writers do no additional work.

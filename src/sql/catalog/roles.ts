@@ -3,7 +3,8 @@
  * Source  PostgreSQL 15, section 22.5 of its documentation (predefined roles).
  *
  * roles/owner-by-serial. A table, view or routine acts with the privileges of its owner, and never with those of a
- *     later role of the same name (ADR 203). DROP ROLE sees only the current catalogs, so the name alone is not enough.
+ *     later role of the same name (design/security.md#sql-roles). DROP ROLE sees only the current catalogs, so the name
+ *     alone is not enough.
  *
  * Without it: a role with CREATEROLE creates the role "boss", gives it a temporary SECURITY DEFINER function, and drops
  * it from another session. When an administrator gets that name, the function runs as that administrator.

@@ -1,6 +1,6 @@
 /**
- * The temporary objects of one session, as an overlay of the shared catalog (ADR 125). Their descriptors are only in
- * memory. Their rows are stored like all others.
+ * The temporary objects of one session, as an overlay of the shared catalog (design/sql.md#temporary-objects). Their
+ * descriptors are only in memory. Their rows are stored like all others.
  *
  * temporary/private. No descriptor of the shared catalog refers to a temporary object or to its schema.
  * temporary/no-dangling. Other sessions may drop what a temporary object needs. The object then disappears too, as if

@@ -1,4 +1,4 @@
-/** The reports that nodes exchange about their sessions (ADR 131). Types only, of plain JSON values. */
+/** The reports that nodes exchange about their sessions (design/sql.md#activity). Types only, of plain JSON values. */
 
 /** The transport of a session. */
 export interface ClientConnection {

@@ -8,7 +8,7 @@ const HINTS = ["queue ", "presence ", "waiter "];
 /**
  * Whether `name`, a key with one character per byte, is the queue of an advisory lock, the presence of its holder or
  * the private key of a waiter. A session may hold row locks on them indefinitely, and is not harmed by their loss
- * (ADR 42).
+ * (design/sql.md#sequences-and-advisory-locks).
  */
 export function isAdvisoryHint(name: string): boolean {
   return name.startsWith(PREFIX) && HINTS.some((kind) => name.startsWith(kind, NAME_OFFSET));

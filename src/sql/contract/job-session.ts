@@ -1,4 +1,7 @@
-/** A session in which a MapReduce job reads a query or loads a table (ADR 182). Types only. Fails with `SqlError`. */
+/**
+ * A session in which a MapReduce job reads a query or loads a table (design/jobs.md#outputs). Types only. Fails with
+ * `SqlError`.
+ */
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { SqlSessionOptions } from "./sql-session.ts";

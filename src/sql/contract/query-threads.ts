@@ -1,4 +1,7 @@
-/** How the SQL layer starts its worker threads (ADR 97). Types only. `threads/messages.ts` defines the messages. */
+/**
+ * How the SQL layer starts its worker threads (design/sql.md#budgets). Types only. `threads/messages.ts` defines the
+ * messages.
+ */
 
 /** Plain data. The memory of `buffers` moves to the receiver, so it must hold nothing else. */
 export interface ThreadMessage {

@@ -1,4 +1,7 @@
-/** What `althing.put_file` and its siblings need from the file system (ADR 174). Types only. */
+/**
+ * What `althing.put_file` and its siblings need from the file system (design/files.md#files-in-sql-transactions). Types
+ * only.
+ */
 import type { Principal } from "../../access/principal.ts";
 import type { HostTransaction } from "../../database/joined-transaction.ts";
 import type { ClientConnection } from "./activity.ts";

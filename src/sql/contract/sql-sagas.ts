@@ -1,6 +1,6 @@
 /**
- * What the functions and views of the schema `althing` need from sagas (ADR 170). Types only: the node implements
- * `SqlSagas`, and SQL gives it access to the rows of a transaction.
+ * What the functions and views of the schema `althing` need from sagas (design/sagas.md#sagas-and-sql). Types only: the
+ * node implements `SqlSagas`, and SQL gives it access to the rows of a transaction.
  */
 import type { Principal } from "../../access/principal.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";

@@ -52,7 +52,7 @@ export interface RowChanges {
   copyRows(from: Table, to: Table, values: ReadonlyMap<number, StoredExpression>, checks: RowChecks): Promise<void>;
 }
 
-/** The rows of a table with concurrent writers (ADR 49). */
+/** The rows of a table with concurrent writers (design/sql.md#online-schema-changes). */
 export interface OnlineRows {
   /** Works at one snapshot, without the table lock. Does not check foreign keys. */
   readonly rows: RowChanges;

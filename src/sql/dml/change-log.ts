@@ -1,6 +1,6 @@
 /**
  * The change log of a table: during an online schema change, each writer also logs the keys of the rows that it changes
- * (ADR 49).
+ * (design/sql.md#online-schema-changes).
  *
  *     60 · storage of the log · lane · number   →   the key of the row
  *

@@ -1,5 +1,5 @@
 /**
- * Enforces EXCLUDE constraints on the entries of `catalog/exclusion-entries.ts` (ADR 129).
+ * Enforces EXCLUDE constraints on the entries of `catalog/exclusion-entries.ts` (design/sql.md#special-indexes).
  * Source  PostgreSQL 15, check_exclusion_or_unique_constraint() in src/backend/executor/execIndexing.c, for what waits
  *         and for the messages.
  *

@@ -1,5 +1,5 @@
 /**
- * Encodes the rows of one table, and moves the longest values of a large row out of line (ADR 101).
+ * Encodes the rows of one table, and moves the longest values of a large row out of line (design/sql.md#rows-and-keys).
  * Leaves  the format to `values/large-row.ts`, and reading to `storage/large-values.ts`.
  *
  * large-value/no-orphans. Each chunk belongs to exactly one pointer of a row in the same table. Whatever removes or

@@ -1,6 +1,6 @@
 /**
  * Groups the checks of changed parents, so that one statement serves many: a join of the child table with the arrays of
- * their keys (ADR 92).
+ * their keys (design/sql.md#execution).
  * Leaves  the checks and their errors to `references.ts`.
  *
  * parent-batch/same-outcome. Batching changes neither whether a statement fails nor the rows that it leaves. So checks

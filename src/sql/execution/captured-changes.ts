@@ -1,7 +1,7 @@
 /**
  * Turns the rows that a statement changes into entries of change logs. The entries are ordinary writes of the
  * statement, so they share its retries, its savepoints and its commit.
- * Source  ADR 173.
+ * Source  design/sql.md#the-change-feed.
  *
  * feed/statement-order. The entries of a statement follow those of earlier statements. A statement's entries are
  *     complete before a nested statement runs, because its writes are sent then.

@@ -1,5 +1,5 @@
 /**
- * Collects reports from the sessions of all nodes, and signals them (ADR 131).
+ * Collects reports from the sessions of all nodes, and signals them (design/sql.md#activity).
  *
  * activity/partial-results. A node that does not respond delays a request by at most the timeout of its call. The
  *     client gets a warning that names the node, so that a missing session is not mistaken for an ended one.

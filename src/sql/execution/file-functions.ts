@@ -2,7 +2,7 @@
  * `althing.put_file`, `althing.put_file_part` and `althing.delete_file`: files that change if and only if the
  * transaction commits.
  * Leaves  bytes and names to `SqlFiles`.
- * Source  ADR 174.
+ * Source  design/files.md#files-in-sql-transactions.
  *
  * sql-files/with-commit. The changes are part of the `BlockState`, so ROLLBACK TO and a retry of the statement discard
  *     them. Their rows are written, and locked, only during the commit.

@@ -1,7 +1,7 @@
 /**
  * Joins changes of saga journals to a SQL transaction. A function checks its call immediately, and defers its writes.
  * Leaves  the meaning of the rows to `SqlSagas`.
- * Source  ADR 170.
+ * Source  design/sagas.md#sagas-and-sql.
  *
  * sql-sagas/with-commit. Deferred writes commit with their transaction, and have no effect otherwise. They are part of
  *     its `BlockState`, so ROLLBACK TO and the exception blocks of PL/pgSQL discard them.

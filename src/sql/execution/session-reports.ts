@@ -13,7 +13,7 @@ import { QUERY_LENGTH_MAX } from "./session-activity.ts";
 import type { SessionContext, SharedServices } from "./session-context.ts";
 import { wallMsOf } from "./wall-micros.ts";
 
-/** For the lock on a table's key (ADR 71). */
+/** For the lock on a table's key (design/sql.md#table-locks). */
 const tableModes: Readonly<Partial<Record<LockStrength, string>>> = {
   "access-share": "AccessShareLock",
   "row-share": "RowShareLock",

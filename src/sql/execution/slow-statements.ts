@@ -1,5 +1,6 @@
 /**
- * The slow-query log: an event for each statement that runs for at least `log_min_duration_statement` (ADR 146).
+ * The slow-query log: an event for each statement that runs for at least `log_min_duration_statement`
+ * (design/sql.md#activity).
  *
  * slow-log/server-time. The duration is the time that the node spends on the statement, including its waits. The time
  *     between two fetches of a client is excluded, or every cursor would be slow.

@@ -1,7 +1,7 @@
 /**
  * The replication slots of a database, as one session uses them. A slot is a subscriber in the catalog, and a change
  * log whose acknowledged position is the slot's.
- * Source  PostgreSQL's documentation, section 49.2.2; ADR 173.
+ * Source  PostgreSQL's documentation, section 49.2.2; design/sql.md#the-change-feed.
  *
  * feed/one-consumer. A session reads or drops a slot only while it holds the slot's advisory lock. So the slot of a
  *     dead node becomes free a few seconds later.

@@ -1,6 +1,7 @@
 /**
- * Matches regular expressions by PostgreSQL's rules (ADR 56). The match starts as early as possible, and is the longest
- * or the shortest there, as the first quantifier prefers. Only then is it divided among the groups, from left to right.
+ * Matches regular expressions by PostgreSQL's rules (design/sql.md#types). The match starts as early as possible, and
+ * is the longest or the shortest there, as the first quantifier prefers. Only then is it divided among the groups, from
+ * left to right.
  * Source  PostgreSQL 15, section 9.7.3.5.
  *
  *     'key=abc123' and (.*?)(\d+)   the match is the shortest, key=abc1, so the second group is 1

@@ -1,6 +1,6 @@
 /**
  * Online ALTER TABLE for a statement that is alone in its transaction and only adds checks. Other transactions can
- * write the table while its rows are validated (ADR 43).
+ * write the table while its rows are validated (design/sql.md#online-schema-changes).
  * Source  the intermediate states of a schema change: Rae et al. 2013, section 3.
  *
  * 1. The checks are announced in a separate transaction, under the table lock. From then on every writer enforces them.

@@ -1,6 +1,6 @@
 /**
  * The catch-up phase of an online schema change. It updates what DDL built from one snapshot of a table by replaying
- * the table's change log in rounds, and takes the table lock for the last round (ADR 49).
+ * the table's change log in rounds, and takes the table lock for the last round (design/sql.md#online-schema-changes).
  * Owns    the order of rounds, throttling writers, and the final locks.
  * Leaves  what is derived from a row to its `CatchUpTarget`; the log to `change-log.ts`.
  *

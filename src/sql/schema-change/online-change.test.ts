@@ -1,6 +1,6 @@
 /**
- * ALTER TABLE and CREATE INDEX with concurrent writers (ADR 49), in batches of one row. Their twin is the
- * form that keeps writers waiting.
+ * ALTER TABLE and CREATE INDEX with concurrent writers (design/sql.md#online-schema-changes), in batches of one row.
+ * Their twin is the form that keeps writers waiting.
  */
 // @slow
 

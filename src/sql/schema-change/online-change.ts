@@ -1,6 +1,6 @@
 /**
  * Online schema change for an ALTER TABLE, CREATE INDEX or REINDEX that is alone in its transaction and has to read a
- * large table. Other transactions can write the table meanwhile (ADR 49).
+ * large table. Other transactions can write the table meanwhile (design/sql.md#online-schema-changes).
  * Source  a snapshot, then a change log, then a short lock: Mohan & Narang 1992, section 3 (the side-file).
  *
  * 1. The statement runs normally. If it needs the rows of a large table that has no change log, it is rolled back.

@@ -1,5 +1,6 @@
 /**
- * Advisory lock ownership: one replicated row per key, with a claim for each holder (ADR 42).
+ * Advisory lock ownership: one replicated row per key, with a claim for each holder
+ * (design/sql.md#sequences-and-advisory-locks).
  * Owns    these rows, and the keys of advisory locks.
  * Leaves  waiting and failure detection to `advisory-locks.ts`.
  * Source  a lock whose holder is checked by the store that it writes to: Burrows 2006, section 2.4 (sequencers).

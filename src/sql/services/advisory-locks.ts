@@ -1,5 +1,6 @@
 /**
- * The cluster-wide advisory locks of one session: `pg_advisory_lock(7)` and related functions (ADR 42).
+ * The cluster-wide advisory locks of one session: `pg_advisory_lock(7)` and related functions
+ * (design/sql.md#sequences-and-advisory-locks).
  * Owns    lock counts, waiting, the session's heartbeat, and detecting dead holders.
  * Leaves  lock ownership to `advisory-claims.ts`. Safety depends on nothing else.
  * Source  PostgreSQL's documentation, section 13.3.5 and table 9.97.

@@ -1,4 +1,4 @@
-/** Catalog leases (ADR 94) with two nodes. Node 1 runs the DDL, and node 2 has the lease. */
+/** Catalog leases (design/sql.md#catalog-leases) with two nodes. Node 1 runs the DDL, and node 2 has the lease. */
 // @slow
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";

@@ -1,6 +1,7 @@
 /**
  * Executes one DDL statement in a transaction: changes a draft of the catalog, and then writes it.
- * At READ COMMITTED a statement that has to wait for a lock releases its other locks and starts again (ADR 55).
+ * At READ COMMITTED a statement that has to wait for a lock releases its other locks and starts again
+ * (design/sql.md#table-locks).
  */
 
 import type { Node, RangeVar } from "@pgsql/types";

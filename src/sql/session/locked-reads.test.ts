@@ -1,4 +1,4 @@
-/** Statements that lock and read their rows in one call (ADR 46). */
+/** Statements that lock and read their rows in one call (design/transactions.md#locked-reads). */
 import { expect, test } from "vitest";
 import { timestamp } from "../../base/timestamp.ts";
 import { MemoryServer, type TestSession } from "./testing/memory-server.ts";

@@ -1,4 +1,4 @@
-/** Synchronous execution, and the caches of parse trees and templates (ADR 96). */
+/** Synchronous execution, and the caches of parse trees and templates (design/sql.md#execution). */
 import { assert, describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { StatementCache } from "../execution/statement-cache.ts";

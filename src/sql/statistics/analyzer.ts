@@ -1,6 +1,6 @@
 /**
  * Keeps the statistics of a node current: counts the rows that its transactions change, analyzes tables whose
- * statistics are outdated, and loads what other nodes have computed (ADR 93).
+ * statistics are outdated, and loads what other nodes have computed (design/sql.md#statistics).
  * Leaves  the thresholds to `analyze-policy.ts`, and the stored rows to `statistics-store.ts`.
  *
  * auto-analyze/quiescent. Only statements start the task. Once the tables that they have changed are analyzed, it has

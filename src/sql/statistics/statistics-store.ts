@@ -1,5 +1,5 @@
 /**
- * Stores table statistics as rows, and caches them on the node (ADR 93).
+ * Stores table statistics as rows, and caches them on the node (design/sql.md#statistics).
  *
  *     60 00000000 · fffffff1 · database · 00 · storage id    the activity of a table, which is small
  *     60 00000000 · fffffff1 · database · 01 · storage id    its statistics

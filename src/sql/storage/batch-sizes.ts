@@ -26,7 +26,10 @@ export interface BatchSizes {
   readonly sortFanIn: number;
   /** Pending checks of constraints that stay in memory. */
   readonly checks: number;
-  /** A row with more bytes stores its longest values out of line, in chunks of `chunkBytes` (ADR 101). */
+  /**
+   * A row with more bytes stores its longest values out of line, in chunks of `chunkBytes`
+   * (design/sql.md#rows-and-keys).
+   */
   readonly rowBytes: number;
   readonly chunkBytes: number;
 }

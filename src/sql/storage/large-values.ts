@@ -1,5 +1,5 @@
 /**
- * Reads the values that rows store out of line (`values/large-row.ts`, ADR 101).
+ * Reads the values that rows store out of line (`values/large-row.ts`, design/sql.md#rows-and-keys).
  *
  * large-value/immutable. A chunk is written once, under a number that no other value has, and is removed by the
  *     statement that removes its pointer. So a reader of a row sees its chunks, and they need no locks.

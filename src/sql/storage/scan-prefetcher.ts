@@ -1,8 +1,8 @@
 /**
- * Scan prefetching: while a large scan is in one tablet, the next tablets already run its pushed-down program (ADR 31).
- * The tablet that the scan is in is divided too, so that several of its leader's threads work on it (ADR 97). The keys
- * that one page has covered give the size of the parts: after a page from 100 to 200, they end at 290, 380 and so on.
- * A part begins as soon as a request of another one has ended.
+ * Scan prefetching: while a large scan is in one tablet, the next tablets already run its pushed-down program
+ * (design/sql.md#scans). The tablet that the scan is in is divided too, so that several of its leader's threads work on
+ * it (design/sql.md#budgets). The keys that one page has covered give the size of the parts: after a page from 100 to
+ * 200, they end at 290, 380 and so on. A part begins as soon as a request of another one has ended.
  *
  * scan-ahead/exact-position. A page is given to the scan only if it begins exactly at the scan's position. So it does
  *     not matter whether tablet boundaries have moved.

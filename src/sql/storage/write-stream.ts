@@ -1,5 +1,6 @@
 /**
- * The writes of a large statement. They are packed and sorted per storage, and ingested as segments (ADR 99).
+ * The writes of a large statement. They are packed and sorted per storage, and ingested as segments
+ * (design/sql.md#large-statements).
  *
  * write-stream/order-independent. The result is that of a small statement, whatever the order of the writes: a row may
  *     take a key that another row vacates. So all writes of a key are combined before any is sent. Only a statement

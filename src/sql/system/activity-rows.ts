@@ -1,6 +1,7 @@
 /**
  * `pg_stat_activity`, `pg_locks`, `pg_stat_ssl` and `pg_stat_database` for the whole cluster, and the views of the
- * session's own prepared statements and cursors (ADR 131). A statement collects the sessions once for each view.
+ * session's own prepared statements and cursors (design/sql.md#activity). A statement collects the sessions once for
+ * each view.
  */
 import { oidOfRole } from "../../access/role-oids.ts";
 import type { LockReport, SessionReport } from "../contract/activity.ts";

@@ -1,4 +1,4 @@
-/** The view of the extension pg_stat_statements, which sums the counters of all nodes (ADR 131). */
+/** The view of the extension pg_stat_statements, which sums the counters of all nodes (design/sql.md#activity). */
 
 import { oidOfRole } from "../../access/role-oids.ts";
 import { extensionViews } from "../catalog/extensions.ts";

@@ -1,5 +1,5 @@
 /**
- * Moves heavy queries from the main thread to a pool of query threads (ADR 97).
+ * Moves heavy queries from the main thread to a pool of query threads (design/sql.md#budgets).
  * Owns    the decision where a query runs.
  * Leaves  the run in a thread to `thread-run.ts` and `query-worker.ts`.
  *

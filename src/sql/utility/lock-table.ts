@@ -22,7 +22,10 @@ import { storagePrefix } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { as } from "../syntax/node-tag.ts";
 
-/** The lock on a table's key for each mode of LOCK TABLE. Writers hold `key-share`, and DDL holds `update` (ADR 71). */
+/**
+ * The lock on a table's key for each mode of LOCK TABLE. Writers hold `key-share`, and DDL holds `update`
+ * (design/sql.md#table-locks).
+ */
 const tableLockStrengths: readonly LockStrength[] = [
   "access-share",
   "row-share",

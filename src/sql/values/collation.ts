@@ -1,6 +1,6 @@
 /**
- * Collations. An expression with a collation has a variant of its type, whose `compare` follows that collation (ADR
- * 127).
+ * Collations. An expression with a collation has a variant of its type, whose `compare` follows that collation
+ * (design/sql.md#types).
  * Source  PostgreSQL 15, section 24.2 of its documentation; Unicode Technical Standard 35, part 5, for the options.
  *
  * collation/deterministic. Strings are equal only if their bytes are; ICU decides only the order of unequal strings. So

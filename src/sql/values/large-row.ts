@@ -1,7 +1,7 @@
 /**
- * The stored form of a row that is too large for one value of the keyspace (ADR 101). Its longest values are stored out
- * of line, in chunks. It has a pointer to each of them, and then an ordinary row (`row-codec.ts`) in which they are
- * NULL.
+ * The stored form of a row that is too large for one value of the keyspace (design/sql.md#rows-and-keys). Its longest
+ * values are stored out of line, in chunks. It has a pointer to each of them, and then an ordinary row (`row-codec.ts`)
+ * in which they are NULL.
  *
  *     version 2 · number of pointers · pointers · inline row
  *     pointer: column id · key prefix of the chunks · length of the value · number of chunks

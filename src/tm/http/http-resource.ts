@@ -1,5 +1,5 @@
 /**
- * The manager's side of the HTTP participant protocol (ADR 189).
+ * The manager's side of the HTTP participant protocol (design/transactions.md#resources).
  * Leaves  connections to `ports/outbound.ts`; deadlines, and retries of the second phase, to the manager.
  *
  * tm-http/explicit-response. Only status 200 with the expected field counts as a vote or a state. Anything else, such

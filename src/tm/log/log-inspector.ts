@@ -1,5 +1,6 @@
 /**
- * A decision log as a node reads it for operators (ADR 190). Any client of the namespace can write its rows.
+ * A decision log as a node reads it for operators (design/transactions.md#transaction-managers). Any client of the
+ * namespace can write its rows.
  *
  * inspector/bounded. One inspector reads a limited number of bytes. Its results consist of known fields, and their
  *     lists and strings are truncated.

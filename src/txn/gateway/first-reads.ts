@@ -3,7 +3,7 @@
  * needs one round trip instead of two.
  * Owns    predicting these requests, and matching their responses to what the statement then sends.
  * Leaves  the statement to `statement-run.ts`, which does not know about any of this.
- * Source  read-only requests without a log entry: Ongaro 2014, section 6.4; ADR 90.
+ * Source  read-only requests without a log entry: Ongaro 2014, section 6.4; design/transactions.md#reads.
  *
  * first-reads/same-request. A prefetched response is used only for an identical request, at the same timestamp. So a
  *     wrong prediction costs a round trip and changes no result.

@@ -1,6 +1,7 @@
 /**
- * Requests the leased locks of a transaction from their tablets, so that the lease can be returned (ADR 94). It runs
- * concurrent with the transaction's statements, which may be waiting for other locks.
+ * Requests the leased locks of a transaction from their tablets, so that the lease can be returned
+ * (design/sql.md#catalog-leases). It runs concurrent with the transaction's statements, which may be waiting for other
+ * locks.
  * Leaves  the check that the lease has lasted until the last grant to the holder of the lease.
  * Source  intention locks: Gray, Lorie, Putzolu & Traiger 1976; PostgreSQL's fast-path locks, which move to the shared
  *         lock table when a strong lock is requested (src/backend/storage/lmgr/README).

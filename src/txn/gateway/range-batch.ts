@@ -2,7 +2,7 @@
  * Reads the first page of many ranges, with one request per tablet. The transaction's own writes are merged in.
  * Leaves  retries, and the rest of each range, to the caller's ordinary scan (`scan-cursor.ts`). So a request that
  *         fails only costs time.
- * Source  Guravannavar & Sudarshan 2008, "Rewriting Procedures for Batched Bindings"; ADR 92.
+ * Source  Guravannavar & Sudarshan 2008, "Rewriting Procedures for Batched Bindings"; design/sql.md#execution.
  *
  * range-batch/prefix. A page holds exactly the rows of its range that come before `rest`, at one timestamp. A range
  *     that was not read has no page.

@@ -1,7 +1,7 @@
 /**
  * One read of a few keys without a transaction, on any node: the asynchronous form of `read-now.ts`. It has no state
  * machine, no ticks and no retries. After any failure of a tablet the caller reads in a transaction.
- * Source  read-only requests without a log entry: Ongaro 2014, section 6.4; ADR 90.
+ * Source  read-only requests without a log entry: Ongaro 2014, section 6.4; design/transactions.md#reads.
  */
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { FreshRead, TabletLink } from "../tablet-link.ts";

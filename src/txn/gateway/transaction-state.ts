@@ -53,7 +53,10 @@ export interface StatementOptions extends RetryBackoff {
   readonly readSpansMax: number;
   /** Maximum restarts of a locking scan at a newer snapshot, at READ COMMITTED. */
   readonly restartsMax: number;
-  /** With this many buffered writes or row locks, or bytes of both, the transaction flushes them (ADR 89). */
+  /**
+   * With this many buffered writes or row locks, or bytes of both, the transaction flushes them
+   * (design/storage.md#segments).
+   */
   readonly bufferRowsMax: number;
   readonly bufferBytesMax: number;
   /** The approximate size of one request of a flush. */

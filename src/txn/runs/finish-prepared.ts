@@ -2,7 +2,8 @@
  * Finds prepared transactions, and commits or aborts them. It needs nothing from the gateway that prepared them, so it
  * runs on any node. Several may work on one transaction: the first decision at the anchor counts.
  * Leaves  what the tablets do to `prepared-runs.ts`.
- * Source  Gray & Lamport 2006, section 4 (any process may finish what the leader began); ADR 188.
+ * Source  Gray & Lamport 2006, section 4 (any process may finish what the leader began);
+ *         design/transactions.md#prepared-transactions.
  *
  * prepared/always-found. A transaction is found from the moment its record is PREPARED until it is decided. Both
  *     lookups need a proof of leadership, because a transaction manager takes "does not exist" for "finished".

@@ -1,7 +1,8 @@
 /**
  * Checks the rows of a flush against the replicated state, in one time-sliced pass in key order.
- * Source  Kung & Robinson 1981, section 3; ADR 89. The rules are those of `tablet/validation.ts`, applied when a row is
- *         flushed and not at the commit: from then on the run holds the key (run/is-lock), so they stay true.
+ * Source  Kung & Robinson 1981, section 3; design/storage.md#segments. The rules are those of `tablet/validation.ts`,
+ *         applied when a row is flushed and not at the commit: from then on the run holds the key (run/is-lock), so
+ *         they stay true.
  *
  * flush/stops-at-busy. A flush adds no row at or after the first key on which another transaction has a conflicting
  *     intent or run row.

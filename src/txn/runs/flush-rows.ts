@@ -1,7 +1,8 @@
 /**
  * The rows of a flush at the gateway: encodes buffered writes and held locks as segments, and cuts a segment into
  * pieces that each fit one tablet and one request.
- * Source  Chang et al. 2006 (Bigtable), section 5.4 (a full buffer is written as a sorted file); ADR 89.
+ * Source  Chang et al. 2006 (Bigtable), section 5.4 (a full buffer is written as a sorted file);
+ *         design/storage.md#segments.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";

@@ -3,7 +3,8 @@
  * `ingest`, into its provisional runs. It runs between two statements, and can fail like one.
  * Owns    the order of the stages, waiting for busy keys, and the timeouts.
  * Leaves  the requests with rows to `row-sender.ts`, and their validation to `flush-check.ts`.
- * Source  Gray & Reuter 1993, section 7.6 (locks that are held until the commit); ADR 89 and ADR 98.
+ * Source  Gray & Reuter 1993, section 7.6 (locks that are held until the commit); design/storage.md#segments,
+ *         design/transactions.md#large-transactions.
  *
  * flush/all-or-kept. The gateway forgets writes and locks only when every tablet has accepted them. After a failure the
  *     next flush sends them again, with the same sequence numbers.

@@ -2,7 +2,8 @@
  * What a gateway knows about the provisional runs of one transaction. Its size does not depend on the number of rows.
  * Owns    the spans that have runs, sequence numbers, and the requests that discard and resolve. These continue in the
  *         background, and the next statement waits for them.
- * Source  sequence numbers that savepoints ignore: Taft et al. 2020 (CockroachDB); ADR 98.
+ * Source  sequence numbers that savepoints ignore: Taft et al. 2020 (CockroachDB);
+ *         design/transactions.md#large-transactions.
  *
  * flushed-runs/spans-first. A span is recorded before its rows are sent. So a discard, a seal and a resolve reach every
  *     tablet that has rows of the transaction, or may still get some.

@@ -1,7 +1,8 @@
 /**
  * What a tablet's leader keeps in memory about large transactions: flushes in flight, and the heartbeats of the owners
  * of runs. The runs themselves are replicated, so a new leader needs nothing from the previous one.
- * Source  Peng & Dabek 2010, section 2.2 (cleanup after a client has failed); ADR 98.
+ * Source  Peng & Dabek 2010, section 2.2 (cleanup after a client has failed);
+ *         design/transactions.md#large-transactions.
  *
  * leader-runs/respects-locks. A flush is proposed only up to the first key that another transaction has locked in the
  *     leader's memory. Until it is applied, or never can be, its rows hold their keys like those of a run.

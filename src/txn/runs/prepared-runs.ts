@@ -2,7 +2,8 @@
  * Prepared transactions in a tablet. PREPARE TRANSACTION flushes all writes and locks to provisional runs, prepares
  * each run, and writes the record PREPARED at the anchor. The runs stay unsealed, so readers do not notice them.
  * Leaves  the order of these requests to `run-coordinator.ts`, and the second phase to `finish-prepared.ts`.
- * Source  Gray 1978 (a participant that has voted gives up its right to abort); ADR 188.
+ * Source  Gray 1978 (a participant that has voted gives up its right to abort);
+ *         design/transactions.md#prepared-transactions.
  *
  * prepared/stays. Only a decision that names the state PREPARED replaces that record. Recovery never aborts it.
  * prepared/holds-reads. A serializable transaction commits at a timestamp that is not known yet. So its runs hold the

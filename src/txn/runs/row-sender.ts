@@ -2,7 +2,8 @@
  * Sends the rows of one flush to their tablets: a few requests at a time, each for one tablet.
  * Owns    back-pressure, retries, and the rows that a tablet has not accepted yet.
  * Leaves  waiting for a busy key, and timeouts, to `flush-run.ts`.
- * Source  Jacobson 1988, "Congestion Avoidance and Control", section 1 (a window that starts small); ADR 98.
+ * Source  Jacobson 1988, "Congestion Avoidance and Control", section 1 (a window that starts small);
+ *         design/transactions.md#large-transactions.
  *
  * row-sender/bounded. At most `inFlightMax` requests are pending, and the next segment is encoded only when one can be
  *     sent. After a busy key the pieces start small again, so that many busy keys do not resend the same rows.

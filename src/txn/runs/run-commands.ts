@@ -2,7 +2,8 @@
  * What the log entries of a large transaction do, on every replica: flush, discard, prepare, seal and resolve.
  * Leaves  the check of a flush's rows to `flush-check.ts`, locks in the leader's memory to `leader-runs.ts`, and the
  *         decision to the anchor's record (`tablet/participant.ts`).
- * Source  Gray & Lamport 2006, section 4 (each vote is an entry of a replicated log); ADR 89 and ADR 98.
+ * Source  Gray & Lamport 2006, section 4 (each vote is an entry of a replicated log); design/storage.md#segments,
+ *         design/transactions.md#large-transactions.
  *
  * run/no-late-flush. A flush that was sent before a discard, a seal or the end of its transaction adds nothing after
  *     that. Each of them leaves a rejection; once that is garbage collected, the horizon rejects the transaction.

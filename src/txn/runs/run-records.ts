@@ -1,6 +1,6 @@
 /**
  * What a tablet knows about the provisional runs of large transactions, and lookups in their rows.
- * Source  ADR 89. A run names its anchor as an intent does (Peng & Dabek 2010, section 2.2).
+ * Source  design/storage.md#segments. A run names its anchor as an intent does (Peng & Dabek 2010, section 2.2).
  *
  * run/is-lock. A row of a run holds its key like a lock, sealed or not. No other transaction is granted a conflicting
  *     lock, flushes a conflicting row, or commits with a conflicting write or lock.

@@ -2,7 +2,7 @@
  * The rows of a provisional run, as the transaction layer interprets them. The tag of a row is its *rule*: the strength
  * with which it locks its key, and the conditions that its flush checks. A put has a stored value
  * (`tablet/stored-value.ts`).
- * Source  Peng & Dabek 2010 (Percolator), section 2.2 (a lock is stored with its row); ADR 89.
+ * Source  Peng & Dabek 2010 (Percolator), section 2.2 (a lock is stored with its row); design/storage.md#segments.
  */
 import { CRC32_POLYNOMIAL, crc32With } from "../../base/crc.ts";
 import { RowKind } from "../../keyspace/runs/block.ts";

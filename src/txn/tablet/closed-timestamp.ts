@@ -2,7 +2,8 @@
  * Follower reads: a replica serves reads at or below its *closed timestamp* from its own state, without any message.
  * Owns    closing a timestamp for one replica.
  * Leaves  the choice of timestamps, and of the tablets to close, to `node/tablets/follower-snapshots.ts`.
- * Source  closed timestamps: Taft et al. 2020 (CockroachDB), section 3.5; here a follower requests them (ADR 91).
+ * Source  closed timestamps: Taft et al. 2020 (CockroachDB), section 3.5; here a follower requests them
+ *         (design/transactions.md#leaders-and-follower-reads).
  *
  * closed-timestamp/settled. First the leader settles the range at the timestamp: it waits for all writes at or below
  *     it, and accepts no more (tablet-leader/read-waits). The content at that timestamp is then final.

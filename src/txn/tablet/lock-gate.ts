@@ -10,8 +10,8 @@
  *
  * lock-gate/closed-during-transfer. No lock is granted while a planned leadership transfer runs, however long it takes.
  * lock-gate/leases-pass. A holder's commit may wait for the renewal of its catalog lease, which is a new transaction
- *     (ADR 94). That begins with a `key-share` lock without a wait. So while the gate waits for holders, such a request
- *     makes its transaction one of them.
+ *     (design/sql.md#catalog-leases). That begins with a `key-share` lock without a wait. So while the gate waits for
+ *     holders, such a request makes its transaction one of them.
  */
 import type { RowLockRequest, TransactionId } from "../tablet-protocol.ts";
 

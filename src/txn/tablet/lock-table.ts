@@ -13,7 +13,8 @@
  *     Only an upgrade goes before requests of transactions that hold nothing, because these may wait for what the
  *     upgrading transaction holds. The other exceptions are `overtake`, which resolves a deadlock, and the next rule.
  * lock-table/yields. A request with `turnMs` blocks no other while a transaction that blocked it on arrival still does.
- *     Then its turn begins: it blocks later requests like any other, and expires after `turnMs` (ADR 211).
+ *     Then its turn begins: it blocks later requests like any other, and expires after `turnMs`
+ *     (design/sql.md#table-locks).
  * lock-table/grants-eagerly. What can be granted is granted: after each step, every waiting request conflicts with a
  *     holder or an earlier request.
  * lock-table/pin-stays. A pin ends only by `unpin`, whatever happens to the hints of its transaction.

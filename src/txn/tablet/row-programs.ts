@@ -4,7 +4,8 @@
  * Owns    one request for `compute`: its round trip to the thread, and how much it reads.
  * Leaves  the proof of leadership, intents and the timestamp cache to `tablet-leader.ts`, which has settled the range
  *         before.
- * Source  sending the query to the data: Bacon et al. 2017, "Spanner: Becoming a SQL System", section 3; ADR 31.
+ * Source  sending the query to the data: Bacon et al. 2017, "Spanner: Becoming a SQL System", section 3;
+ *         design/sql.md#scans.
  *
  * row-program/optional. Programs are only an optimization. On any failure the response is `done`, and the gateway falls
  *     back to a plain scan. So an error of the query is raised there, for the right row.

@@ -1,5 +1,5 @@
 /**
- * The fixtures of the releases (ADR 192). `VERSION.tar.gz` has a directory for each consensus engine:
+ * The fixtures of the releases (design/package.md#bundles). `VERSION.tar.gz` has a directory for each consensus engine:
  *
  *     data/          the data directory of a node that was killed, so it has checkpoints and a log to replay
  *     backup/        a full backup and an increment of it; encrypted for Paxos

@@ -1,4 +1,4 @@
-/** Hostile statements against three real processes: each fails alone, and the leader stays (ADR 60). */
+/** Hostile statements against three real processes: each fails alone, and the leader stays (design/sql.md#budgets). */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,6 +1,6 @@
 /**
- * Large statements on real processes (ADR 99): `kill -9` during an UPDATE, failures in the last row, and the restore of
- * a dump with foreign keys.
+ * Large statements on real processes (design/sql.md#large-statements): `kill -9` during an UPDATE, failures in the last
+ * row, and the restore of a dump with foreign keys.
  *
  * `ALTHING_LONG=1` updates 5,000,000 rows, and kills at more points.
  */

@@ -1,6 +1,6 @@
 /**
- * Rewrites and new indexes on three real processes (ADR 49), with writers at all nodes. While a rewrite runs, the
- * leader is killed with `kill -9`.
+ * Rewrites and new indexes on three real processes (design/sql.md#online-schema-changes), with writers at all nodes.
+ * While a rewrite runs, the leader is killed with `kill -9`.
  *
  * `ALTHING_LONG=1` kills seven times, on a larger table: by turns the leader, and the node of the statement.
  */

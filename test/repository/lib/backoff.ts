@@ -1,4 +1,7 @@
-/** Finds backoff formulas outside `src/base/backoff.ts` (ADR 74). The patterns are heuristics over single lines. */
+/**
+ * Finds backoff formulas outside `src/base/backoff.ts` (design/package.md#clients). The patterns are heuristics over
+ * single lines.
+ */
 import type { Problems, Tree } from "./tree.ts";
 
 const power = String.raw`(?:\d \*\* [(a-zA-Z]|Math\.pow\()`;

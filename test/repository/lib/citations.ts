@@ -29,6 +29,10 @@ export function citationsWithoutTarget(tree: Tree): readonly string[] {
       )) {
         report(cited, "this repository");
       }
+      for (const [cited, page, anchor] of line.matchAll(/\bdesign\/([\w-]+\.md)#([\w-]+)/g)) {
+        const headings = tree.get(`docs/design/${page}`)?.toLowerCase().replaceAll(" ", "-");
+        if (headings?.includes(`\n##-${anchor}\n`) !== true) report(cited, "docs/design");
+      }
       for (const [cited, page] of line.matchAll(/\breference\/([\w-]+\.md)/g)) {
         if (!tree.has(`docs/reference/${page}`)) report(cited, "docs/reference");
       }

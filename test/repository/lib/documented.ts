@@ -160,18 +160,3 @@ function placeOf(page: string, path: string): readonly [place: string, text: str
     .filter((line) => new RegExp(`^\\| \`${path.slice(group.length + 1)}[ \`]`).test(line));
   return group === "" || row.length === 0 ? ["", ""] : [place, row.join("\n")];
 }
-
-/** Decisions are named by their numbers, so no two have the same one, and the title begins with it. */
-export function misnumberedDecisions(tree: ReadonlyMap<string, string>): Problems {
-  const problems: string[] = [];
-  const seen = new Map<number, string>();
-  for (const [path, text] of tree) {
-    const number = Number(/^docs\/adr\/(\d{4})-/.exec(path)?.[1]);
-    if (Number.isNaN(number)) continue;
-    const other = seen.get(number);
-    if (other !== undefined) problems.push(`${path} has the number of ${other}`);
-    if (!text.startsWith(`# ${number}. `)) problems.push(`${path} does not begin with "# ${number}. "`);
-    seen.set(number, path);
-  }
-  return problems;
-}

@@ -1,5 +1,6 @@
 /**
- * DDL concurrently with DML under catalog leases (ADR 94), while tablets split inside the catalog and the tables.
+ * DDL concurrently with DML under catalog leases (design/sql.md#catalog-leases), while tablets split inside the catalog
+ * and the tables.
  *
  * One client stores a rising generation number with DDL: in a column default, in a view, or in a table that it
  * truncates. Another one creates and drops indexes, and locks a table. The other clients write and read, and wait in

@@ -1,7 +1,7 @@
 /**
- * Uploads of new objects on all nodes at the same time, as a part of `files-scenario.ts`. So the nodes guess what they read (ADR
- * 40). Some guesses are wrong:
- * another node has just taken the name, or has renamed the folder.
+ * Uploads of new objects on all nodes at the same time, as a part of `files-scenario.ts`. So the nodes guess what they
+ * read (design/files.md#small-requests). Some guesses are wrong: another node has just taken the name, or has renamed
+ * the folder.
  *
  * - Puts of one name, with and without conditions, are linearizable. The folder has the last one when it is renamed.
  * - The bucket counts each object once.

@@ -1,5 +1,6 @@
 /**
- * Rewrites and new indexes beside writers (ADR 49), while tablets split at the table's storages. Each writer has rows of its own, and a model of them.
+ * Rewrites and new indexes beside writers (design/sql.md#online-schema-changes), while tablets split at the table's
+ * storages. Each writer has rows of its own, and a model of them.
  *
  * What must hold: a writer finds exactly the rows of its model, by a scan and by an index. No statement fails for a duplicate, because there never is one. In the
  * end each index has one entry for each row, and no change log or orphaned chunk is left.

@@ -1,6 +1,6 @@
 /**
  * The disks of a node that has `blobDirs`. Start here.
- * Source  ADR 165.
+ * Source  design/files.md#several-disks.
  * Owns    opening and closing them, their ticks, and their status.
  * Leaves  the choice of a disk to `spread-blobs.ts`, and the repair of lost blobs to `fs/upkeep/upkeep.ts`.
  */

@@ -1,6 +1,6 @@
 /**
- * The changes that one statement makes to roles, and the limits that the cluster's permissions set on them (ADR 132).
- * They take effect when the transaction commits.
+ * The changes that one statement makes to roles, and the limits that the cluster's permissions set on them
+ * (design/security.md#sql-roles). They take effect when the transaction commits.
  *
  * role-changes/no-more-than-creator. A new role gets the permission `connect` on databases to which its creator may
  *     connect, and no other. A role that has more than its editor would give it can be changed only by a client with

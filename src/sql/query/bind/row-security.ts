@@ -1,5 +1,5 @@
 /**
- * Applies row-level security policies to the tables of a statement (ADR 133).
+ * Applies row-level security policies to the tables of a statement (design/security.md#privileges-and-policies).
  * Source  PostgreSQL's documentation: section 5.8, and CREATE POLICY with its table of the policies for each command.
  *
  * row-security/default-deny. Without a permissive policy for the role and the command, no row is visible or accepted.

@@ -1,7 +1,7 @@
 /**
- * A row program is the plan fragment that a tablet applies to the rows of a large scan before it sends them (ADR 31):
- * filter, projection or partial aggregation. This file runs it in a reader thread, with the loops of `loops/`.
- * `plan-program.ts` builds it.
+ * A row program is the plan fragment that a tablet applies to the rows of a large scan before it sends them
+ * (design/sql.md#scans): filter, projection or partial aggregation. This file runs it in a reader thread, with the
+ * loops of `loops/`. `plan-program.ts` builds it.
  *
  * pushdown/packed-pages. The output is packed by column (`loops/packed-page.ts`), unless the scan needs keys or stored
  *     rows. One scan may receive packed pages and plain ones, in key order.

@@ -1,6 +1,6 @@
 /**
  * Batches the reads of a plan that runs once per outer row, and those of a scan over many ranges.
- * Source  YugabyteDB's documentation, "Join strategies" (batched nested loop join); ADR 92.
+ * Source  YugabyteDB's documentation, "Join strategies" (batched nested loop join); design/sql.md#execution.
  *
  * The plan still runs row by row. When one of its scans needs a range, it also computes the ranges that it will need
  * for the next outer rows, reads all in one request, and keeps the pages:

@@ -1,4 +1,4 @@
-/** Forces all statements of a test server onto one path (ADR 96). */
+/** Forces all statements of a test server onto one path (design/sql.md#execution). */
 import type { TransactionService } from "../../../txn/transaction-service.ts";
 import { StatementCache } from "../../execution/statement-cache.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -7,7 +7,7 @@ import { type ParsedStatement, parseStatements } from "../../syntax/parse-statem
 /**
  * `general`: every statement is parsed, and every call to the transaction layer suspends it.
  * `short`: every statement is found in the cache, as a template if it has one.
- * `threads`: as `short`, and every query that can run in a query thread does (ADR 97).
+ * `threads`: as `short`, and every query that can run in a query thread does (design/sql.md#budgets).
  */
 export type ExecutionPath = "general" | "short" | "threads";
 
