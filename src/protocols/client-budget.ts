@@ -25,7 +25,7 @@ export const UPLOAD_BYTES_MAX: number = 8 * 1024 * 1024;
 export interface ClientBudget {
   /** Bytes of requests that are being received, or that wait for their user's turn on the main thread. */
   readonly pending: Resource;
-  /** Bytes of requests of the HTTP API that are being executed, which may wait for a lock. */
+  /** Bytes of HTTP requests that are executing, perhaps waiting for a lock, and of responses that are cached. */
   readonly running: Resource;
   /** Bytes of responses that clients have not read. They are charged once they are built. */
   readonly unread: Resource;

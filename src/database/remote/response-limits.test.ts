@@ -1,7 +1,9 @@
 /** txn-session/bounded-response: a small call never makes the node load or encode much more than the limit. */
 // @slow
+
 import { beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { Resource, userAccount } from "../../base/ledger.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
 import { requestedLocks } from "../../txn/testing/memory-link.ts";
 import type { IsolationLevel, StepResult, TransactionStep } from "../../txn/transaction-service.ts";
@@ -171,4 +173,24 @@ it("a scan returns short pages, and its callers still get every row", async () =
     expect(await cluster.until(count)).toBe(SMALL_ROWS + LARGE_ROWS);
   }
   expect((await cluster.collect(rowsAt(service, range, page.at))).flat()).toHaveLength(LARGE_ROWS);
+});
+
+it("txn-session/charged-cache: above its share of cached responses, a user's transaction is rolled back", async () => {
+  const memory = new Resource({ name: "memory", unit: "bytes", max: 2 * VALUE_BYTES, next: "wait" });
+  const transactions = new OpenTransactions({ clock, openMax: 10 });
+  const charged = new TransactionSessions(cluster.newGateway(), transactions, memory);
+  const read = (user: string, handle: number, isRetry = false) => {
+    const action = { type: "run", writes: [], step: { type: "read", keys: storedKeys(1) } } as const;
+    const options = { level: "repeatable-read" } as const;
+    const owner = { name: user, account: userAccount(user), watch: () => () => undefined };
+    const call = { handle: Uint8Array.of(handle), number: 1, isRetry, options, action };
+    return cluster.until(charged.respond(call, undefined, owner));
+  };
+  for (const handle of [1, 2]) await read("ada", handle);
+  await expect(read("ada", 3)).rejects.toMatchObject({ code: "GROUP_OVERLOADED" });
+  expect(await read("ada", 3, true)).toMatchObject({ result: { type: "failed", outcome: { type: "retry" } } });
+  expect(await read("bob", 4)).toMatchObject({ result: { type: "values" } });
+  expect([transactions.size, memory.used]).toEqual([3, 3 * VALUE_BYTES]);
+  transactions.close();
+  expect(memory.used).toBe(0);
 });

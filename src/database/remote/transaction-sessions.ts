@@ -14,6 +14,8 @@
  * txn-session/stateless-read. A `read` leaves no state. A retry reads again, which changes nothing.
  * txn-session/bounded-response. A response has at most `READ_BYTES_MAX` bytes of values, checked before it is encoded.
  *     A scan returns a shorter page. A larger read is rejected, and the client retries it in pages (`paged-read.ts`).
+ * txn-session/charged-cache. A large cached response is charged to the transaction's user. Above the user's share the
+ *     transaction is rolled back, and its client retries it.
  * txn-session/checked-snapshot. Rows of SQL are returned or cached only after a check at the snapshot at which they
  *     were read. That need not be the `at` of the scan: the gateway ignores it if the transaction has a fixed snapshot.
  *
@@ -25,8 +27,9 @@
  * write a second time, perhaps over a newer value. One response per transaction is enough, because a client sends call
  * 4 only after it has the response to call 3.
  */
+
 import { AlthingError } from "../../base/errors.ts";
-import { type Account, Resource } from "../../base/ledger.ts";
+import { type Account, Holding, Resource } from "../../base/ledger.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type {
   KeyWatchCall,
@@ -58,6 +61,8 @@ interface LastCall {
 }
 
 const PAGE_BYTES = 4 * 1024 * 1024;
+/** txn-session/charged-cache. The limit on open transactions bounds smaller responses. */
+const CHARGED_BYTES_MIN = 64 * 1024;
 /** With these, one user reaches neither the gateway's limit on watch calls, nor from three nodes that of a tablet. */
 const WATCHED_KEYS_MAX = 27_000;
 const WATCH_CALL_KEYS_MIN = 4;
@@ -73,6 +78,8 @@ class Session implements OpenTransaction<LastCall> {
   readonly plain: PlainTransaction;
   last: LastCall = { number: 0, response: ROLLED_BACK };
   onEnd: (() => void) | undefined;
+  /** txn-session/charged-cache */
+  cached: Holding | undefined;
 
   constructor(plain: PlainTransaction) {
     this.plain = plain;
@@ -96,8 +103,11 @@ export class TransactionSessions {
     max: WATCHED_KEYS_MAX,
     next: "close some watches",
   });
+  readonly #memory: Resource | undefined;
 
-  constructor(service: TransactionService, transactions: OpenTransactions) {
+  /** `memory`: txn-session/charged-cache. Default: nothing is charged. */
+  constructor(service: TransactionService, transactions: OpenTransactions, memory?: Resource) {
+    this.#memory = memory;
     this.#service = service;
     this.#transactions = transactions;
     this.#sessions = transactions.addProtocol();
@@ -139,7 +149,13 @@ export class TransactionSessions {
     if (number !== 1 || call.isRetry) return notOpen(action, call.isRetry); // txn-session/unknown-commit
     const begin = (): Session => new Session(this.#service.begin(call.options));
     const begun = this.#sessions.begin(handle, begin, { account: owner?.account });
-    begun.onEnd = owner?.watch(() => this.#sessions.rollBack(handle));
+    const stopWatching = owner?.watch(() => this.#sessions.rollBack(handle));
+    begun.cached = owner && this.#memory && new Holding(this.#memory, owner.account);
+    begun.onEnd = () => {
+      stopWatching?.();
+      begun.cached?.close();
+      begun.cached = undefined;
+    };
     return await this.#execute(handle, begun, call, action, checkReader);
   }
 
@@ -188,10 +204,25 @@ export class TransactionSessions {
       }
       const result = await runLimited(plain, action.writes, action.step, checkReader);
       if (result.type === "failed" && !result.isRecoverable) this.#sessions.end(handle, session.last);
+      else this.#chargeCached(handle, session, result);
       return { type: "result", result };
     });
     session.last = { number, response }; // before any await: a retry may arrive at any time from now on
     return response;
+  }
+
+  /** txn-session/charged-cache. Throws GROUP_OVERLOADED. */
+  #chargeCached(handle: string, session: Session, result: StepResult): void {
+    const { cached } = session;
+    if (cached === undefined) return;
+    cached.close();
+    let bytes = result.type === "values" ? bytesOf(result.values) : 0;
+    if (result.type === "rows") for (const [key, value] of result.rows) bytes += key.length + value.length;
+    if (bytes < CHARGED_BYTES_MIN) return;
+    const { resource, account } = cached;
+    if (resource.admits(account)) return cached.charge(bytes);
+    this.#sessions.end(handle, session.rollBack(false));
+    throw resource.rejection(account, "continue the transaction, which was rolled back");
   }
 }
 

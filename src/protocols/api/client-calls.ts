@@ -44,7 +44,7 @@ export class ClientCalls {
 
   constructor(options: ClientCallsOptions) {
     this.#options = options;
-    this.#sessions = new TransactionSessions(options.service, options.transactions);
+    this.#sessions = new TransactionSessions(options.service, options.transactions, options.budget.running);
   }
 
   close(): void {
