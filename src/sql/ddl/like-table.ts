@@ -27,7 +27,7 @@ const bits = {
   storage: 256,
 };
 
-type Source = Pick<Table, "columns" | "constraints" | "indexes" | "extendedStatistics">;
+type Source = Pick<Table, "columns" | "constraints" | "indexes" | "extendedStatistics" | "announced">;
 
 export class LikeTable {
   readonly #ddl: DdlContext;
@@ -37,7 +37,10 @@ export class LikeTable {
   constructor(ddl: DdlContext, { relation, options = 0 }: TableLikeClause) {
     this.#ddl = ddl;
     this.#options = options;
-    this.#source = sourceOf(ddl, relation);
+    const source = sourceOf(ddl, relation);
+    // An ALTER TABLE that is still validating them may fail (online-ddl/check-resolved).
+    const constraints = source.constraints.filter(({ oid }) => source.announced?.constraints.includes(oid) !== true);
+    this.#source = { ...source, constraints };
   }
 
   get columns(): readonly Column[] {
