@@ -340,7 +340,8 @@ export class CatalogChange {
     });
     if (missing.length === 0 && !this.#usesSnapshot) return;
     // The strongest first: two statements that had both taken the weaker lock of a key would wait for each other.
-    missing.sort(([a, x], [b, y]) => Number(x === "key-share") - Number(y === "key-share") || (a < b ? -1 : 1));
+    const orderOf = ([name, strength]: readonly string[]): string => `${Number(strength === "key-share")} ${name}`;
+    missing.sort((a, b) => (orderOf(a) < orderOf(b) ? -1 : 1));
     const keyOf = (name: string): Uint8Array => objectLockKey(this.database, name);
     const [first, ...others] = missing;
     if (first !== undefined) await lock(this.statement, keyOf(first[0]), first[1]); // `lock` counts those that it takes

@@ -6,7 +6,8 @@ import type { CatalogObject, Oid, Sequence, Table } from "./relation.ts";
 const byKind: CatalogIndex = ({ kind }) => [kind];
 const byOwner: CatalogIndex = ({ owner }) => [owner];
 const byRowStorage: CatalogIndex = (object) => (object.kind === "table" ? [`${object.rows.storage}`] : []);
-const byDefinedOid: CatalogIndex = (object) => partsOf(object).defined.map(String);
+const byDefinedOid: CatalogIndex = (object) =>
+  partsOf(object).defined.flatMap((oid) => (oid === object.oid ? [] : `${oid}`));
 const byReferencedOid: CatalogIndex = (object) => partsOf(object).referenced.map(String);
 
 const byReferencedTable: CatalogIndex = (object) =>

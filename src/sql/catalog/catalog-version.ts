@@ -31,7 +31,8 @@ interface VersionOptions {
 /** An index for the objects of one version. */
 interface IndexEntries {
   readonly objects: IntegerMap<CatalogObject>;
-  readonly oids: StringMap<IntegerMap<Oid>>;
+  /** Most terms have one object, which needs no map. */
+  readonly oids: StringMap<Oid | IntegerMap<Oid>>;
 }
 
 const NO_OIDS = new IntegerMap<Oid>();
@@ -128,7 +129,9 @@ export class CatalogVersion implements Catalog {
 
   find(index: CatalogIndex, term: string): CatalogObject[] {
     const oids = this.#entriesOf(index).oids.get(term);
-    return oids === undefined ? [] : oids.values().map((oid) => this.objectOf(oid) as CatalogObject); // it is indexed
+    if (oids === undefined) return [];
+    const found = typeof oids === "number" ? [oids] : oids.values();
+    return found.map((oid) => this.objectOf(oid) as CatalogObject); // the index has only this version's objects
   }
 
   /** catalog/incremental */
@@ -139,8 +142,13 @@ export class CatalogVersion implements Catalog {
     const batch = {};
     let { oids } = known;
     const put = (term: string, oid: Oid, isAdded: boolean): void => {
-      const list = (oids.get(term) ?? NO_OIDS).with(oid, isAdded ? oid : undefined, batch);
-      oids = oids.with(term, list.isEmpty ? undefined : list, batch);
+      const old = oids.get(term) ?? oid;
+      if (old === oid) oids = oids.with(term, isAdded ? oid : undefined, batch);
+      else {
+        const others = typeof old === "number" ? NO_OIDS.with(old, old, batch) : old;
+        const all = others.with(oid, isAdded ? oid : undefined, batch);
+        oids = oids.with(term, all.isEmpty ? undefined : all, batch);
+      }
     };
     for (const [before, after] of this.#objects.differencesFrom(known.objects)) {
       if (before !== undefined) for (const term of index(before)) put(term, before.oid, false);
