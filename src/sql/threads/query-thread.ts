@@ -2,7 +2,7 @@
 import { Deferred } from "../../base/deferred.ts";
 import type { PooledThread } from "../../ports/thread-pool.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { CatalogObject } from "../catalog/relation.ts";
+import { replaying } from "../catalog/catalog-version.ts";
 import type { QueryThreadOptions, ThreadHandle, ThreadMessage } from "../contract/query-threads.ts";
 import type { FromThread, ToThread } from "./messages.ts";
 
@@ -54,16 +54,18 @@ export class QueryThread implements PooledThread {
     if (!this.hasEnded) this.#handle.send(message as ThreadMessage); // all messages are plain data
   }
 
-  /** Sends the catalog unless the thread has it. Versions are immutable, so identity is equality. */
+  /** Sends the objects that the thread lacks. Versions are immutable, so identity is equality. */
   async useCatalog(catalog: Catalog, pause: (() => Promise<void>) | undefined): Promise<void> {
     if (this.#catalog === catalog) return;
-    this.#catalog = catalog;
-    const all: CatalogObject[] = [...catalog.objects()];
+    const known = this.#catalog;
+    this.#catalog = undefined; // until all parts are sent
+    const all = known === undefined ? [...catalog.objects()] : replaying(catalog.changesSince(known));
     for (let at = 0; at === 0 || at < all.length; at += OBJECTS_PER_MESSAGE) {
       if (at > 0) await pause?.();
-      const objects = all.slice(at, at + OBJECTS_PER_MESSAGE);
-      this.send({ type: "catalog", version: catalog.version, objects, isFirst: at === 0 });
+      const changes = all.slice(at, at + OBJECTS_PER_MESSAGE);
+      this.send({ type: "catalog", version: catalog.version, changes, isFirst: known === undefined && at === 0 });
     }
+    this.#catalog = catalog;
   }
 
   end(): void {
