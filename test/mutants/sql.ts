@@ -272,6 +272,30 @@ export const sqlMutants: readonly Mutant[] = [
     why: "a new index misses the row of a transaction that was writing",
   },
   {
+    name: "draft-not-validated",
+    engine: "unit",
+    invariant: "catalog/validated-draft",
+    test: "src/sql/session/lost-locks.test.ts",
+    edits: [
+      {
+        file: "src/sql/catalog/catalog-draft.ts",
+        find: "if (conflictOf(locks, ObjectLocks.of(base, newest)) !== undefined) throw concurrentUpdate();",
+        replace: "void [locks, ObjectLocks];",
+      },
+    ],
+    why: "after a leader change, a transaction commits a view of a table that another one has changed",
+  },
+  {
+    name: "stored-sql-locks-no-names",
+    engine: "unit",
+    invariant: "object-locks/commute",
+    test: "src/sql/session/concurrent-ddl.test.ts",
+    edits: [
+      { file: "src/sql/catalog/object-locks.ts", find: 'mention === "" || mention.includes(".")', replace: "false" },
+    ],
+    why: "a view reads a table that a concurrent transaction has created earlier in its search path",
+  },
+  {
     name: "failed-transaction-goes-on",
     engine: "unit",
     invariant: "txn-block/failed-state",

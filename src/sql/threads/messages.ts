@@ -13,7 +13,8 @@ import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import { decodeRange, encodeRange, type KeyRange } from "../../keyspace/key-range.ts";
 import type { RangeScans, RowPage } from "../../txn/transaction-service.ts";
 import type { BudgetLimit } from "../budget/memory-pool.ts";
-import type { CatalogObject, DatabaseStatistics, Oid } from "../catalog/relation.ts";
+import type { CatalogChange } from "../catalog/catalog-version.ts";
+import type { DatabaseStatistics, Oid } from "../catalog/relation.ts";
 import type { LoopOptions } from "../query/loops/loop-options.ts";
 import type { SqlErrorFields } from "../sql-error.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
@@ -55,8 +56,8 @@ type Buffers = readonly Uint8Array[];
 
 /** `otherBytes`: the memory that the node's other statements hold. */
 export type ToThread =
-  /** A part of the catalog for the following queries. It replaces the previous catalog if `isFirst`. */
-  | { readonly type: "catalog"; readonly version: number; readonly objects: CatalogObject[]; readonly isFirst: boolean }
+  /** Changes of the catalog for the following queries. They apply to an empty one if `isFirst`. */
+  | { readonly type: "catalog"; readonly version: number; readonly changes: CatalogChange[]; readonly isFirst: boolean }
   /** The buffer has the parameters. */
   | { readonly type: "query"; readonly request: QueryRequest; readonly otherBytes: number; readonly buffers: Buffers }
   | {

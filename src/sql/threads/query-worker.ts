@@ -17,7 +17,6 @@ import { Budget, limitErrorOf } from "../budget/budget.ts";
 import { MemoryPool } from "../budget/memory-pool.ts";
 import { runSteps } from "../budget/steps.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { CatalogObject, Oid } from "../catalog/relation.ts";
 import type { ThreadMessage } from "../contract/query-threads.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { SessionNames } from "../execution/catalog-names.ts";
@@ -51,12 +50,13 @@ class Aborted extends Error {
   override readonly name = "Aborted";
 }
 
+const EMPTY_CATALOG = new CatalogVersion(0, new Map());
+
 /** The parser must be loaded, because views are stored as text. */
 export class QueryWorker {
   readonly #ports: QueryWorkerPorts;
-  #objects = new Map<Oid, CatalogObject>();
-  #version = 0;
-  #catalog: { readonly catalog: CatalogVersion; readonly plans: PlanCache } | undefined;
+  #catalog = EMPTY_CATALOG;
+  #plans = new PlanCache();
   #query: WorkerQuery | undefined;
 
   constructor(ports: QueryWorkerPorts) {
@@ -68,20 +68,14 @@ export class QueryWorker {
     const message = received as ToThread; // from `query-thread.ts`
     switch (message.type) {
       case "catalog":
-        if (message.isFirst) this.#objects = new Map();
-        for (const object of message.objects) this.#objects.set(object.oid, object);
-        this.#version = message.version;
-        this.#catalog = undefined;
+        this.#catalog = (message.isFirst ? EMPTY_CATALOG : this.#catalog).with(message.version, message.changes);
+        this.#plans = new PlanCache();
         return;
       case "query": {
         assert(this.#query === undefined, "thread-pool/exclusive: a thread runs one query at a time");
-        const { catalog, plans } = (this.#catalog ??= {
-          catalog: new CatalogVersion(this.#version, this.#objects),
-          plans: new PlanCache(),
-        });
         const query = new WorkerQuery(this.#ports, message.request, message.otherBytes);
         this.#query = query;
-        void query.run(catalog, plans, message.buffers[0] ?? EMPTY_BYTES).then(({ outcome, rows }) => {
+        void query.run(this.#catalog, this.#plans, message.buffers[0] ?? EMPTY_BYTES).then(({ outcome, rows }) => {
           this.#query = undefined;
           this.#send({ type: "end", outcome, buffers: rows.length > 0 ? [rows] : [] });
           this.#ports.onIdle?.();
