@@ -29,6 +29,7 @@
  * keys again.
  */
 import { migrateKeys } from "../access/migrate-keys.ts";
+import { SecretBox } from "../access/secret-box.ts";
 import { assert } from "../base/assert.ts";
 import { type Incarnation, logIndex, META_GROUP, type NodeId, nodeId, sessionId, term } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
@@ -241,12 +242,16 @@ async function restoreState(
   if (content.rows !== undefined && keyspace !== undefined && keyspace.keys > 0) {
     const { cuts } = keyspace;
     const sagas = new RestoredSagas(Math.floor(wallUs / 1_000), plan.isHeld === true);
+    const boxes = secrets.from && {
+      from: new SecretBox(kernels, secrets.from),
+      to: new SecretBox(kernels, secrets.to),
+    };
     await fillTablets(ports, {
       nodeId: member.id,
       engines,
       tablets: declareTablets(store, point, { configuration: start.configuration, cuts }),
       start,
-      rows: sagas.rowsOf(subscribers.rowsOf(content.rows)),
+      rows: sagas.rowsOf(subscribers.rowsOf(content.rows, boxes)),
       at: timestamp(Math.max(1, store.timestampBound)), // restore/kept-state: the new cluster begins above it
       onProgress: (keys) => {
         plan.signal?.throwIfAborted();

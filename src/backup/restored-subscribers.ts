@@ -5,13 +5,15 @@
  * restore/invalid-slots. Replication slots become invalid. A consumer that simply continued would keep rows that the
  *     new cluster does not have, and never learn of it.
  * restore/no-webhooks. A restore may be a test, next to the running cluster, so it omits the URLs of webhooks. Their
- *     events wait until an administrator sets them again.
+ *     events wait until an administrator sets them again. A recovery keeps them, and encrypts their tokens with the new
+ *     cluster secret.
  */
 import { BytesError } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
 import { CHANGE_ROWS, decodeState, encodeJson } from "../database/changes/log-rows.ts";
 import { decodeTuple, encodeTuple } from "../keyspace/tuple.ts";
-import { WEBHOOKS } from "../node/events/subscription-rows.ts";
+import { WEBHOOKS, webhookRows } from "../node/events/subscription-rows.ts";
+import { type SecretBoxes, withResealedToken } from "../node/events/webhook-tokens.ts";
 import type { KeyspaceRows } from "./keyspace-rows.ts";
 
 /** Their names. */
@@ -37,14 +39,18 @@ export class RestoredSubscribers {
     return { webhooks: [...this.#webhooks], slots: [...this.#slots] };
   }
 
-  rowsOf(rows: KeyspaceRows): KeyspaceRows {
+  /** `boxes` is undefined if the secret of the old cluster is unknown. */
+  rowsOf(rows: KeyspaceRows, boxes: SecretBoxes | undefined): KeyspaceRows {
     return (visitor) =>
       rows((key, keyLength, bytes, start, end) => {
-        if (this.#omitsWebhooks && startsWith(key, keyLength, WEBHOOK_PREFIX)) {
+        const isWebhook = startsWith(key, keyLength, WEBHOOK_PREFIX);
+        if (isWebhook && this.#omitsWebhooks) {
           const name = ifValid(() => decodeTuple(key.subarray(0, keyLength))[WEBHOOKS.length]);
           if (typeof name === "string") this.#webhooks.add(name); // restore/no-webhooks
           return;
         }
+        const resealed = isWebhook && boxes ? ifValid(() => reseal(bytes.subarray(start, end), boxes)) : undefined;
+        if (resealed !== undefined) return visitor(key, keyLength, resealed, 0, resealed.length);
         const isLog = startsWith(key, keyLength, LOG_PREFIX);
         const state = isLog ? ifValid(() => decodeState(bytes.subarray(start, end))) : undefined;
         if (state?.owner.kind !== "slot") return visitor(key, keyLength, bytes, start, end);
@@ -53,6 +59,12 @@ export class RestoredSubscribers {
         visitor(key, keyLength, invalid, 0, invalid.length);
       });
   }
+}
+
+function reseal(row: Uint8Array, boxes: SecretBoxes): Uint8Array | undefined {
+  const webhook = webhookRows.decode(row);
+  const resealed = webhook && withResealedToken(webhook, boxes);
+  return resealed && webhookRows.encode(resealed);
 }
 
 function startsWith(key: Uint8Array, keyLength: number, prefix: Uint8Array): boolean {

@@ -19,6 +19,19 @@ interface Cluster {
 /** No access key has a space in its id. */
 const ownerOf = ({ name, url }: Webhook): SecretOwner => ({ id: `webhook ${name}`, user: JSON.stringify(url) });
 
+/** Those of an old cluster and of the one that replaces it. */
+export interface SecretBoxes {
+  readonly from: SecretBox;
+  readonly to: SecretBox;
+}
+
+/** Undefined: the webhook has no token that `from` can decrypt. Throws `BytesError`. */
+export function withResealedToken(webhook: StoredWebhook, { from, to }: SecretBoxes): StoredWebhook | undefined {
+  if (typeof webhook.sealedToken !== "string") return undefined;
+  const sealed = to.reseal(fromBase64(webhook.sealedToken), ownerOf(webhook), from);
+  return sealed && { ...webhook, sealedToken: toBase64(sealed) };
+}
+
 export class WebhookTokens {
   readonly #ports: Pick<Ports, "kernels" | "random">;
   readonly #cluster: Cluster;
@@ -45,8 +58,7 @@ export class WebhookTokens {
     if (sealedToken === undefined) return webhook;
     const token = this.#box?.open(fromBase64(sealedToken), ownerOf(webhook));
     if (token !== undefined) return { ...webhook, token };
-    const reason =
-      "its token cannot be decrypted, as after a recovery; its events wait for `althing events webhook set`";
+    const reason = "its token cannot be decrypted; its events wait for `althing events webhook set`";
     throw new AlthingError("NOT_FOUND", `Cannot call the webhook ${webhook.name}: ${reason}`);
   }
 
