@@ -1,5 +1,4 @@
 /** The packed tarball in a user's project: the README's code, and each system through the installed command. */
-import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -13,7 +12,7 @@ let project: InstalledProject;
 let endpoint = "";
 
 beforeAll(async () => {
-  project = await InstalledProject.create(["vite", "drizzle-orm"]);
+  project = await InstalledProject.create(["vite"]);
   endpoint = await project.startNode();
   await althing("fs", "mkdir", "buecher");
 });
@@ -28,15 +27,11 @@ async function outputOf(running: Promise<CliResult>): Promise<string> {
 const althing = (...args: readonly string[]): Promise<string> =>
   outputOf(project.althing(...args, "--endpoints", endpoint));
 
-test("the code of the README runs, and its data survives a restart", async () => {
-  const [drizzle = "", excerpt = "", ...others] = codeBlocks("README.md");
+test("the code of the README runs", async () => {
+  const [program = "", ...others] = codeBlocks("README.md");
   expect(others).toEqual([]);
-  // installed-shop.test.ts runs the application that the excerpt comes from.
-  const shop = ["app", "sagas"].map((name) => readFileSync(join(root, `examples/shop/${name}.ts`), "utf8")).join("");
-  for (const line of excerpt.split("\n")) expect(shop).toContain(line.replace(/ \/\/.*/, "").trim());
-  await project.write({ "readme/app.ts": drizzle });
-  expect(await outputOf(project.program("readme/app.ts"))).toBe("[ { id: 1, name: 'Ada' } ]\n");
-  expect(await outputOf(project.program("readme/app.ts"))).toMatch(/^\[ \{ id: (?!1,)\d+, name: 'Ada' \} \]\n$/);
+  await project.write({ "readme/app.ts": program });
+  expect(await outputOf(project.program("readme/app.ts"))).toBe("Tea, 4 EUR [ { saga: 'ship' } ]\n");
 });
 
 test("the tutorial uses each service of an embedded node", async () => {
