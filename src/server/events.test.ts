@@ -292,7 +292,7 @@ describe("on", () => {
     await vi.waitFor(async () => expect(await runs()).toBe(2), WAIT);
   });
 
-  test("event-access/withheld-backlog: a table that is dropped before a revocation is detected", async () => {
+  test("event-access/withheld-backlog, feed/former-tables: a table that is dropped before a revocation is detected", async () => {
     const { subscribe, failure, runs } = await partitioned("rex");
     await client.sql.exec(`begin; revoke all on rex from rex; insert into rex values (1); drop table rex;
       create table rex (id int); grant all on rex to rex; commit`);

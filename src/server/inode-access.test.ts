@@ -113,7 +113,7 @@ describe("permissions", () => {
     const appended = await node.fetch(second.account, "files/kept/f?append=a", { method: "PUT", body: "z" });
     expect(appended.status).toBe(200);
     await write(first, { path: "f", inode: attributes.inode });
-    expect((await objects?.listVersions({ bucket: "kept", limit: 10 }))?.versions).toHaveLength(4);
+    expect((await objects?.listVersions({ bucket: "kept", limit: 10 }))?.versions).toHaveLength(5); // the append adds one too
   });
 
   test("every call is denied outside of them, reveals no name, and changes nothing", async () => {
