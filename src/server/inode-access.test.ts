@@ -357,6 +357,17 @@ describe("permissions", () => {
       await way(`anna/keyed ${name}`, `anna/any/${name}`);
       await way(`anna/plain ${name}`, `anna/keyless/plain ${name}`);
     }
+    const waysOfFolders: typeof ways = {
+      api: (from, to) => post("rename", `box/${from}/`, `${to}/`),
+      inode: (from, to) => rename(anna, from, to),
+    };
+    for (const [name, way] of Object.entries(waysOfFolders)) {
+      await create(`anna/folder-${name}/keyed`, true);
+      await expect.soft(way(`anna/folder-${name}`, `anna/keyless/${name}`), name).rejects.toMatchObject(DENIED);
+      await way(`anna/folder-${name}`, `anna/any/folder-${name}`);
+      await put(`anna/keyless/old-${name}/plain`);
+      await way(`anna/keyless/old-${name}`, `anna/keyless/new-${name}`);
+    }
   });
 
   test("pinned-bucket/same-bucket: the cached policy of a deleted bucket admits nothing in its successor", async () => {

@@ -36,10 +36,11 @@ export interface InodeOptions {
   /**
    * Throws ACCESS_DENIED. It is called in the transaction, with the current object key of each name that the request
    * uses. The key of a directory ends in `/`, and that of the root is empty. A kept inode has its last key,
-   * and `isKept`. Returns what the decision has relied on, which the transaction verifies (`pinned-bucket.ts`).
+   * and `isKept`. `movedFrom` is the old key of a renamed directory. Returns what the decision has relied on, which
+   * the transaction verifies (`pinned-bucket.ts`).
    */
   readonly authorize?:
-    | ((key: string, action: InodeAction, isKept?: boolean) => Promise<readonly PinnedBucket[]>)
+    | ((key: string, action: InodeAction, isKept?: boolean, movedFrom?: string) => Promise<readonly PinnedBucket[]>)
     | undefined;
   /** The caller is probably not permitted, so a write stores its bytes only after `authorize` has passed. */
   readonly isDoubtful?: boolean;

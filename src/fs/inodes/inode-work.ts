@@ -46,9 +46,10 @@ export class InodeView extends InodeFinder {
     this.#options = options;
   }
 
-  async authorize(key: string, actions: readonly InodeAction[], isKept = false): Promise<void> {
+  async authorize(key: string, actions: readonly InodeAction[], isKept = false, movedFrom?: string): Promise<void> {
     for (const action of actions) {
-      for (const { name: bucket, id, checks } of (await this.#options.authorize?.(key, action, isKept)) ?? []) {
+      const pins = await this.#options.authorize?.(key, action, isKept, movedFrom);
+      for (const { name: bucket, id, checks } of pins ?? []) {
         await bucketIn(this.rows, bucket, id); // pinned-bucket/same-bucket
         // pinned-bucket/object-checked. The root is not an object.
         if (key !== "") await runChecks(this.parts.versions, this.rows, [{ bucket, key, checks: checks?.get(key) }]);

@@ -165,8 +165,8 @@ export async function rename(work: InodeWork, request: Request<"rename">): Promi
   const source = existing(from.inode, from.path);
   const to = await work.entry(request.to, isExchange ? ["read", "delete"] : ["write"], source.isDirectory);
   const target = isExchange ? existing(to.inode, to.path) : to.inode;
-  await work.authorize(keyLike(source, to.path), actionsToName(source));
-  if (isExchange && target !== undefined) await work.authorize(keyLike(target, from.path), actionsToName(target));
+  await authorizeMove(work, source, to.path);
+  if (isExchange && target !== undefined) await authorizeMove(work, target, from.path);
   checkWritable(from.parent, to.parent, source, target);
   const action = `Cannot rename ${from.path} to ${to.path}`;
   if (target !== undefined && request.mode === "no-replace") throw errnoError("EEXIST", `${action}: that exists`);
@@ -190,7 +190,10 @@ export async function rename(work: InodeWork, request: Request<"rename">): Promi
   return result;
 }
 
-const keyLike = ({ isDirectory }: Inode, path: string): string => (isDirectory ? keyOfDirectory(path) : path);
+function authorizeMove(work: InodeWork, inode: Inode, path: string): Promise<void> {
+  if (!inode.isDirectory) return work.authorize(path, actionsToName(inode));
+  return work.authorize(keyOfDirectory(path), actionsToName(inode), false, keyOfDirectory(inode.path));
+}
 
 async function replaceDirectory(work: InodeWork, directory: DirectoryInode): Promise<void> {
   const { emptied } = work.change;

@@ -12,6 +12,8 @@ export interface InodeAccess {
   readonly isTree?: boolean;
   /** The file is deleted and still open. An object that has its key now is another one. */
   readonly isKept?: boolean;
+  /** The old key of a directory that is renamed. */
+  readonly movedFrom?: string | undefined;
 }
 
 export interface InodeCaller {

@@ -263,7 +263,7 @@ async function asReader<R>(
 function optionsOf(name: string, { bucket }: InBucket, { authorize }: InodeCaller): InodeOptions {
   if (authorize === undefined) return {};
   return {
-    authorize: (key, action, isKept = false) =>
-      authorize({ action, bucket, key, isKept, isTree: name === "rename" && key.endsWith("/") }),
+    authorize: (key, action, isKept = false, movedFrom) =>
+      authorize({ action, bucket, key, isKept, movedFrom, isTree: name === "rename" && key.endsWith("/") }),
   };
 }

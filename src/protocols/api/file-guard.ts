@@ -5,7 +5,8 @@
  * file-guard/authorize-first. Every call needs a permission for each path that it names, before any part of it is
  *     executed.
  * file-guard/customer-key-moves. A file with SSE-C that is copied, renamed or linked needs the permission to upload it
- *     with SSE-C under its new name. The transaction checks the source. A rename of a folder does not check its files.
+ *     with SSE-C under its new name. The transaction checks the source. A rename of a folder reads none of its files,
+ *     so the folder may move to a prefix where SSE-C is denied only from another such prefix.
  */
 
 import { hash } from "node:crypto";
@@ -54,6 +55,8 @@ export type FileAccess = readonly [
       readonly ifTagsMatter?: boolean;
       /** The policy sees an upload with SSE-C. */
       readonly hasCustomerKey?: boolean;
+      /** The old path of a folder that is renamed. */
+      readonly movedFrom?: string | undefined;
     },
 ];
 
@@ -88,7 +91,7 @@ export const accessesOf: Accesses = {
     return [
       ["s3:GetObject", from, { isPrefix }],
       ["s3:DeleteObject", from, { isPrefix }],
-      ["s3:PutObject", to, { isPrefix, copySource: isPrefix ? undefined : sourceOf(from) }],
+      ["s3:PutObject", to, isPrefix ? { isPrefix, movedFrom: from } : { isPrefix, copySource: sourceOf(from) }],
       ["s3:PutObjectTagging", to, { isPrefix, ifTagsMatter: true }],
       ...(isPrefix ? [["s3:ListBucket", from] as const] : []),
       ...versions.map((action): FileAccess => [action, from, { isPrefix, ifVersioned: true }]),
@@ -332,6 +335,16 @@ export async function fileDenial(
     checks.set(key, [...(checks.get(key) ?? []), { verify }]);
     onAdmitted?.({ name: bucket, id, checks });
   };
+  /** file-guard/customer-key-moves. Whether the folder takes uploads, but none with SSE-C. */
+  const deniesCustomerKey = async (folder: string): Promise<boolean> => {
+    const { bucket, key } = bucketAndPrefix("use", folder.endsWith("/") ? folder : `${folder}/`);
+    const { settings } = await objects.bucket(bucket);
+    // Not as a prefix, which a Deny for only a part of the folder would match.
+    const access = { action: "s3:PutObject", bucket, key } as const;
+    const allows = async (one: RequestContext): Promise<boolean> =>
+      await decide(objects, one, access, settings, new Map());
+    return (await allows(context)) && !(await allows(withCustomerKey(context)));
+  };
   for (const [action, path, options = {}] of accesses) {
     const { isPrefix, versionId, copySource, ifVersioned, ifTagsMatter, hasCustomerKey, delimiter, maxKeys } = options;
     const { bucket, key } = bucketAndPrefix("use", path);
@@ -353,9 +366,14 @@ export async function fileDenial(
     };
     const checks = checksOf(bucket);
     if (await decide(objects, hasCustomerKey === true ? withCustomerKey(context) : context, access, settings, checks)) {
-      if (copySource !== undefined && testsEncryption(bucket, settings)) {
+      const { movedFrom } = options;
+      if ((copySource ?? movedFrom) !== undefined && testsEncryption(bucket, settings)) {
         const allowsKey = await decide(objects, withCustomerKey(context), access, settings, checks);
-        if (!allowsKey) await rejectCustomerKey(copySource, path);
+        if (!allowsKey && copySource !== undefined) await rejectCustomerKey(copySource, path);
+        if (!allowsKey && movedFrom !== undefined && !(await deniesCustomerKey(movedFrom))) {
+          const cause = "the bucket's policy denies SSE-C there, which the folder may contain; move its files instead";
+          return () => authorizer.denial(principal, `${permission} ${path} (${action})`, cause);
+        }
       }
       if (found !== undefined && (checks.size > 0 || !hasOwnPermission(context.caller, access)))
         onAdmitted?.({ name: bucket, id: found.id, checks });

@@ -51,6 +51,7 @@ function choicesOf({
   key,
   isTree = false,
   isKept = false,
+  movedFrom,
 }: InodeAccess): readonly (readonly FileAccess[])[] {
   const path = `${bucket}/${key}`;
   const list = (prefix: string): readonly FileAccess[] => [["s3:ListBucket", prefix, { delimiter: "/" }]];
@@ -72,7 +73,9 @@ function choicesOf({
       // Renaming a directory reveals its names to a caller who may list the target.
       return [[...on("s3:GetObject", "s3:GetObjectVersion"), ...(isTree ? [["s3:ListBucket", path] as const] : [])]];
     case "write":
-      return [on("s3:PutObject")];
+      if (movedFrom === undefined) return [on("s3:PutObject")];
+      // file-guard/customer-key-moves
+      return [[["s3:PutObject", path, { isPrefix: true, movedFrom: `${bucket}/${movedFrom}` }]]];
     case "tag":
       return [[["s3:PutObjectTagging", path, { isPrefix: isTree, ifTagsMatter: true }]]]; // inode-guard/tags-move
     case "customer-key":
