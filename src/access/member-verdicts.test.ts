@@ -20,3 +20,19 @@ test("acceptor-access/asks-members: a slow verdict neither replaces a newer one 
   await next;
   expect(verdicts.isValid(claim)).toBe(false);
 });
+
+test.each([{}, { user: "anna" }, { token: "t" }])(
+  "acceptor-access/asks-members: %o is rejected until a member has responded",
+  async (claim) => {
+    const responses = [undefined, true, undefined];
+    let nowMs = 0;
+    const clock = { monotonicMs: () => nowMs } as Clock;
+    const verdicts = new MemberVerdicts(clock, () => Promise.resolve(responses.shift()));
+    const seen: boolean[] = [];
+    for (nowMs of [0, 1, 5_000]) {
+      await verdicts.refresh(claim);
+      seen.push(verdicts.isValid(claim));
+    }
+    expect(seen).toEqual([false, true, true]);
+  },
+);

@@ -4,8 +4,7 @@
  * acceptor-access/asks-members. An acceptor admits a token, a client certificate or a guest only if a member does. A
  *     verdict is reused for `FRESH_MS`, and while no member responds.
  *
- * Without any verdict, a token is rejected, because nothing proves it. A certificate or a guest is admitted then, so
- * that an operator can read the status of an isolated acceptor.
+ * Without any verdict a client is rejected. An operator reads the status of such an acceptor with its `admin.token`.
  */
 import { BytesError, fromUtf8, utf8 } from "../base/bytes.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -54,7 +53,8 @@ export class MemberVerdicts {
   async #update(claim: Claim, text: string): Promise<void> {
     const askedMs = this.#clock.monotonicMs();
     const verdict = await this.#ask(utf8(text));
-    const isValid = verdict ?? this.#verdicts.get(text)?.isValid ?? claim.token === undefined;
+    const isValid = verdict ?? this.#verdicts.get(text)?.isValid;
+    if (isValid === undefined) return;
     this.#verdicts.delete(text);
     // Any client can send invalid tokens, which must not displace other verdicts.
     if (!isValid && claim.token !== undefined) return;
