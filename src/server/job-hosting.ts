@@ -7,6 +7,7 @@ import { localAuthorityDirectories } from "../host/tls/local-authority.ts";
 import { KEY_FILE } from "../host/tls/node-certificates.ts";
 import type { JobHost } from "../jobs/cluster/job-host.ts";
 import { RUNS_DIRECTORY, WORK_DIRECTORY } from "../node/jobs/job-directories.ts";
+import { guestAccessOf } from "./guests.ts";
 import type { Server, ServerOptions } from "./server.ts";
 
 /** Tasks leave this multiple of the disk reserve free. Below half of that, the node starts to reject row writes. */
@@ -44,6 +45,7 @@ export async function openJobHost(server: Server, options: ServerOptions): Promi
   return new JobHost({
     ...{ node: node.id, slots, hidden, ...directories, reserveBytes },
     ...{ keyspace, access, confinement, observer },
+    hasGuestAccess: guestAccessOf(options) !== "none",
     serve: (socket) => server.serveApi(socket),
   });
 }

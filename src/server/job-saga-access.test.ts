@@ -94,6 +94,18 @@ describe("jobs", () => {
     await expect(submit(anna, more)).rejects.toMatchObject(DENIED);
   });
 
+  test("job-access/no-guest-task: a job gets the network only while its tasks cannot be guests", async () => {
+    const open = await SecuredNode.open({ guestAccess: "data" });
+    onTestFinished(() => open.close());
+    const { token } = await open.addUser("ben", "submit,network queue:default", "all bucket:aaa");
+    const jobs = new JobClient({ urls: [open.endpoint], credentials: { token } });
+    const header = headerOf({ network: true });
+    await jobs.beginUpload(header);
+    await expect(jobs.submit(header, undefined)).rejects.toThrow("`althing auth enable` ends guest access");
+    await open.users.setAuthEnabled(true);
+    await jobs.submit(header, undefined);
+  });
+
   test.each<readonly [string, Partial<JobHeader>]>([
     ["a local input", reading("local", "/etc/passwd")],
     ["a local side file", side("local", "/etc/passwd")],

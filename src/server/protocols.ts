@@ -238,7 +238,9 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
 }
 
 function jobAccess({ authenticator, jobConfinement }: Port, db: Database): JobAccess {
-  return new JobAccess({ store: new JobStore(db), access: authenticator.access, confinement: jobConfinement });
+  const { access, guestAccess } = authenticator;
+  const hasGuestAccess = guestAccess !== "none";
+  return new JobAccess({ store: new JobStore(db), access, confinement: jobConfinement, hasGuestAccess });
 }
 
 export function fileContents(port: Port, { objects }: Pick<DataServices, "objects">): Protocol {

@@ -46,6 +46,8 @@ export interface JobHostOptions {
   };
   readonly access: Authorizer;
   readonly confinement: () => Promise<Confinement>;
+  /** As in `JobSite`. */
+  readonly hasGuestAccess: boolean;
   /** Serves HTTP on a connection of the worker or a task. */
   readonly serve: (socket: Socket) => void;
   readonly observer: Observer;
@@ -223,12 +225,13 @@ export class JobHost {
 
   /** job-access/within-submitter */
   async #grant(header: JobHeader, confinement: Confinement): Promise<Grant | undefined> {
-    const { access } = this.#options;
+    const { access, hasGuestAccess } = this.#options;
     this.#granted.add(header.id);
     const audience = access.openJob(header.id); // before any wait, so that a later revocation is final
     try {
       const submitter = access.resume(fromBase64(header.delegation ?? ""));
-      const denial = await denialOf(access, submitter, header, { confinement, operation: "continue the job" });
+      const site = { confinement, hasGuestAccess, operation: "continue the job" };
+      const denial = await denialOf(access, submitter, header, site);
       if (denial !== undefined) return { denial: denial.message };
       const issue = (permissions: readonly Permission[]): string =>
         access.issueToken(submitter, { ttlMs: TASK_TOKEN_MS, permissions, audience, isLocal: true });

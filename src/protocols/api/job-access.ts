@@ -24,6 +24,8 @@ export interface JobAccessOptions {
   readonly access: Authorizer;
   /** Absent if this node runs no jobs. */
   readonly confinement?: (() => Promise<Confinement>) | undefined;
+  /** As in `JobSite`. */
+  readonly hasGuestAccess: boolean;
 }
 
 /** The uploads of one user. */
@@ -37,13 +39,15 @@ export class JobAccess {
   readonly store: JobStore;
   readonly #access: Authorizer;
   readonly #confinement: JobAccessOptions["confinement"];
+  readonly #hasGuestAccess: boolean;
   readonly #uploads: UserQuota;
 
-  constructor({ store, access, confinement }: JobAccessOptions) {
+  constructor({ store, access, confinement, hasGuestAccess }: JobAccessOptions) {
     this.#uploads = new UserQuota(UPLOADS_MAX);
     this.store = store;
     this.#access = access;
     this.#confinement = confinement;
+    this.#hasGuestAccess = hasGuestAccess;
   }
 
   /** job-access/bounded-uploads. The nodes remove the directory. `checkPolicy` throws if the principal must not. */
@@ -87,7 +91,8 @@ export class JobAccess {
     const access = this.#access;
     checkStaging(given.id, given.staging);
     const confinement = await this.#confinement?.();
-    const denial = await denialOf(access, principal, given, { confinement, operation: SUBMIT });
+    const site = { confinement, hasGuestAccess: this.#hasGuestAccess, operation: SUBMIT };
+    const denial = await denialOf(access, principal, given, site);
     if (denial !== undefined) throw denial;
     if (access.issueToken(principal, { ttlMs: 0, permissions: taskPermissions(given) }).length > TOKEN_CHARS_MAX) {
       const reason = "it reads too many buckets or key ranges; name fewer inputs";

@@ -6,9 +6,12 @@
  *     its output. The token of its tasks is the submitter's, narrowed to these inputs and this output.
  * job-access/cluster-paths. A job names no path on a node's own disk. Its master is not confined.
  * job-access/confined-or-admin. A node that cannot confine jobs runs only those of administrators.
+ * job-access/no-guest-task. A task with the network runs as the node's operating system user and reaches its port,
+ *     where it would be a guest with all data. So a node that admits guests runs such jobs only for
+ *     administrators.
  */
 import type { Authorizer } from "../../access/authorizer.ts";
-import { type Action, ANY, type Permission, type Principal, type Resource } from "../../access/principal.ts";
+import { type Action, ANY, GUEST, type Permission, type Principal, type Resource } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { encodeKey, encodeSpan } from "../../database/database-key.ts";
@@ -21,12 +24,19 @@ import { isSqlPath, queryOf, tableNameOf } from "../../mapreduce/sql-locations.t
 /** The permissions of a token are in an HTTP header. Longer lists of prefixes are replaced by their common part. */
 const PREFIX_CHARS_MAX = 2_000;
 
+export interface JobSite {
+  readonly confinement: Confinement | undefined;
+  /** The node admits guests unless authentication is enabled. */
+  readonly hasGuestAccess: boolean;
+  readonly operation: string;
+}
+
 /** Returns the error with which the principal is denied the job, or undefined. Throws for invalid paths. */
 export async function denialOf(
   access: Authorizer,
   principal: Principal,
   header: JobHeader,
-  { confinement, operation }: { readonly confinement: Confinement | undefined; readonly operation: string },
+  { confinement, hasGuestAccess, operation }: JobSite,
 ): Promise<AlthingError | undefined> {
   const required = [
     queuePermission(header),
@@ -35,9 +45,17 @@ export async function denialOf(
     ...tablePermissions(header, ["connect"]),
   ];
   const isUnconfined = (): boolean => confinement?.type === "none" && !access.isAdministrator(principal);
-  await access.whenCurrent(principal, missingOf(access, principal, required) === undefined && !isUnconfined());
+  const couldBeGuest = (): boolean =>
+    hasGuestAccess && needsNetwork(header) && access.isAuthenticated(GUEST) && !access.isAdministrator(principal);
+  const isAllowed = missingOf(access, principal, required) === undefined && !isUnconfined() && !couldBeGuest();
+  await access.whenCurrent(principal, isAllowed);
   const missing = missingOf(access, principal, required);
   if (missing !== undefined) return access.denial(principal, operation, missing); // job-access/within-submitter
+  if (couldBeGuest()) {
+    const cause = "with the network its tasks could use all data as guests, so only administrators may submit it";
+    // job-access/no-guest-task
+    return access.denial(principal, operation, `${cause}; \`althing auth enable\` ends guest access`);
+  }
   if (confinement?.type !== "none" || !isUnconfined()) return undefined;
   const cause = `a node cannot confine jobs (${confinement.reason}), so only administrators may submit them`;
   // job-access/confined-or-admin

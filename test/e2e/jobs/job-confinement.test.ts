@@ -105,7 +105,11 @@ whenInstalled((await probeConfinement()).type === "bubblewrap", "confined jobs n
 
   test("a job gets the network only if it says so and may", async () => {
     await expect(run("probe", { network: true })).rejects.toMatchObject({ code: "ACCESS_DENIED" });
-    expect(await findings({ network: true, queue: "online" })).toMatchObject({
+    const online = { network: true, queue: "online" };
+    await expect(run("probe", online), "job-access/no-guest-task").rejects.toThrow("auth enable");
+    await administer("users", { name: "root", admin: true });
+    const rootToken = (await administer("users/root/tokens", {}))["token"] ?? "";
+    expect(await findings({ ...online, token: rootToken })).toMatchObject({
       "connect to the port": "done",
       "read the data directory": "ENOENT",
       "signal the node": "ESRCH",
