@@ -80,6 +80,14 @@ test("restored objects act as the roles that have their owners' names in this cl
   expect(await copy.run("set role bo; select f(), count(*) from v")).toEqual(["SET", "ann|0"]);
 });
 
+test("sql-copy/no-side-effects: a database under a new name changes no files or sagas, and keeps its settings", async () => {
+  const { server, backup } = await start(`${SHOP}; alter database althing set work_mem = '5MB'`);
+  const { warnings } = await restore(server, sourceOf(backup), { newName: "copy" });
+  expect(warnings).toEqual([expect.stringContaining("RESET althing.side_effects")]);
+  const copy = await server.connect(server.server, "copy");
+  expect(await copy.run("show althing.side_effects; show work_mem")).toEqual(["off", "5MB"]);
+});
+
 test("a table under a new name has its rows, and its own indexes, sequences, constraints and triggers", async () => {
   const { server, sql, backup } = await start(SHOP);
   const before = await sql.run(`${ORDERS} orders`);

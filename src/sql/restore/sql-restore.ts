@@ -35,6 +35,7 @@ import { qualifyShadowed } from "../ddl/stored-names.ts";
 import { partitionBoundText } from "../definitions/partition-definitions.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import type { SharedServices } from "../execution/session-context.ts";
+import { SIDE_EFFECTS_NOTE, settingsOfCopy } from "../execution/side-effects.ts";
 import { NAME_BYTES_MAX } from "../name-limit.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
@@ -154,7 +155,7 @@ export class SqlRestore implements SqlRestorer {
   }
 
   async #databasePlan(
-    { oid, name: _, ...attributes }: SqlDatabase,
+    { oid, name: oldName, ...saved }: SqlDatabase,
     old: CatalogVersion,
     name: string,
     source: RestoreSource,
@@ -166,11 +167,16 @@ export class SqlRestore implements SqlRestorer {
       headers.push(...page.map(([, value]) => value));
     if (headers[0] === undefined) throw notInBackup(`the catalog of database "${name}"`);
     const header = decodeHeader(headers[0]);
+    const isCopy = name !== oldName; // sql-copy/no-side-effects
+    const attributes = isCopy ? { ...saved, settings: settingsOfCopy(saved.settings) } : saved;
+    const warnings: string[] = [];
+    if (subscribersOf(old).length > 0)
+      warnings.push("Replication slots and the subscriptions of sagas are not restored");
+    if (isCopy && objects.some(({ kind }) => kind === "routine")) warnings.push(SIDE_EFFECTS_NOTE);
     return {
       name,
       objects,
-      warnings:
-        subscribersOf(old).length === 0 ? [] : ["Replication slots and the subscriptions of sagas are not restored"],
+      warnings,
       check: async () => {
         if ((await store.databases()).some((it) => it.name === name)) throw nameTaken(`database "${name}"`);
       },

@@ -16,7 +16,7 @@ import { isCopied } from "../catalog/publications.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
 import { inStorageOf, withChunksIn, withStorages } from "../catalog/storage-copy.ts";
 import type { SessionContext } from "../execution/session-context.ts";
-import { SETTINGS_OF_COPY } from "../execution/side-effects.ts";
+import { settingsOfCopy } from "../execution/side-effects.ts";
 import { sequenceRow } from "../services/sequence-row.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { chunkRange, tableRange } from "../storage/row-keys.ts";
@@ -34,7 +34,7 @@ export async function copyDatabase(
   const statement = transaction.statement();
   statement.writes.mode = "early";
   try {
-    const attributes = { owner, settings: SETTINGS_OF_COPY }; // sql-copy/no-side-effects
+    const attributes = { owner, settings: settingsOfCopy() }; // sql-copy/no-side-effects
     const contents = { ...(await copyContents(session, statement, template)), attributes };
     if (!(await session.services.store.addDatabases(transaction, [name], owner, contents))) return false;
     await transaction.commit();
