@@ -6,8 +6,9 @@
  * access/current-before-deciding. A node that has just started decides about a request that needs a leader only after
  *     it has caught up. Before it denies a user's request, a node catches up too, if it can.
  * access/current-before-changing. A node catches up before it allows a request that can grant lasting access: a change
- *     of users, roles, credentials, a bucket's policy or ACLs, or a SQL catalog; a backup or restore; or a new member.
- *     Otherwise a removed administrator could undo the removal through a node that has been paused.
+ *     of users, roles, credentials, a bucket's policy or ACLs, or a SQL catalog; a backup or restore; a job, a
+ *     subscription or a replication slot; or a new member. Otherwise a removed administrator could undo the removal
+ *     through a node that has been paused.
  * access/revocation-notifies. When this node applies a change that takes a permission from a principal, it notifies the
  *     principal's sessions and streams before it applies the next one.
  */

@@ -28,6 +28,7 @@ test.each([
   ["backups/schedules", {}],
   ["backups/jobs", {}],
   ["backups/restores", {}],
+  ["events/subscribe", { namespace: "default", saga: "copy", version: 1, source: { bucket: "secrets" } }],
   ["/v3/cluster/member/add", { peerURLs: ["http://127.0.0.1:1"] }],
   ["/v3/cluster/member/update", { ID: "1", peerURLs: ["http://127.0.0.1:1"] }],
   ["/v3/auth/user/add", { name: "heir", password: "secret" }],
@@ -47,6 +48,9 @@ test.each([
   ["PUT", "?policy"],
   ["PUT", "?acl"],
   ["PUT", "/secret?acl"],
+  ["PUT", "/shared"],
+  ["POST", "/shared?uploads"],
+  ["PUT", "-shared"],
   ["DELETE", "?policy"],
   ["DELETE", "?publicAccessBlock"],
 ])("access/current-before-changing: S3's %s %s is denied", async (method, suffix) => {
@@ -54,7 +58,7 @@ test.each([
   const signer = new RequestSigner(await node.users.createKey(account.name));
   const bucket = `of-${account.name}`;
   const send = async (verb: string, path: string, body: string | null = null): Promise<number> => {
-    const acl = path.endsWith("?acl") ? { "x-amz-acl": "public-read" } : {};
+    const acl = /\?acl|shared/.test(path) ? { "x-amz-acl": "public-read" } : {};
     const headers = signer.signed({ method: verb, path, headers: { host: node.server.address, ...acl } });
     return (await fetch(node.endpoint + path, { method: verb, headers, body })).status;
   };
@@ -118,4 +122,19 @@ test("access/current-before-changing: a database is not copied", async () => {
   missDemotion(account);
   await expect(client.query("create database stolen template original")).rejects.toMatchObject({ code: "57P01" });
   expect((await root.query("select from pg_database where datname = 'stolen'")).rowCount).toBe(0);
+});
+
+test.each([
+  ["drop database kept", "select where not exists (select from pg_database where datname = 'kept')"],
+  ["create index concurrently late on plain (n)", "select from pg_class where relname = 'late'"],
+  ["alter table plain add constraint late check (n < 0)", "select from pg_constraint where conname = 'late'"],
+  ["select pg_create_logical_replication_slot('late', 'pgoutput')", "table pg_replication_slots"],
+])("access/current-before-changing: %s does not begin", async (statement, effect) => {
+  const [root, account] = [await node.connectSql("root"), await administrator()];
+  await root.query(statement.startsWith("drop") ? "create database kept" : "create table if not exists plain (n int)");
+  const client = await node.connectSql(account);
+  client.on("error", () => undefined);
+  missDemotion(account);
+  await expect(client.query(statement)).rejects.toMatchObject({ code: "57P01" });
+  expect((await root.query(effect)).rowCount).toBe(0);
 });

@@ -257,8 +257,8 @@ export class JsonApi {
 
 const operationAt = (path: string): string => `use ${path.slice(0, 256)}`;
 
-const changesAccess = ({ method, rule: [action] }: ApiRoute): boolean =>
-  method === "POST" && (action === "users" || action === "members" || action === "backup");
+const changesAccess = ({ method, rule: [action], actsLater }: ApiRoute): boolean =>
+  method === "POST" && (action === "users" || action === "members" || action === "backup" || actsLater === true);
 
 /** http-api/removed-node */
 const reportsOnCluster = ({ rule, isAboutNode }: ApiRoute): boolean =>

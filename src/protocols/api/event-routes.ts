@@ -69,7 +69,7 @@ export function eventRoutes(options: EventRoutesOptions): readonly ApiRoute[] {
     ...{ rule, handle },
   });
   return [
-    post("subscribe", "handler", (call) => subscribe(options, call)),
+    { ...post("subscribe", "handler", (call) => subscribe(options, call)), actsLater: true },
     { method: "GET", path: "events/subscriptions", rule: "handler", handle: (call) => list(options, call) },
     post("unsubscribe", "handler", async (call) => record(call, "subscription.remove", await remove(options, call))),
     {

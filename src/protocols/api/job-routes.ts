@@ -73,6 +73,7 @@ export function jobRoutes(jobs: JobAccess, guard: FileGuard | undefined): readon
       path: "jobs",
       rule: "handler",
       carriesData: true,
+      actsLater: true,
       handle: async ({ principal, input }) => {
         const { header, s3 } = parseRequest(submitFields, input, "submit the job");
         await jobs.submit(principal, headerOf(header), s3 && JSON.stringify(s3));

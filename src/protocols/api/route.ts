@@ -34,6 +34,8 @@ export interface ApiRoute {
   readonly isLongPoll?: boolean;
   /** The response describes only the node that serves it (http-api/removed-node). */
   readonly isAboutNode?: boolean;
+  /** The request leaves something that goes on acting for the caller (access/current-before-changing). */
+  readonly actsLater?: boolean;
   /** Checked first (http-access/rule-first). A POST that requires `OPERATE` is recorded in the audit log. */
   readonly rule: AccessRule;
   /** The result is serialized as JSON, unless it is an `EventStream`. */

@@ -103,7 +103,12 @@ const auditedActions: ReadonlyMap<string, string> = new Map([
   ["PutObjectLegalHold", "object.put-legal-hold"],
 ]);
 
-export const changesAccess = ({ name }: S3Operation): boolean => auditedActions.has(name);
+export const changesAccess = ({ name }: S3Operation): boolean =>
+  auditedActions.has(name) || name === "PutBucketNotificationConfiguration";
+
+/** Whether it creates an object or a bucket with an ACL for others. */
+export const createsShared = ({ name }: S3Operation, { headers }: Pick<S3Request, "headers">): boolean =>
+  (name === "CreateBucket" || creations.includes(name)) && sharesWithOthers(headers);
 
 const bypassers: readonly string[] = ["DeleteObject", "DeleteObjects", "PutObjectRetention"];
 

@@ -69,6 +69,7 @@ import {
   accessesOf,
   audited,
   changesAccess,
+  createsShared,
   creations,
   declaredValues,
   hasDocument,
@@ -227,7 +228,7 @@ export class S3Service {
       return listBuckets(this.#options, request);
     }
     // access/current-before-changing. With a document, the node catches up when that has arrived.
-    if (changesAccess(operation) && !(hasDocument(operation) && hasBody(request)))
+    if (changesAccess(operation) ? !(hasDocument(operation) && hasBody(request)) : createsShared(operation, request))
       await this.#options.authenticator.users?.refresh();
     const bucket = operation.name === "CreateBucket" ? undefined : await this.#options.store.bucket(request.bucket);
     checkOwner(bucket, request.headers["x-amz-expected-bucket-owner"]);
@@ -378,6 +379,8 @@ export class S3Service {
         this.#authentication.callerOfForm(request.caller, fields, isLast),
       ),
     };
+    // access/current-before-changing
+    if (createsShared(operation, form)) await this.#options.authenticator.users?.refresh();
     const { origin } = request.headers;
     if (origin === undefined || (await this.#cors(request, origin)) === undefined) this.#rejectCrossOrigin(form);
     checkHeaders(operation, form.headers);

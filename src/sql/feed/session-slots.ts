@@ -77,6 +77,8 @@ export class SessionSlots {
   async create(name: string, plugin: string, isTemporarySlot: boolean): Promise<Timestamp> {
     const session = this.#session;
     const { changeLogs, transactions } = session.services;
+    await session.roles.refresh(); // access/current-before-changing
+    session.check();
     this.authorize();
     checkName(name);
     if (plugin !== PLUGIN)

@@ -45,6 +45,8 @@ export async function alterTableOnline(
 ): Promise<StatementRun> {
   const { runner, services, database } = session;
   const { backfillBatchRows: smallTableRows = BACKFILL_BATCH_ROWS } = services;
+  await session.roles.refresh(); // access/current-before-changing
+  session.check();
   try {
     const { tag, announced } = await runner.runDdlSeparately(statement, (ddl) =>
       alterTable(ddl, node, { smallTableRows }),

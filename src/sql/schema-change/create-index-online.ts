@@ -57,6 +57,8 @@ export async function createIndexOnline(
   node: IndexStmt,
 ): Promise<string> {
   const { runner } = session;
+  await session.roles.refresh(); // access/current-before-changing
+  session.check();
   const index = await runner.runDdlSeparately(statement, (ddl) => announceIndex(ddl, node));
   if (index === undefined) return "CREATE INDEX";
   await fillOnline(session, statement, index);

@@ -94,6 +94,8 @@ export async function dropDatabase(
 ): Promise<string> {
   checkOutsideBlock(session, "DROP DATABASE");
   if (dbname === session.database.name) throw new SqlError("55006", "cannot drop the currently open database");
+  await session.roles.refresh(); // access/current-before-changing
+  session.check();
   const database = (await session.services.store.databases()).find(({ name }) => name === dbname);
   if (database === undefined) {
     if (isOptional !== true) throw new SqlError("3D000", `database "${dbname}" does not exist`);
