@@ -321,3 +321,15 @@ describe("token/current-key", () => {
     expect((await node.authenticator.identify(clientWith({ token }), "http")).user).toBe("(node)");
   });
 });
+
+test("join/ends-with-creator: an owner has neither a revoked permission, nor those of a later user of its name", async () => {
+  const { access, users } = memoryAccess();
+  const create = (name: string): Promise<void> => users.create({ name, isAdmin: false, permissions: [readShop] });
+  await create("anna");
+  const owner = access.ownerOf(access.principalOf("anna"));
+  expect([access.allowOwner(owner, "read", shop), access.allowOwner(owner, "write", shop)]).toEqual([true, false]);
+  await users.remove("anna");
+  expect(access.allowOwner(owner, "read", shop)).toBe(false);
+  await create("anna");
+  expect(access.allowOwner(owner, "read", shop)).toBe(false);
+});

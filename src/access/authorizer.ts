@@ -297,6 +297,12 @@ export class Authorizer implements AccessControl {
     return isUser(principal) ? `${user}#${this.#user(user)?.record.serial.toString(36) ?? ""}` : user;
   }
 
+  /** Whether the user for whom `ownerOf` has returned `owner` still exists, and has the permission. */
+  allowOwner(owner: string, action: Action, resource: Resource): boolean {
+    const principal = this.principalOf(owner.slice(0, owner.lastIndexOf("#")));
+    return this.ownerOf(principal) === owner && this.allow(principal, action, resource);
+  }
+
   /** The owner of transaction handles. Principals with the same one have the same permissions. */
   sessionOwnerOf(principal: Principal): string {
     const owner = this.ownerOf(principal);

@@ -18,9 +18,11 @@ function cluster() {
   const ports = { clock, kernels: nodeKernels, random: fakeRandom() };
   const members = new Set([5, 26]);
   const isMember = (id: number): boolean => members.has(id);
+  const administrators = new Set(["anna#1"]);
+  const mayAddMembers = (creator: string): boolean => administrators.has(creator);
   const node = (secret = 1): JoinTokens =>
-    new JoinTokens({ directory, ports, isMember, clusterSecret: () => new Uint8Array(32).fill(secret) });
-  return { directory, clock, node, members };
+    new JoinTokens({ directory, ports, isMember, mayAddMembers, clusterSecret: () => new Uint8Array(32).fill(secret) });
+  return { directory, clock, node, members, administrators };
 }
 
 const deposit = { node: 26, content: "certificate and key" };
@@ -61,4 +63,14 @@ test("removing a member revokes its token (join/one-time)", async () => {
   await node().deposit("claim", deposit, 1_000);
   members.delete(deposit.node);
   await expect(node().claim("claim")).rejects.toThrow("its member was removed");
+});
+
+test("a token ends with the permission of its creator (join/ends-with-creator)", async () => {
+  const { node, directory, administrators } = cluster();
+  await node().deposit("first", deposit, 1_000, "anna#1");
+  expect(await node().claim("first")).toEqual(deposit);
+  await node().deposit("second", deposit, 1_000, "anna#1");
+  expect(directory.list("")).toHaveLength(2);
+  administrators.clear();
+  await expect(node().claim("second")).rejects.toThrow("may no longer add members");
 });

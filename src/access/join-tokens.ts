@@ -5,16 +5,19 @@
  *
  * join/one-time. A deposit is returned at most once, even if several nodes are asked concurrently, and only before it
  *     expires or its member is removed.
+ * join/ends-with-creator. A user's token is valid only while that user may add members.
  * join/useless-afterwards. A used token and a copy of the log or a backup do not yield the node's key, because the
  *     deposit is also encrypted with the cluster secret.
  */
-import { ByteReader, ByteWriter, hexOf, utf8 } from "../base/bytes.ts";
+import { ByteReader, ByteWriter, fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { Directory, DirectoryEntry } from "../coordination/directory.ts";
 import type { Ports } from "../ports/ports.ts";
 import { SecretBox } from "./secret-box.ts";
 
 const PREFIX = "join-token/";
+/** With the hash of a token: its creator, if that is a user. A separate entry, which release 0.1.0 ignores. */
+const CREATOR_PREFIX = "join-creator/";
 const OWNER = "(join)";
 
 export interface JoinTokensOptions {
@@ -23,6 +26,8 @@ export interface JoinTokensOptions {
   /** Undefined: this node has not received the secret yet. */
   readonly clusterSecret: () => Uint8Array | undefined;
   readonly isMember: (node: number) => boolean;
+  /** `creator`: as given to `deposit`. */
+  readonly mayAddMembers: (creator: string) => boolean;
 }
 
 export interface Deposit {
@@ -45,7 +50,7 @@ export class JoinTokens {
    * Stores a deposit that `claim` will return, and revokes earlier tokens of that member. Returns the expiry in
    * milliseconds since 1970. Fails with ALREADY_EXISTS, CONFLICT, and as `Directory.update` does.
    */
-  async deposit(claim: string, { node, content }: Deposit, ttlMs: number): Promise<number> {
+  async deposit(claim: string, { node, content }: Deposit, ttlMs: number, creator?: string): Promise<number> {
     const { directory, ports } = this.#options;
     await directory.refresh();
     const name = this.#nameOf(claim);
@@ -56,9 +61,13 @@ export class JoinTokens {
       const other = decode(entry);
       return entry.name !== name && (other.node === node || other.expiresAtMs <= nowMs);
     });
+    const kept = new Set(directory.list(PREFIX).map((entry) => creatorEntryOf(entry.name)));
+    for (const entry of obsolete) kept.delete(creatorEntryOf(entry.name));
+    const orphans = directory.list(CREATOR_PREFIX).filter((entry) => !kept.has(entry.name));
     const changes = [
-      ...obsolete.map((entry) => ({ name: entry.name, bytes: undefined })),
+      ...[...obsolete, ...orphans].map((entry) => ({ name: entry.name, bytes: undefined })),
       { name, bytes: encode({ node, expiresAtMs, sealed }) },
+      ...(creator === undefined ? [] : [{ name: creatorEntryOf(name), bytes: utf8(creator) }]),
     ];
     if (await directory.update({ expect: [{ name, version: 0 }], changes })) return expiresAtMs;
     throw new AlthingError("ALREADY_EXISTS", "Cannot store the join token: it exists already");
@@ -77,6 +86,9 @@ export class JoinTokens {
     if (expiresAtMs <= ports.clock.wallMs()) throw denied("it has expired", String(node));
     // A node that does not know of the removal yet would accept the certificate.
     if (!this.#options.isMember(node)) throw denied("its member was removed", "ID");
+    const creator = directory.get(creatorEntryOf(name)); // join/ends-with-creator
+    if (creator !== undefined && !this.#options.mayAddMembers(fromUtf8(creator.bytes)))
+      throw denied("the user who created it may no longer add members", String(node));
     const content = this.#box().open(sealed, { id: name, user: OWNER });
     if (content === undefined) throw denied("it belongs to an earlier cluster", String(node));
     const changes = [{ name, bytes: encode({ node, expiresAtMs, sealed: new Uint8Array(0) }) }];
@@ -97,6 +109,8 @@ export class JoinTokens {
     throw new AlthingError("CONFLICT", "Cannot use a join token: this node has not joined its cluster yet");
   }
 }
+
+const creatorEntryOf = (tokenEntry: string): string => CREATOR_PREFIX + tokenEntry.slice(PREFIX.length);
 
 interface Stored {
   readonly node: number;

@@ -7,6 +7,7 @@ import type { Authenticator } from "../access/authenticator.ts";
 import type { Authorizer } from "../access/authorizer.ts";
 import { JoinTokens } from "../access/join-tokens.ts";
 import { type EntranceSettings, NodeAccess } from "../access/node-access.ts";
+import { CLUSTER } from "../access/principal.ts";
 import type { Users } from "../access/users.ts";
 import { type AlthingError, hasCode } from "../base/errors.ts";
 import { type Incarnation, META_GROUP, type NodeId, nodeId as nodeIdOf } from "../base/ids.ts";
@@ -313,6 +314,7 @@ export class AlthingNode {
       ports: runtime.ports,
       clusterSecret: () => runtime.identity.key?.secret,
       isMember: (node) => this.group.members.some(({ id }) => id === node),
+      mayAddMembers: (creator) => this.access.allowOwner(creator, "members", CLUSTER),
     });
   }
 

@@ -3,7 +3,7 @@
 import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { JOIN_TOKEN_MS_MAX, type JoinTokens } from "../../access/join-tokens.ts";
-import { CLUSTER } from "../../access/principal.ts";
+import { CLUSTER, isUser } from "../../access/principal.ts";
 import { hasCode } from "../../base/errors.ts";
 import { none, parseRequest } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
@@ -43,7 +43,8 @@ export function joinRoutes({ tokens, ca }: JoinService, access: Authorizer): rea
       handle: async ({ input, principal }) => {
         const request = parseRequest(depositRequest, input, "store the join token");
         const event = { category: "membership", action: "join-token.create", target: String(request.node) } as const;
-        const deposit = (): Promise<number> => tokens.deposit(request.claim, request, request.ttlMs);
+        const creator = isUser(principal) ? access.ownerOf(principal) : undefined; // join/ends-with-creator
+        const deposit = (): Promise<number> => tokens.deposit(request.claim, request, request.ttlMs, creator);
         return { expiresAtMs: await access.audited(principal, event, deposit) };
       },
     },
