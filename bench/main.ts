@@ -2,6 +2,7 @@
  * `npm run bench <name> [flags]`: the benchmarks. They give numbers to compare. They are not tests:
  * none fails because it is slow.
  */
+import { mkdirSync } from "node:fs";
 
 const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void>>> = {
   kv: async (args) => {
@@ -114,6 +115,7 @@ if (bench === undefined) {
   process.exitCode = 2;
 } else {
   try {
+    mkdirSync(new URL("results", import.meta.url), { recursive: true });
     await bench(args);
   } catch (error) {
     process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);

@@ -30,7 +30,7 @@ function stagePages(): void {
   const isPage = (path: string): boolean => path.endsWith(".md");
   const pages = new Map(
     ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "test/README.md", "bench/README.md"]
-      .concat(filesBelow("docs", isPage), filesBelow("bench/results", isPage))
+      .concat(filesBelow("docs", isPage))
       .map((path) => [path, read(path)]),
   );
 

@@ -8,8 +8,6 @@ export const performanceChartPath = "docs/images/performance.svg";
 
 export interface Comparison {
   readonly workload: string;
-  /** The file in `bench/results` that has the figures. */
-  readonly source: string;
   readonly ours: string;
   readonly peer: string;
   readonly theirs: string;
@@ -17,12 +15,11 @@ export interface Comparison {
   readonly ratio: number;
 }
 
-const ROW = /^\| \[(.+?)\]\(.*\/([\w-]+\.md)\) \| (.+?) \| (.+?) \| (.+?) \| ([\d.]+) \|$/gm;
+const ROW = /^\| (.+?) \| (.+?) \| (.+?) \| (.+?) \| ([\d.]+) × \|$/gm;
 
 export function comparisonsOf(page: string): readonly Comparison[] {
-  return [...page.matchAll(ROW)].map(([, workload = "", source = "", ours = "", peer = "", theirs = "", ratio]) => ({
+  return [...page.matchAll(ROW)].map(([, workload = "", ours = "", peer = "", theirs = "", ratio]) => ({
     workload,
-    source,
     ours,
     peer,
     theirs,
@@ -30,7 +27,7 @@ export function comparisonsOf(page: string): readonly Comparison[] {
   }));
 }
 
-const [WIDTH, TOP, ROW_HEIGHT, LABELS_END, EQUAL_X, DOUBLING_WIDTH] = [920, 52, 22, 445, 645, 46];
+const [WIDTH, TOP, ROW_HEIGHT, LABELS_END, EQUAL_X, DOUBLING_WIDTH] = [960, 52, 22, 445, 680, 46];
 const TICKS = [1 / 8, 1 / 4, 1 / 2, 1, 2, 4, 8, 16, 32];
 
 const xOf = (ratio: number): number => Math.round(EQUAL_X + DOUBLING_WIDTH * Math.log2(ratio));

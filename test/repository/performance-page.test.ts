@@ -1,4 +1,4 @@
-/** The performance page repeats figures of `bench/results`, so it must change with them. */
+/** The performance page is the one source of figures: the README's ratios and the chart come from it. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -12,27 +12,30 @@ import {
 import { root } from "../../scripts/lib/repository.ts";
 
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
-const digitsOf = (figure: string): string => /^[\d,.]+/.exec(figure)?.[0] ?? figure;
 const rows = comparisonsOf(read(performancePagePath));
 
-function problemsOf({ workload, source, ours, theirs, ratio }: Comparison): readonly string[] {
-  const published = new Set(read(`bench/results/${source}`).match(/\d[\d,]*(?:\.\d+)?/g));
-  const missing = [ours, theirs].map(digitsOf).filter((digits) => !published.has(digits));
-  const [a = 0, b = 0] = [ours, theirs].map((figure) => Number(digitsOf(figure).replaceAll(",", "")));
-  const expected = ours.endsWith("/s") ? a / b : b / a;
-  return [
-    ...missing.map((digits) => `${workload}: ${source} does not have ${digits}`),
-    ...(Math.abs(ratio / expected - 1) < 0.04 ? [] : [`${workload}: the ratio is ${expected.toFixed(2)}`]),
-  ];
+function hasRightRatio({ ours, theirs, ratio }: Comparison): boolean {
+  const [a = 0, b = 0] = [ours, theirs].map((figure) => Number.parseFloat(figure.replaceAll(",", "")));
+  return Math.abs(ratio / (ours.endsWith("/s") ? a / b : b / a) - 1) < 0.04;
 }
 
-test("the figures and ratios are those of the published results", () => {
+/** The ratios (`0.22 ×`) and rates (`168/s`) in the tables of a page. */
+function figuresOf(page: string): readonly string[] {
+  const tables = page.split("\n").filter((line) => line.startsWith("|"));
+  return tables.join("\n").match(/\d[\d,.]*(?: ×|\/s)/g) ?? [];
+}
+
+test("each ratio is that of its row's figures", () => {
   expect(rows.length).toBeGreaterThan(20);
-  expect(rows.flatMap(problemsOf)).toEqual([]);
+  expect(rows.filter((row) => !hasRightRatio(row))).toEqual([]);
+  expect(rows.filter((row) => hasRightRatio({ ...row, ours: "987,654,321/s" }))).toEqual([]);
 });
 
-test("a stale figure is detected", () => {
-  expect(rows.slice(0, 1).flatMap((row) => problemsOf({ ...row, ours: "987,654/s" }))).toHaveLength(2);
+test("each figure of the README's table is on the performance page", () => {
+  const published = new Set(figuresOf(read(performancePagePath)));
+  const quoted = figuresOf(read("README.md"));
+  expect(quoted).not.toEqual([]);
+  expect(quoted.filter((figure) => !published.has(figure))).toEqual([]);
 });
 
 test("the chart is current; run `npm run generate chart` after a change of the table", () => {
