@@ -16,7 +16,7 @@ import {
 import { entryPoints } from "./manifest.ts";
 import { root } from "./repository.ts";
 
-export const apiPagePath = "docs/reference/api-names.md";
+export const apiPagePath = "test/repository/api-names.md";
 
 const WIDTH = 120;
 const introduction = `# Public API names

@@ -11,7 +11,7 @@ beforeAll(() => {
   page = apiPage();
 });
 
-test("docs/reference/api-names.md is current; run `npm run generate api` after a change of the API", () => {
+test("api-names.md is current; run `npm run generate api` after a change of the API", () => {
   expect(readFileSync(join(root, apiPagePath), "utf8")).toBe(page);
 });
 

@@ -155,8 +155,8 @@ function placeOf(page: string, path: string): readonly [place: string, text: str
   if (new RegExp(`^#+ ${headed}[ \`]`).test(own)) return [headed, own];
   const group = path.slice(0, path.lastIndexOf(" "));
   const place = `\`althing ${group}\``;
-  const row = section(page, place)
-    .split("\n")
-    .filter((line) => new RegExp(`^\\| \`${path.slice(group.length + 1)}[ \`]`).test(line));
-  return group === "" || row.length === 0 ? ["", ""] : [place, row.join("\n")];
+  const lines = section(page, place).split("\n");
+  const shared = lines.filter((line) => line.startsWith("Every command accepts"));
+  const row = lines.filter((line) => new RegExp(`^\\| \`${path.slice(group.length + 1)}[ \`]`).test(line));
+  return group === "" || row.length === 0 ? ["", ""] : [place, [...row, ...shared].join("\n")];
 }
