@@ -40,10 +40,11 @@ export const operationsPages: Readonly<Record<string, PageSetting>> = {
   },
   "erasure-coding.md": { nodes: 6, before: "npx althing fs mkdir archive" },
   "getting-started.md": {
-    nodes: 3,
-    before: `mkdir -p docs/guide examples; cp $PACKAGE/docs/guide/ring.md docs/guide
-      (cd examples; example word-count.ts; example trip-saga.ts)`,
-    edits: { "trip-saga.ts --id rome": "$& || test $? = 1 # the trip is aborted" },
+    nodes: 0,
+    edits: {
+      "node_modules/althing": "$PACKAGE",
+      "trip-saga.ts --id rome": "$& || test $? = 1 # the trip is aborted",
+    },
   },
   "kubernetes.md": { nodes: 0, edits: { "npx althing user create": `stop; ${certifiedCluster}\n$&` } },
   "members.md": {
@@ -54,9 +55,8 @@ export const operationsPages: Readonly<Record<string, PageSetting>> = {
       "ALTHING_JOIN_TOKEN=TOKEN": "export $(grep -o 'ALTHING_JOIN_TOKEN=[^ ]*' added);",
     },
   },
-  "paxos.md": { nodes: 0 },
   "recovery.md": { before: "npx althing kv put a b; stop; cp -r .althing/node-1 data-2" },
-  "replicate-your-own.md": { nodes: 0, before: "mkdir examples; (cd examples; example replicated-counter.ts)" },
+  "replicate-your-own.md": { nodes: 0 },
   "restore.md": {
     before: `${orders}; mkdir -p mnt/backups; npx althing backup create /mnt/backups --keep-history 1h
       sleep 1; AT=$(date -u '+%F %T'); sleep 1`,
