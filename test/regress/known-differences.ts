@@ -1,7 +1,7 @@
-/** The accepted differences from PostgreSQL. The table in the documentation is the only list. */
+/** The accepted differences from PostgreSQL. The table in `README.md` is the only list. */
 import { createHash } from "node:crypto";
 
-export const knownDifferencesPage = "docs/reference/sql-regress.md";
+export const knownDifferencesPage = "test/regress/README.md";
 
 /** `file:hash`. Unlike a line number, the hash is the same in every minor version of the suite. */
 export const statementId = (file: string, sql: string): string =>

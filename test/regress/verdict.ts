@@ -2,7 +2,7 @@
 import type { Response, ResultSet } from "./connection.ts";
 import type { Outcome } from "./lockstep.ts";
 
-/** `docs/reference/sql-regress.md` explains each. The last three fail the run. */
+/** `README.md` explains each. The last three fail the run. */
 export const verdicts = [
   "equal",
   "same error",
