@@ -7,8 +7,8 @@ export const sqlPages: Readonly<Record<string, PageSetting>> = {
       create table events (id int primary key); create table teams (id int primary key)"`,
     edits: { "'pgoutput');": "'pgoutput') \\gset\n", "'66D2F1/A03B7C5C'": ":'lsn'" },
   },
-  "history.md": {
-    before: `${orders}; sleep 2`,
+  "sql-transactions.md": {
+    before: `${orders}; sql <<< "create table accounts (id int primary key, cents int); create role app"; sleep 2`,
     // The cluster is younger than these times.
     edits: {
       "'-5m'": "'-1s'",
@@ -19,7 +19,6 @@ export const sqlPages: Readonly<Record<string, PageSetting>> = {
     },
   },
   "migrating.md": { nodes: 0, edits: { "--password": "$& <<< secret-1234" } },
-  "prepared-transactions.md": { before: 'sql <<< "create table accounts (id int primary key, cents int)"' },
   "sql-files.md": {
     before: `${orders}; npx althing fs mkdir lake
       echo '{"page": "/"}' | npx althing fs put - lake/visits/a.jsonl
