@@ -76,9 +76,10 @@ test.each([
 
 test("a column definition list and an aggregate's initial state let no invalid value in", async () => {
   const session = await new MemoryServer().connect();
-  await session.run(`create domain pos as int check (value > 0);
+  await session.run(`create domain pos as int;
     create function same(s pos, i int) returns pos language sql as 'select s';
-    create aggregate negative(int) (sfunc = same, stype = pos, initcond = '-1')`);
+    create aggregate negative(int) (sfunc = same, stype = pos, initcond = '-1');
+    alter domain pos add check (value > 0)`);
   expect(await session.run("select negative(1)")).toEqual([expect.stringMatching(/^23514 /)]);
   const unnested = "select v from unnest(array[row('abc'::varchar)]) as (v varchar(2))";
   expect(await session.run(unnested)).toEqual([expect.stringMatching(/^22001 /)]);
