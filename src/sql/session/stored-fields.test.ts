@@ -178,20 +178,30 @@ it("policy/same-columns: rejects a new column that shifts the column aliases in 
   expect(await session.rows("alter table s add zz int")).toMatch(/^0A000 /);
 });
 
-it.each(["table", "materialized view"])(
-  "CREATE %s AS takes the columns from after the change that it waited for",
-  async (kind) => {
-    const server = new MemoryServer();
-    const [a, b] = [await server.connect(), await server.connect()];
-    await a.run("create table s (gone int, n int); insert into s values (7, 1)");
-    await a.run("begin; alter table s drop gone, alter n type numeric; update s set n = 1.5");
-    const created = b.start(`create ${kind} d as select * from s`);
-    await server.cluster.pass(500);
-    await a.run("commit");
-    expect(await server.until(created)).toEqual(["SELECT 1"]);
-    expect(await b.rows("table d")).toEqual([["1.5"]]);
-  },
-);
+async function duringAlter() {
+  const server = new MemoryServer();
+  const [a, b] = [await server.connect(), await server.connect()];
+  await a.run("create table s (gone int, n int); insert into s values (7, 1)");
+  await a.run("begin; alter table s drop gone, alter n type numeric; update s set n = 1.5");
+  return { server, a, b };
+}
+
+it("CREATE MATERIALIZED VIEW takes the columns from after the change that it waited for", async () => {
+  const { server, a, b } = await duringAlter();
+  const created = b.start("create materialized view d as select * from s");
+  await server.cluster.pass(500);
+  await a.run("commit");
+  expect(await server.until(created)).toEqual(["SELECT 1"]);
+  expect(await b.rows("table d")).toEqual([["1.5"]]);
+});
+
+it("CREATE TABLE AS, like SELECT, does not wait for an open change, and takes the columns and rows from before it", async () => {
+  const { a, b } = await duringAlter();
+  expect(await b.rows("table s")).toEqual([["7", "1"]]);
+  expect(await b.run("create table d as select * from s")).toEqual(["SELECT 1"]);
+  await a.run("commit");
+  expect(await b.rows("table d")).toEqual([["7", "1"]]);
+});
 
 it.each([
   ["create index on t (f(t))", "alter a type bigint"],

@@ -62,7 +62,7 @@ describe("plain two-phase commit", () => {
     const lock = rig.lock(rig.begin(), "b");
     expect(decide(it, committed(at))).toEqual({ type: "decided", decision: committed(at) });
     expect(rig.response(read)).toBeUndefined();
-    expect(rig.blocked.get(read)?.by).toEqual([{ transaction: it.transaction, key: utf8("a"), anchor: utf8("a") }]);
+    expect(rig.blocked.get(read)?.by).toEqual([{ transaction: it.transaction, key: utf8("a"), anchor: utf8("a"), at }]);
     expect(resolve(it, committed(at), "a", "b")).toEqual({ type: "done" });
     expect(rig.response(read)).toEqual({ type: "values", values: [{ timestamp: at, value: utf8("1") }] });
     expect(rig.response(lock)).toMatchObject({ type: "locked", seen: at });
