@@ -249,7 +249,8 @@ print(sorted(lines.pipe(job + "reduce", checkCode=True).collect()))`,
 
   whenInstalled(existsSync(JDBC_DRIVER), "Spark over JDBC needs Debian's libpostgresql-jdbc-java", () => {
     test("the guide's program writes and reads a table over JDBC", { timeout: LIMIT_MS }, async () => {
-      const [, code = ""] = /```python\n(.*?)```/s.exec(readFileSync(join(root, "docs/guide/spark.md"), "utf8")) ?? [];
+      const [, code = ""] =
+        /```python\n(.*?)```/s.exec(readFileSync(join(root, "docs/guide/job-data.md"), "utf8")) ?? [];
       await project.write({ "tables.py": code.replace("127.0.0.1:7400", endpoint) });
       expect(await submit("--jars", JDBC_DRIVER, "tables.py")).toContain("59000 Köln");
       expect(await althing("sql", "--csv", "-c", "select count(*), sum(cents) from sales")).toContain("1000,499500.00");

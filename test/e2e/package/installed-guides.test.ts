@@ -61,14 +61,13 @@ const inTransaction: Setting = (code) =>
 
 const inSaga: Setting = (code) => {
   if (!/^(?:const .* = |if \(.*\) )?await ctx\./.test(code)) {
-    const sagas = 'globalThis.mail = saga("mail", async () => 1); globalThis.report = saga("report", async () => 1);';
-    const fakes = `globalThis.letter = { id: "1" }; globalThis.test = (_, run) => run();
+    const fakes = `globalThis.test = (_, run) => run();
       globalThis.FakeBank = class { charges = [] };
       globalThis.orderSaga = (bank) => saga("order", (ctx) => ctx.step("charge", ({ key }) => {
         if (!bank.charges.includes(key)) bank.charges.push(key);
       }));
       globalThis.expect = (value) => ({ toBe: (to) => assert.equal(value, to), toHaveLength: (to) => assert.equal(value.length, to) });`;
-    return `import assert from "node:assert/strict";\n${node}\n${sagas}\n${fakes}\n${code}`;
+    return `import assert from "node:assert/strict";\n${node}\n${fakes}\n${code}`;
   }
   return `import { rehearse } from "althing/saga/testing";
     const example = saga("example", async (ctx, order) => { const { cents } = order;\n${code}});
@@ -100,13 +99,6 @@ const settings: Readonly<Record<string, Setting>> = {
     `process.argv[2] = "1";\n${(first ?? code).replace("[1, 2, 3]", "[1]")}\n${first === undefined ? "" : code}`,
   "ring.md": (code, earlier) => `globalThis.Worker = class {}; globalThis.script = "";\n${continuing(code, earlier)}`,
   "s3.md": after('import { PutObjectCommand, S3Client } from "@aws-sdk/client-s3";'),
-  "saga-jobs.md": (code, [first]) =>
-    first === undefined
-      ? code
-      : `import assert from "node:assert/strict";
-        import { crashEverywhere } from "althing/saga/testing";
-        const expect = (value) => ({ toEqual: (to) => assert.deepEqual(value, to) });
-        const mail = () => undefined;\n${first}\n${code}`,
   "saga-runs.md": (code, [first]) =>
     first === undefined || !code.includes("engine.")
       ? code
@@ -210,7 +202,7 @@ whenLong(() => {
 });
 
 test("the pages have examples, and each listed exception exists", () => {
-  expect(runnable.length).toBeGreaterThan(80);
+  expect(runnable.length).toBeGreaterThan(60);
   expect(Object.keys(cannotRun).filter((piece) => !examples.some(({ code }) => code.includes(piece)))).toEqual([]);
 });
 

@@ -33,12 +33,11 @@ export const servicesPages: Readonly<Record<string, PageSetting>> = {
       "delete default/welcome": "delete s3:photos/1",
     },
   },
-  "files-in-transactions.md": {
-    before: `npx althing fs mkdir invoices; sql <<< "create table invoices (id int primary key, path text)"`,
+  "files.md": {
+    before: `${holidays}; npx althing fs mkdir invoices; sql <<< "create table invoices (id int primary key, path text)"`,
     edits: { "with psycopg": "import psycopg; pdf_bytes = b'%PDF'\n$&" },
   },
-  "files.md": { before: holidays },
-  "job-tables.md": {
+  "job-data.md": {
     before: `${papers}; ${wordCount}; ${orders}; ${credentials}; export AWS_ENDPOINT_URL=http://127.0.0.1:7400
       sql <<< "create view paid_orders as select * from orders where paid"
       for bucket in reports corpus results; do npx althing fs mkdir $bucket; done
@@ -65,14 +64,14 @@ export const servicesPages: Readonly<Record<string, PageSetting>> = {
       // The text is about other clusters here.
       "aws --endpoint-url https://10.0.0.1:7400": "cp .althing/ca.crt .; aws --endpoint-url https://127.0.0.1:7400",
       "npx althing node --domains": "stop; $&",
-      "ALTHING_DOMAINS=": "stop; $&",
-      "aws --endpoint-url http://127.0.0.1:7400 s3 ls s3://photos/2024/.snapshot":
-        "npx althing fs put cat.jpg photos/2024/cat.jpg; npx althing fs snapshot photos/2024/ monday\n$&",
       "npx althing fs mkdir backups": "npx althing fs rm -r backups\n$&",
     },
   },
   "saga-flow-control.md": { before: orderWorker, edits: { 'mail "Your week"': "order" } },
-  "saga-http.md": { before: orderWorker },
+  "saga-runs.md": {
+    before: `${orderWorker} order-16`,
+    edits: { "saga show order-17": "saga show order-16" }, // the page starts order-17 later
+  },
   "sagas-and-sql.md": {
     before: `${orderWorker}; sql <<< "create table orders (id int primary key, status text)"`,
     edits: {
