@@ -11,6 +11,7 @@ import { masterKeyAdvice } from "../status/master-keys.ts";
 import { nodeDetails } from "../status/node-details.ts";
 import { queryMembers } from "../status/query-members.ts";
 import { diskColumns, diskRows, queryReplication, replicationSummary } from "../status/replication.ts";
+import { restoreHoldWarnings } from "../status/restore-hold.ts";
 import { upgradeAdvice } from "../status/upgrade-advice.ts";
 import { appliedBy, reportJson, reportRow, statusColumns } from "../status/view.ts";
 import { statusTasks } from "./status-tasks.ts";
@@ -38,11 +39,12 @@ export async function status(context: CommandContext, options: ClientOptions & {
   if (replication !== undefined) warnings.push(...replicationWarnings(replication, clusterHint));
   warnings.push(...upgradeAdvice(details));
   if (replication !== undefined && replication.tablets.total > 0 && replication.tablets.unavailable === 0) {
-    const [inDoubt, ofKeys] = await Promise.all([
+    const [inDoubt, ofKeys, ofHold] = await Promise.all([
       inDoubtWarnings(reports, limits, clusterHint),
       masterKeyAdvice(client.endpoint, limits),
+      restoreHoldWarnings(client.endpoint, limits, clusterHint),
     ]);
-    warnings.push(...inDoubt);
+    warnings.push(...inDoubt, ...ofHold);
     advice.push(...ofKeys);
   }
   const applied = appliedBy(reports);

@@ -383,3 +383,12 @@ test("after a restore, an operator decides the branches that the backup knows no
     await restored.close();
   }
 });
+
+test("restore-hold/until-released: status warns during the hold", async () => {
+  await dbOf(node.server).get(["any"]); // the hold concerns only the keyspace, which is created at its first use
+  await run("setting set restore.hold on");
+  const warning = /Warning: .* on hold after a restore. Next: .*setting reset restore.hold/;
+  await eventually(async () => expect((await run("status")).stderr).toMatch(warning));
+  await run("setting reset restore.hold");
+  expect((await run("status")).stderr).not.toContain("on hold");
+});
