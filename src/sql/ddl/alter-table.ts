@@ -14,7 +14,7 @@ import { definitionOf } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported, type SqlError } from "../sql-error.ts";
-import { textOfNode } from "../syntax/deparse.ts";
+import { textOfDefinition } from "../syntax/deparse.ts";
 import { as, nodesOf, optionNamed } from "../syntax/node-tag.ts";
 import { checkDistinctOptions } from "../syntax/option-value.ts";
 import { encodeConstant } from "../values/row-codec.ts";
@@ -378,7 +378,7 @@ async function changeType(
   checkRowTypeUnused(ddl, table);
   const quoted = quotedName(name);
   const using = definition?.raw_default;
-  const expression = { sql: using === undefined ? quoted : textOfNode(using), searchPath: ddl.path };
+  const expression = { sql: using === undefined ? quoted : textOfDefinition(using), searchPath: ddl.path };
   const target = { type: type.oid, typmod, name };
   try {
     // USING reads the old row, with the columns that this statement drops or changes.

@@ -25,7 +25,7 @@ import { Binding } from "../query/bind/binding.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import type { Execution, PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
-import { textOfNode } from "../syntax/deparse.ts";
+import { textOfDefinition } from "../syntax/deparse.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
 import { asciiLower } from "../values/ascii.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -183,7 +183,7 @@ export class DdlContext {
 
   /** The form in which the catalog stores an expression or a query. */
   stored(node: Node): StoredExpression {
-    const sql = textOfNode(node);
+    const sql = textOfDefinition(node);
     return { sql, searchPath: this.storedPath(sql) };
   }
 

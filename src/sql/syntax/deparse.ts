@@ -3,6 +3,8 @@
  *
  * deparse/round-trip. The text has the same meaning as the tree: it is reparsed and compared. Trees that the package
  *     cannot deparse are rejected.
+ * deparse/bounded-definitions. Stored text is parsed on the main thread, at about a second per megabyte, so a new
+ *     definition has a limited length. An existing one may be longer.
  *
  * A tree has no parentheses, and the package omits some that the text needs: it writes `(a OR b) IS NULL` as `a OR b IS
  * NULL`, which means something else. So this module adds them around operands. It also adds the DISTINCT of a GROUP BY,
@@ -15,10 +17,23 @@ import { hasState, notSupported, SqlError } from "../sql-error.ts";
 import { as, firstTarget, isSameTree, namesOf, tagOf } from "./node-tag.ts";
 import { parseStatements } from "./parse-statement.ts";
 
+const DEFINITION_CHARS_MAX = 250_000;
+
 /** Deparses a statement or an expression to one line. Fails with 0A000 (deparse/round-trip). */
-export function textOfNode(node: Node): string {
-  const text = tryDeparse(node);
-  if (text !== undefined) return text;
+export const textOfNode = (node: Node): string => verified(node, deparse(node));
+
+/** As `textOfNode`, for a new definition whose other parts have `charsBefore`. Also fails with 54000. */
+export function textOfDefinition(node: Node, charsBefore = 0): string {
+  const text = deparse(node);
+  if (charsBefore + (text?.length ?? 0) <= DEFINITION_CHARS_MAX) return verified(node, text);
+  // deparse/bounded-definitions
+  throw new SqlError("54000", `a stored query or expression can have at most ${DEFINITION_CHARS_MAX} characters`, {
+    hint: "Move long lists of values into a table, or divide the definition into several views or functions.",
+  });
+}
+
+function verified(node: Node, text: string | undefined): string {
+  if (text !== undefined && isSameMeaning(node, text)) return text;
   throw notSupported("this expression or query syntax", {
     detail: "Its parse tree cannot be deparsed to equivalent SQL. Nothing was changed.",
     hint: "Rewrite the expression, and report it in the issue tracker of Althing.",
@@ -28,14 +43,17 @@ export function textOfNode(node: Node): string {
 /** Returns undefined if the package cannot deparse the node correctly (deparse/round-trip). */
 export function tryDeparse(node: Node): string | undefined {
   const text = deparse(node);
-  if (text === undefined) return undefined;
+  return text !== undefined && isSameMeaning(node, text) ? text : undefined;
+}
+
+function isSameMeaning(node: Node, text: string): boolean {
   const isStatement = tagOf(node).endsWith("Stmt");
   try {
     const [first, ...more] = parseStatements(isStatement ? text : `SELECT (${text})`);
     const reparsed = isStatement ? first?.node : firstTarget(first?.node);
-    return more.length === 0 && isSameTree(node, reparsed) ? text : undefined;
+    return more.length === 0 && isSameTree(node, reparsed);
   } catch (error) {
-    if (hasState(error, "42601")) return undefined;
+    if (hasState(error, "42601")) return false;
     throw error;
   }
 }

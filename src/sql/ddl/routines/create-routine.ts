@@ -12,7 +12,7 @@ import { quoteIdentifier } from "../../functions/quote.ts";
 import { statementsOf } from "../../query/bind/routine-variables.ts";
 import type { StarColumn } from "../../query/query-plan.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
-import { textOfNode } from "../../syntax/deparse.ts";
+import { textOfDefinition, textOfNode } from "../../syntax/deparse.ts";
 import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { requireType } from "../../values/sql-type.ts";
 import type { DdlContext } from "../ddl-context.ts";
@@ -152,16 +152,25 @@ function bodyOf(
   const searchPath = ddl.storedPath(JSON.stringify(standard));
   const value = as(standard, "ReturnStmt")?.returnval;
   if (value !== undefined)
-    return { language, source: "", standardBody: { form: "return", searchPath, statements: [textOfNode(value)] } };
-  const statements = as(as(standard, "List")?.items?.[0], "List")?.items ?? [];
-  return { language, source: "", standardBody: { form: "atomic", searchPath, statements: statements.map(atomicText) } };
+    return {
+      language,
+      source: "",
+      standardBody: { form: "return", searchPath, statements: [textOfDefinition(value)] },
+    };
+  let chars = 0;
+  const statements = (as(as(standard, "List")?.items?.[0], "List")?.items ?? []).map((node) => {
+    const text = atomicText(node, chars);
+    chars += text.length;
+    return text;
+  });
+  return { language, source: "", standardBody: { form: "atomic", searchPath, statements } };
 }
 
-function atomicText(node: Node): string {
+function atomicText(node: Node, charsBefore: number): string {
   const value = as(node, "ReturnStmt")?.returnval;
-  if (value !== undefined) return `SELECT ${textOfNode(value)}`;
-  if ("SelectStmt" in node || isChange(node)) return textOfNode(node);
-  const words = /^\w+( (TABLE|INDEX|VIEW))?/.exec(textOfNode(node))?.[0];
+  if (value !== undefined) return `SELECT ${textOfDefinition(value, charsBefore)}`;
+  if ("SelectStmt" in node || isChange(node)) return textOfDefinition(node, charsBefore);
+  const words = /^\w+( (TABLE|INDEX|VIEW))?/.exec(textOfDefinition(node))?.[0];
   throw new SqlError("0A000", `${words} is not yet supported in unquoted SQL function body`);
 }
 
