@@ -34,7 +34,7 @@ export interface ApiRoute {
   readonly isLongPoll?: boolean;
   /** The response describes only the node that serves it (http-api/removed-node). */
   readonly isAboutNode?: boolean;
-  /** The request leaves something that goes on acting for the caller (access/current-before-changing). */
+  /** The request leaves something that continues to act for the caller (access/current-before-changing). */
   readonly actsLater?: boolean;
   /** Checked first (http-access/rule-first). A POST that requires `OPERATE` is recorded in the audit log. */
   readonly rule: AccessRule;
