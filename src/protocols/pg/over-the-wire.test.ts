@@ -249,11 +249,12 @@ test("a prepared read by key takes and returns the current labels", async () => 
   expect(await get("legacy")).toEqual([{ k: "legacy", r: "(legacy)" }]);
 });
 
+// The second type `n` has another OID, so the parameter's type no longer exists.
 test.each([
   ["alter type e add value 'x'", "alter type e add value 'y'", "e", "x", "22P02"],
-  ["create type n as enum ('x', 'y')", "create type n as enum ('y', 'x')", "n", "x", "x"],
-  ["create domain n as text", "create domain n as int", "n[]", "{x}", "22P02"],
-  ["create domain n as int", "create domain n as text", "n[]", "{7}", "{7}"],
+  ["create type n as enum ('x', 'y')", "create type n as enum ('y', 'x')", "n", "x", "42704"],
+  ["create domain n as text", "create domain n as int", "n[]", "{x}", "42704"],
+  ["create domain n as int", "create domain n as text", "n[]", "{7}", "42704"],
 ])("a parameter that was described after a rolled-back %s", async (undone, change, type, value, expected) => {
   await using port = new TestPort();
   await using client = await connect(port);
