@@ -40,9 +40,18 @@ export default {
     outline: [2, 3],
     search: {
       provider: "local",
-      // Guides rank above the generated reference and the design pages. VitePress sends the function as source.
+      // The main entry points rank first for their names. Otherwise guides rank above the generated reference and the
+      // design pages. VitePress sends the function as source, so it cannot refer to anything outside of it.
       options: {
-        miniSearch: { searchOptions: { boostDocument: (id) => (/^\/(api|design|internals)\//.test(id) ? 0.3 : 1) } },
+        miniSearch: {
+          searchOptions: {
+            boostDocument: (id, term) => {
+              const entry = /^\/api\/.*#(start|saga|connect)$/.exec(id)?.[1];
+              if (entry === term) return 2.5;
+              return /^\/(api|design|internals)\//.test(id) ? 0.3 : 1;
+            },
+          },
+        },
       },
     },
   },
