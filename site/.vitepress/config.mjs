@@ -46,8 +46,8 @@ export default {
         miniSearch: {
           searchOptions: {
             boostDocument: (id, term) => {
-              const entry = /^\/api\/.*#(start|saga|connect)$/.exec(id)?.[1];
-              if (entry === term) return 2.5;
+              const pages = { start: "althing", saga: "althing/saga", connect: "althing/client" };
+              if (id === `/api/${pages[term]}.html#${term}`) return 2.5;
               return /^\/(api|design|internals)\//.test(id) ? 0.3 : 1;
             },
           },
