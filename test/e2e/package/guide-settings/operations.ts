@@ -9,11 +9,13 @@ const adminPassword = "echo secret-1234 | npx althing user password admin; expor
 export const operationsPages: Readonly<Record<string, PageSetting>> = {
   "README.md": { nodes: 3 },
   "backup.md": {
-    before: "mkdir -p mnt/backups; npx althing fs mkdir backups",
+    before: `${orders}; mkdir -p mnt/backups; npx althing fs mkdir backups`,
     edits: {
       "https://s3.example.com AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…":
         "http://127.0.0.1:7400 $(npx althing key create dev)",
       "s3://backups/orders --encryption": "s3://backups/encrypted --encryption",
+      "npx althing backup schedule list": `$&; sleep 1; AT=$(date -u '+%F %T'); sleep 1; sql <<< "drop table orders"`,
+      '"2026-03-01 09:30"': '"$AT"',
     },
   },
   "configuration.md": {
@@ -21,7 +23,6 @@ export const operationsPages: Readonly<Record<string, PageSetting>> = {
     before: `for i in 1 2 3; do
       block configuration.md json 1 | sed "2s/1/$i/; s/data-1/data-$i/; s/:9100/:9\${i}00/" > n$i.json; done`,
   },
-  "console.md": { nodes: 0 },
   "deployment.md": {
     nodes: 0,
     edits: {
@@ -36,9 +37,10 @@ export const operationsPages: Readonly<Record<string, PageSetting>> = {
       "npx althing scrub run":
         "export ALTHING_TOKEN_FILE=var/lib/althing/admin.token ETCDCTL_ENDPOINTS=127.0.0.1:7400\n$&",
       "etcdctl compact REVISION": "etcdctl put a b; etcdctl --user admin:$(cat $ALTHING_TOKEN_FILE) compact 2",
+      "npx althing fs erasure":
+        "stop; unset ALTHING_TOKEN_FILE; npx althing dev --nodes 6; npx althing fs mkdir archive\n$&",
     },
   },
-  "erasure-coding.md": { nodes: 6, before: "npx althing fs mkdir archive" },
   "getting-started.md": {
     nodes: 0,
     edits: {
@@ -57,11 +59,6 @@ export const operationsPages: Readonly<Record<string, PageSetting>> = {
   },
   "recovery.md": { before: "npx althing kv put a b; stop; cp -r .althing/node-1 data-2" },
   "replicate-your-own.md": { nodes: 0 },
-  "restore.md": {
-    before: `${orders}; mkdir -p mnt/backups; npx althing backup create /mnt/backups --keep-history 1h
-      sleep 1; AT=$(date -u '+%F %T'); sleep 1`,
-    edits: { '"2026-03-01 09:30"': '"$AT"' },
-  },
   "ring.md": { nodes: 0 },
   "security.md": {
     nodes: 0,
