@@ -60,6 +60,8 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "server/foreign-directory.ts": ["test/e2e/faults/bad-input-process.test.ts"],
   "host/open-file-limit.ts": ["test/e2e/faults/bad-input-process.test.ts"],
   "backup/restored-subscribers.ts": ["src/backup/restore/restore.test.ts"],
+  "sql/ddl/subscribed-tables.ts": ["src/server/events.test.ts"],
+  "sql/utility/create-table-as.ts": ["src/sql/session/concurrent-ddl.test.ts"],
   "cli/output.ts": ["src/cli/table.test.ts"],
   "node/replication": ["test/sim/repair.test.ts"],
   "client/resources": [

@@ -8,8 +8,8 @@
  *     and afterwards only for a turn. Each turn is twice as long as the one before, so that it eventually outlasts a
  *     series of overlapping transactions (design/sql.md#table-locks).
  *
- * Without catalog/no-hold-and-wait: T1 has written table a. T2 adds a foreign key from b to a, locks b and waits for
- * T1. T1 runs SELECT FOR UPDATE on b, and waits for T2. PostgreSQL takes weaker locks, so it does not deadlock here.
+ * Without catalog/no-hold-and-wait: a writer has changed table a. A migration adds a foreign key from b to a, locks b
+ * and waits for the writer, which runs SELECT FOR UPDATE on b. PostgreSQL takes weaker locks, and does not deadlock.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import type { Clock } from "../../ports/clock.ts";
