@@ -39,6 +39,8 @@ import { isTransientDiskError, readSmallFile, replaceFile } from "./small-files.
 
 /** The format of everything in the directory, including keyspace rows. Earlier formats were never released. */
 export const DATA_FORMAT = 14;
+/** The next step for a data directory or a backup of format 2. */
+export const FORMAT_2_ADVICE = "copy the data as docs/guide/data-format-2.md in the package describes";
 const FILE = "identity";
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -233,10 +235,11 @@ async function lockDirectory(disk: Disk, supported?: VersionRange): Promise<Disk
 /** Fails with DATA_OLDER or DATA_NEWER unless this version can use a data directory of that format. */
 export function checkDataFormat(format: number): void {
   if (format === DATA_FORMAT) return;
+  const exporting = format === 2 ? FORMAT_2_ADVICE : "export the data with that build, or use an empty directory";
   const [code, writer, next] =
     format > DATA_FORMAT
       ? (["DATA_NEWER", "a newer version", "start the newer version"] as const)
-      : (["DATA_OLDER", "a pre-release build", "export the data with that build, or use an empty directory"] as const);
+      : (["DATA_OLDER", "a pre-release build", exporting] as const);
   const why = `format ${format} was written by ${writer}, and this version supports only format ${DATA_FORMAT}`;
   throw new AlthingError(code, `Cannot use the data directory: ${why}; nothing was changed; ${next}`);
 }

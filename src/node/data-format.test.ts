@@ -1,11 +1,20 @@
 /** Data directories of other formats, on a real disk. */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { openNodeDisk } from "../host/node-disk.ts";
 import { fakeRandom } from "../sim/testing/fake-ports.ts";
-import { DATA_FORMAT, openDataDirectory, openStoppedDirectory } from "./data-directory.ts";
+import { checkDataFormat, DATA_FORMAT, openDataDirectory, openStoppedDirectory } from "./data-directory.ts";
 
 const owner = { nodeId: 1, cluster: "althing", consensus: "raft" } as const;
 
@@ -40,4 +49,11 @@ test.each([
   await expect(openDataDirectory({ disk, random: fakeRandom() }, owner)).rejects.toMatchObject({ code, message });
   await expect(openStoppedDirectory(disk)).rejects.toMatchObject({ code, message });
   expect(contents()).toEqual(before);
+});
+
+test("checkDataFormat() names the guide for format 2, and not for other formats", () => {
+  const page = "docs/guide/data-format-2.md";
+  expect(() => checkDataFormat(2)).toThrow(page);
+  expect(existsSync(new URL(`../../${page}`, import.meta.url))).toBe(true);
+  expect(() => checkDataFormat(3)).toThrow(/export the data with that build, or use an empty directory$/);
 });
