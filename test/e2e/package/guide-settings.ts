@@ -20,6 +20,8 @@ export const cannotRun: Readonly<Record<string, string>> = {
   "OLD=postgres": "it names other servers; sql/sql-migration.test.ts sets these variables",
   $OLD: "it needs PostgreSQL; sql/sql-migration.test.ts runs it",
   '"$NEW/postgres"': "it continues the previous block; sql/sql-migration.test.ts runs it",
+  "old/src/cli/main.ts": "it needs an old build; releases/data-format-2.test.ts runs it",
+  "--dir new-data": "it runs beside an old build; releases/data-format-2.test.ts runs it",
   "CREATE SUBSCRIPTION": "it is for a PostgreSQL server",
   "restore table TARGET": "it is a synopsis",
   "tx why 3fa85f64": "it shows one incident; two-phase tests create such transactions",

@@ -22,6 +22,7 @@ import { shellCommands } from "../lib/page-commands.ts";
 /** A piece of the example's code, and why it cannot run here. */
 const cannotRun: Readonly<Record<string, string>> = {
   "@prisma/adapter-pg": "Prisma downloads a binary at install, so it is not a dependency",
+  "./old/src/client.ts": "it needs an old build; releases/data-format-2.test.ts runs it",
 };
 
 /** What the ellipses of outlines and the addresses of other machines stand for. */
