@@ -94,7 +94,8 @@ describe("a cluster of two full members and one acceptor", () => {
     await until("a leader with the new disk's help", LIMIT_MS, async () =>
       (await at(first, "kv", "put", "and", "again")).code === 0 ? true : undefined,
     );
-    const names = readdirSync(join(third.plan.folder, "data")).filter((name) => !name.startsWith("watermarks"));
+    // The audit log exists if a client was rejected before the acceptor had reached a member.
+    const names = readdirSync(join(third.plan.folder, "data")).filter((name) => !/^(watermarks|audit$)/.test(name));
     expect(names.sort()).toEqual(["admin.token", "identity", "lock", "lock.owner", "origin", "wal"]);
   });
 
