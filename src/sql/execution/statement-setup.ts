@@ -307,8 +307,13 @@ export class StatementSetup {
   }
 
   relation(catalog: Catalog, range: RangeVar | undefined): ReturnType<Catalog["relation"]> {
+    if (range?.schemaname !== undefined) this.#session.roles.authority.requireUsage(catalog, range.schemaname);
+    return this.uncheckedRelation(catalog, range);
+  }
+
+  /** Does not require USAGE on the schema that `range` names. */
+  uncheckedRelation(catalog: Catalog, range: RangeVar | undefined): ReturnType<Catalog["relation"]> {
     const { authority } = this.#session.roles;
-    if (range?.schemaname !== undefined) authority.requireUsage(catalog, range.schemaname);
     const path = range?.schemaname === undefined ? authority.usablePath(catalog, this.path) : [range.schemaname];
     return catalog.relation(range?.relname ?? "", path);
   }

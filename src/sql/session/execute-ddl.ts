@@ -210,7 +210,7 @@ async function attemptDdl<T>(
   const range = targetOf(statement.node);
   // Any other role gets an error, or changes something else, without making the owner wait.
   const target = (catalog: CatalogVersion): CatalogObject | undefined => {
-    const relation = range && setup.relation(catalog, range);
+    const relation = range && setup.uncheckedRelation(catalog, range);
     return relation !== undefined && session.roles.authority.owns(relation) ? relation : undefined;
   };
   let change: CatalogChange;
