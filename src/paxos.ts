@@ -8,7 +8,7 @@
  * const outcome = await node.group.propose(command);
  * ```
  *
- * Raft or Paxos? See `docs/guide/paxos.md`.
+ * Raft or Paxos? See `docs/guide/replicate-your-own.md#paxos`.
  */
 import { AlthingError } from "./base/errors.ts";
 import { type NodeId, nodeId } from "./base/ids.ts";

@@ -19,7 +19,7 @@
  * createServer(seats).listen(4000);
  * ```
  *
- * The guide is `docs/guide/http-participants.md`.
+ * The guide is `docs/guide/two-phase-commit.md#http-participants`.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { NodeClock } from "./host/node-clock.ts";

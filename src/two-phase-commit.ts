@@ -102,7 +102,7 @@ export async function openTransactionManager<R extends Resources>(
 }
 
 /**
- * An HTTP service as a resource; see `docs/guide/http-participants.md`. The URL may have a private address, so it must
+ * An HTTP service as a resource; see `docs/guide/two-phase-commit.md`. The URL may have a private address, so it must
  * come from your configuration. Throws `AlthingError` REQUEST_INVALID for an invalid URL or option.
  */
 export const httpResource = (url: string, options?: HttpResourceOptions): HttpResource =>

@@ -17,7 +17,7 @@ export function errorsPage(): string {
     "<!-- Written by scripts/generate.ts from src/base/errors.ts; a test compares the two. -->",
     "",
     "Operational errors are instances of `AlthingError`, with a `code` from this table, `details` and often a `cause`. A",
-    "failed assertion has no code: it is a bug, and it stops the node. See [troubleshooting](../guide/troubleshooting.md).",
+    "failed assertion has no code: it is a bug, and it stops the node. See [troubleshooting](../guide/runbook.md).",
     "",
     "The `retry` property states whether the caller can retry:",
     "",

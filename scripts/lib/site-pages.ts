@@ -7,7 +7,7 @@ export interface SidebarSection {
   readonly items: readonly { readonly text: string; readonly link: string }[];
 }
 
-/** Maps a repository path to its path on the site: `docs/tour/README.md` becomes `tour/index.md`. */
+/** Maps a repository path to its path on the site: `docs/lab/README.md` becomes `lab/index.md`. */
 export function sitePath(path: string): string {
   if (path === "README.md") return "overview.md";
   return path.replace(/^docs\//, "").replace(/README\.md$/, "index.md");

@@ -52,7 +52,7 @@ function functionLines(): readonly string[] {
     "",
     "## Functions",
     "",
-    "[Extensions](../guide/extensions.md) and [triggers](../guide/triggers.md) have further functions. Other functions of",
+    "[Extensions and triggers](../guide/sql-features.md) have further functions. Other functions of",
     "PostgreSQL 15 fail with 0A000.",
     ...Object.entries(groups).flatMap(([group, names]) => [
       "",

@@ -3,7 +3,7 @@
  *
  * A receipt outlives its job, because a master that was replaced may still send a load. It is removed after a week:
  * such a master can start a load for only ten minutes, and a local job can be resumed for a day. A local job that
- * is suspended for longer than the week is a documented limit (docs/guide/job-tables.md).
+ * is suspended for longer than the week is a documented limit (docs/guide/job-data.md).
  */
 import type { Authorizer } from "../../access/authorizer.ts";
 import type { Principal } from "../../access/principal.ts";

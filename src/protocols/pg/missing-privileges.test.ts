@@ -166,7 +166,7 @@ const losses = {
   ownership: "reassign owned by missing_user to missing_owner",
 };
 
-/** Renaming a type needs CREATE on its schema, unlike in PostgreSQL (docs/guide/roles.md). */
+/** Renaming a type needs CREATE on its schema, unlike in PostgreSQL (docs/reference/postgresql-differences.md). */
 const stricter = /alter (type|domain) \S+ rename to/;
 
 async function connect(config: pg.ClientConfig): Promise<pg.Client & AsyncDisposable> {

@@ -219,7 +219,7 @@ test("Parse reports the types that another node has just given to a column", asy
   expect([parameterTypes[0]?.name, columns?.[0]?.type.name]).toEqual(["text", "text"]);
 });
 
-// The table in `docs/guide/sql.md`.
+// The table in `docs/guide/schema-changes.md`.
 test.each([
   "add m int not null default 5",
   "add at timestamptz not null default now()",

@@ -1,7 +1,7 @@
 /**
  * Immutable blobs of up to 8 MiB on a node's disk: the parts of files, each replicated on several nodes.
  * Sources  a log-structured store with an in-memory index: Haystack, Beaver et al., OSDI 2010;
- *          bugs of other stores: docs/internals/blobs.md.
+ *          bugs of other stores: src/storage/blobs/README.md.
  * Owns     the segment directory; which blobs exist; garbage collection.
  * Leaves   replica placement, and repairing lost or corrupt replicas, to the file system layer.
  *

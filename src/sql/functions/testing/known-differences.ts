@@ -1,4 +1,4 @@
-/** The differences from PostgreSQL 15 that generated calls may show. docs/guide/sql.md lists them for users. */
+/** The differences from PostgreSQL 15 that generated calls may show (docs/reference/postgresql-differences.md). */
 import type { Outcomes } from "./compare-calls.ts";
 
 const isValue = (outcome: string): boolean => outcome.startsWith("(");
