@@ -78,6 +78,8 @@ export class TransactionCalls {
   /** The transaction's reads were still valid at this timestamp. undefined: it has not committed. */
   committedAt: Timestamp | undefined;
   readonly validatesReads: boolean;
+  /** The keys and values of all writes so far. */
+  writtenBytes = 0;
   /** Called after a successful commit, even if they were added under a savepoint that was rolled back. */
   readonly afterCommit: (() => void)[] = [];
   readonly #plain: PlainTransaction;
@@ -130,7 +132,9 @@ export class TransactionCalls {
     this.#checkOpen(action);
     this.checkWrite(action, key, value);
     this.#writes.push({ key, value });
-    this.#bytes += key.length + (value?.length ?? 0);
+    const bytes = key.length + (value?.length ?? 0);
+    this.#bytes += bytes;
+    this.writtenBytes += bytes;
   }
 
   /** Sends the buffered writes. Resolves when the gateway has them and all earlier ones. */

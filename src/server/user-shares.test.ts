@@ -109,6 +109,24 @@ test("requests that wait for a lock", async () => {
   await poll("used", "running_request_bytes").toBe(0);
 });
 
+test("open-txn/charged-memory: the writes of open transactions", async () => {
+  const put = { type: "put", key: { text: "held" }, value: { text: "v".repeat(MB) } };
+  const open: string[] = [];
+  const write = async (who: Account): Promise<number> => {
+    const path = `transactions/${String((await node.post(who, "transactions/begin", {})).json["handle"])}`;
+    open.push(path);
+    return (await node.post(who, `${path}/run`, { statements: [put, put] })).status;
+  };
+  while ((await write(greedy)) === 200);
+  expect(open.length).toBeLessThan(16);
+  await poll("used", "running_request_bytes").toBeGreaterThan((open.length - 1) * 2 * MB);
+  for (const path of open.splice(0)) await node.post(greedy, `${path}/rollback`, {});
+  await poll("used", "running_request_bytes").toBe(0);
+  expect(await write(greedy)).toBe(200);
+  await node.post(greedy, `${open[0]}/commit`, {});
+  await poll("used", "running_request_bytes").toBe(0);
+});
+
 test("open transactions", async () => {
   const statuses: number[] = [];
   for (let i = 0; i < 18; i++) statuses.push((await node.post(greedy, "transactions/begin", {})).status);

@@ -6,6 +6,8 @@
  * Source  Gray & Cheriton 1989, "Leases" (a grant expires automatically when its client is unresponsive).
  *
  * open-txn/bounded. At most `openMax` transactions are open, across all protocols, and each user has a share of them.
+ * open-txn/charged-memory. What a transaction holds between its requests is charged to its user, unless it is small.
+ *     Above the user's share the transaction is rolled back.
  * open-txn/idle-timeout. A transaction whose client sends nothing for the idle timeout is rolled back, so a client that
  *     vanishes leaves no lock behind. `althing/client` sends a heartbeat every 3 s, so its transactions stay open while
  *     the application runs. The timeout is suspended while a request of the transaction executes.
@@ -20,7 +22,7 @@
  */
 
 import { AlthingError } from "../../base/errors.ts";
-import { type Account, Resource, userAccount } from "../../base/ledger.ts";
+import { type Account, Holding, Resource, userAccount } from "../../base/ledger.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 
 export interface OpenTransactionsOptions {
@@ -34,6 +36,8 @@ export interface OpenTransactionsOptions {
 const IDLE_MS = 10_000;
 /** open-txn/outcome-retained: the number of outcomes retained per protocol. */
 const ENDED_MAX = 10_000;
+/** open-txn/charged-memory. The limit on open transactions bounds smaller amounts. */
+const CHARGED_BYTES_MIN = 64 * 1024;
 /** The account of the application that embeds the node. */
 const EMBEDDER = userAccount("(node)");
 
@@ -66,9 +70,14 @@ export class OpenTransactions {
     return this.#isClosed;
   }
 
-  /** Creates the part of the table for one protocol, with its own handles (open-txn/one-protocol). */
-  addProtocol<Transaction extends OpenTransaction<Outcome>, Outcome>(): ProtocolTransactions<Transaction, Outcome> {
-    const added = new ProtocolTransactions<Transaction, Outcome>(this);
+  /**
+   * Creates the part of the table for one protocol, with its own handles (open-txn/one-protocol).
+   * `memory`: open-txn/charged-memory. Default: nothing is charged.
+   */
+  addProtocol<Transaction extends OpenTransaction<Outcome>, Outcome>(
+    memory?: Resource,
+  ): ProtocolTransactions<Transaction, Outcome> {
+    const added = new ProtocolTransactions<Transaction, Outcome>(this, memory);
     this.#protocols.push(added);
     return added;
   }
@@ -115,6 +124,10 @@ export interface TransactionOwner {
 export const ownedHandle = (owner: TransactionOwner | undefined, handle: string): string =>
   `${owner?.name ?? ""}\n${handle}`;
 
+/** open-txn/charged-memory: an estimate, because a transaction flushes its writes at a quarter of the limit. */
+export const bufferedBytes = (writtenBytes: number, limits: { readonly transactionBytesMax: number }): number =>
+  Math.min(writtenBytes, limits.transactionBytesMax / 4);
+
 /** A protocol's state for one open transaction. `Outcome` is the outcome that it retains afterwards. */
 export interface OpenTransaction<Outcome> {
   /** Rolls the transaction back. `isBusy`: a request is executing, and will fail. */
@@ -135,16 +148,20 @@ interface Entry<Transaction> {
   isBusy: boolean;
   /** The idle timeout; it does not run while `isBusy`. */
   timer: Timer | undefined;
+  /** open-txn/charged-memory */
+  held: Holding | undefined;
 }
 
 export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, Outcome> {
   readonly #all: OpenTransactions;
+  readonly #memory: Resource | undefined;
   readonly #open = new Map<string, Entry<Transaction>>();
   /** The oldest first. */
   readonly #ended = new Map<string, Outcome>();
 
-  constructor(all: OpenTransactions) {
+  constructor(all: OpenTransactions, memory: Resource | undefined) {
     this.#all = all;
+    this.#memory = memory;
   }
 
   get size(): number {
@@ -157,7 +174,7 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, 
     this.#all.acquire(account);
     let entry: Entry<Transaction>;
     try {
-      entry = { account, transaction: begin(), idleMs, isBusy: false, timer: undefined };
+      entry = { account, transaction: begin(), idleMs, isBusy: false, timer: undefined, held: undefined };
     } catch (error) {
       this.#all.resource.release(account);
       throw error;
@@ -189,6 +206,25 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, 
     return this.#execute(handle, entry, work);
   }
 
+  /** open-txn/charged-memory: after a request, the transaction holds `bytes`. Throws GROUP_OVERLOADED. */
+  hold(handle: string, bytes: number): void {
+    const entry = this.#open.get(handle);
+    if (entry === undefined || this.#memory === undefined) return;
+    const grows = bytes > (entry.held?.used ?? 0);
+    entry.held?.close();
+    if (bytes < CHARGED_BYTES_MIN) return;
+    if (grows && !this.#memory.admits(entry.account)) {
+      this.end(handle, entry.transaction.rollBack(false));
+      const { code, message, details } = this.#memory.rejection(
+        entry.account,
+        "continue the transaction, which was rolled back",
+      );
+      throw new AlthingError(code, message, { details: { ...details, transaction: "over" } });
+    }
+    entry.held ??= new Holding(this.#memory, entry.account);
+    entry.held.charge(bytes);
+  }
+
   heartbeat(handle: string): void {
     const entry = this.#open.get(handle);
     if (entry !== undefined && !entry.isBusy) this.#startIdleTimeout(handle, entry);
@@ -200,6 +236,7 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, 
     if (entry === undefined) return;
     this.#open.delete(handle);
     this.#all.resource.release(entry.account);
+    entry.held?.close();
     entry.transaction.onEnd?.();
     entry.timer?.cancel();
     this.#ended.set(handle, outcome);

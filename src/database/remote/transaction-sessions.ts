@@ -14,8 +14,7 @@
  * txn-session/stateless-read. A `read` leaves no state. A retry reads again, which changes nothing.
  * txn-session/bounded-response. A response has at most `READ_BYTES_MAX` bytes of values, checked before it is encoded.
  *     A scan returns a shorter page. A larger read is rejected, and the client retries it in pages (`paged-read.ts`).
- * txn-session/charged-cache. A large cached response is charged to the transaction's user. Above the user's share the
- *     transaction is rolled back, and its client retries it.
+ * txn-session/charged-cache. The cached response and the buffered writes count for open-txn/charged-memory.
  * txn-session/checked-snapshot. Rows of SQL are returned or cached only after a check at the snapshot at which they
  *     were read. That need not be the `at` of the scan: the gateway ignores it if the transaction has a fixed snapshot.
  *
@@ -29,7 +28,7 @@
  */
 
 import { AlthingError } from "../../base/errors.ts";
-import { type Account, Holding, Resource } from "../../base/ledger.ts";
+import { type Account, Resource } from "../../base/ledger.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type {
   KeyWatchCall,
@@ -46,6 +45,7 @@ import { hasGuardedKeys } from "../reserved-rows.ts";
 import { type CallAction, type CallResponse, isRunStep, READ_BYTES_MAX, type TransactionCall } from "./call-wire.ts";
 import { checkRows, type TableReaderCheck } from "./guarded-rows.ts";
 import {
+  bufferedBytes,
   type OpenTransaction,
   type OpenTransactions,
   ownedHandle,
@@ -61,8 +61,6 @@ interface LastCall {
 }
 
 const PAGE_BYTES = 4 * 1024 * 1024;
-/** txn-session/charged-cache. The limit on open transactions bounds smaller responses. */
-const CHARGED_BYTES_MIN = 64 * 1024;
 /** With these, one user reaches neither the gateway's limit on watch calls, nor from three nodes that of a tablet. */
 const WATCHED_KEYS_MAX = 27_000;
 const WATCH_CALL_KEYS_MIN = 4;
@@ -78,8 +76,8 @@ class Session implements OpenTransaction<LastCall> {
   readonly plain: PlainTransaction;
   last: LastCall = { number: 0, response: ROLLED_BACK };
   onEnd: (() => void) | undefined;
-  /** txn-session/charged-cache */
-  cached: Holding | undefined;
+  /** The keys and values of all writes so far. */
+  writtenBytes = 0;
 
   constructor(plain: PlainTransaction) {
     this.plain = plain;
@@ -103,14 +101,12 @@ export class TransactionSessions {
     max: WATCHED_KEYS_MAX,
     next: "close some watches",
   });
-  readonly #memory: Resource | undefined;
 
   /** `memory`: txn-session/charged-cache. Default: nothing is charged. */
   constructor(service: TransactionService, transactions: OpenTransactions, memory?: Resource) {
-    this.#memory = memory;
     this.#service = service;
     this.#transactions = transactions;
-    this.#sessions = transactions.addProtocol();
+    this.#sessions = transactions.addProtocol(memory);
   }
 
   /** Fails without effect as the gateway and `checkRows` do, and with CLOSED, GROUP_OVERLOADED or CONFLICT. */
@@ -149,13 +145,7 @@ export class TransactionSessions {
     if (number !== 1 || call.isRetry) return notOpen(action, call.isRetry); // txn-session/unknown-commit
     const begin = (): Session => new Session(this.#service.begin(call.options));
     const begun = this.#sessions.begin(handle, begin, { account: owner?.account });
-    const stopWatching = owner?.watch(() => this.#sessions.rollBack(handle));
-    begun.cached = owner && this.#memory && new Holding(this.#memory, owner.account);
-    begun.onEnd = () => {
-      stopWatching?.();
-      begun.cached?.close();
-      begun.cached = undefined;
-    };
+    begun.onEnd = owner?.watch(() => this.#sessions.rollBack(handle));
     return await this.#execute(handle, begun, call, action, checkReader);
   }
 
@@ -204,7 +194,7 @@ export class TransactionSessions {
       }
       const result = await runLimited(plain, action.writes, action.step, checkReader);
       if (result.type === "failed" && !result.isRecoverable) this.#sessions.end(handle, session.last);
-      else this.#chargeCached(handle, session, result);
+      else this.#charge(handle, session, action.writes, result);
       return { type: "result", result };
     });
     session.last = { number, response }; // before any await: a retry may arrive at any time from now on
@@ -212,17 +202,11 @@ export class TransactionSessions {
   }
 
   /** txn-session/charged-cache. Throws GROUP_OVERLOADED. */
-  #chargeCached(handle: string, session: Session, result: StepResult): void {
-    const { cached } = session;
-    if (cached === undefined) return;
-    cached.close();
+  #charge(handle: string, session: Session, writes: readonly PlainWrite[], result: StepResult): void {
+    for (const { key, value } of writes) session.writtenBytes += key.length + (value?.length ?? 0);
     let bytes = result.type === "values" ? bytesOf(result.values) : 0;
     if (result.type === "rows") for (const [key, value] of result.rows) bytes += key.length + value.length;
-    if (bytes < CHARGED_BYTES_MIN) return;
-    const { resource, account } = cached;
-    if (resource.admits(account)) return cached.charge(bytes);
-    this.#sessions.end(handle, session.rollBack(false));
-    throw resource.rejection(account, "continue the transaction, which was rolled back");
+    this.#sessions.hold(handle, bytes + bufferedBytes(session.writtenBytes, this.#service.limits));
   }
 }
 

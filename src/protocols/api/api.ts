@@ -126,7 +126,7 @@ export class JsonApi {
       rule: "authenticated",
       handle: () => Promise.resolve(result),
     };
-    const interactive = new TransactionRoutes(keyspace.service, transactions, access).routes();
+    const interactive = new TransactionRoutes(keyspace.service, transactions, access, options.budget.running).routes();
     const routes = [run, limitsRoute, ...interactive, ...adminRoutes(keyspace.admin, options.sessions), ...extraRoutes];
     if (options.join !== undefined) routes.push(...joinRoutes(options.join, access));
     if (options.tasks !== undefined) routes.push(tasksRoute(options.tasks));

@@ -13,7 +13,9 @@
 import { randomBytes } from "node:crypto";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
+import type { Resource } from "../../base/ledger.ts";
 import {
+  bufferedBytes,
   type OpenTransaction,
   type OpenTransactions,
   ownedHandle,
@@ -59,10 +61,10 @@ export class TransactionRoutes {
   readonly #idleMs: number;
   readonly #access: Authorizer;
 
-  constructor(service: TransactionService, transactions: OpenTransactions, access: Authorizer) {
+  constructor(service: TransactionService, transactions: OpenTransactions, access: Authorizer, memory: Resource) {
     this.#access = access;
     this.#service = service;
-    this.#transactions = transactions.addProtocol();
+    this.#transactions = transactions.addProtocol(memory);
     this.#idleMs = transactions.idleMs;
   }
 
@@ -104,8 +106,12 @@ export class TransactionRoutes {
     const { input } = call;
     const { statements } = parseRequest(stepRequest, input, "run the statements");
     const handle = this.#handleOf(call);
-    return await this.#transactions.use(handle, async ({ runner }) => {
-      return { results: await this.#runStatements(handle, runner, statements, call) };
+    return await this.#transactions.use(handle, async ({ runner, calls }) => {
+      try {
+        return { results: await this.#runStatements(handle, runner, statements, call) };
+      } finally {
+        this.#transactions.hold(handle, bufferedBytes(calls.writtenBytes, calls.limits));
+      }
     });
   }
 
