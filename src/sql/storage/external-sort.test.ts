@@ -48,7 +48,7 @@ test("spill() frees its buffer, unless sorted() has returned records from it", a
     batchSizes: { sortBytes: 1, sortFanIn: 128 },
     pause: () => Promise.resolve(),
   });
-  const value = new Uint8Array(100_000).fill(7);
+  const value = new Uint8Array(300_000).fill(7);
   sort.buffer.add(0, Uint8Array.of(2), 0, 1, value, 0, value.length);
   const { bytes } = sort.buffer;
   await sort.spill();
