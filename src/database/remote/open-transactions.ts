@@ -215,11 +215,11 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, 
     if (bytes < CHARGED_BYTES_MIN) return;
     if (grows && !this.#memory.admits(entry.account)) {
       this.end(handle, entry.transaction.rollBack(false));
-      const { code, message, details } = this.#memory.rejection(
+      const { message, details } = this.#memory.rejection(
         entry.account,
         "continue the transaction, which was rolled back",
       );
-      throw new AlthingError(code, message, { details: { ...details, transaction: "over" } });
+      throw new AlthingError("GROUP_OVERLOADED", message, { details: { ...details, transaction: "over" } });
     }
     entry.held ??= new Holding(this.#memory, entry.account);
     entry.held.charge(bytes);
