@@ -162,7 +162,7 @@ export class SequenceValues {
     return this.#next(sequence, this.#clock.monotonicMs());
   }
 
-  /** Gives back the block that this node has from before the sequence's values were shared. */
+  /** Returns the block that this node has from before the sequence's values were shared. */
   #changeShared(sequence: Sequence, change: RowChange): Promise<void> {
     const own = this.#blocks.get(sequence.storage);
     this.#blocks.delete(sequence.storage);

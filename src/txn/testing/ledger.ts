@@ -158,6 +158,8 @@ export class Ledger {
       case "collect":
       case "clear-range":
       case "scrub":
+      case "park":
+      case "unpark":
       case "split":
         return;
     }

@@ -19,7 +19,7 @@ const replacements: readonly (readonly [RegExp, string])[] = [
 ];
 
 const isUserPage = (path: string): boolean =>
-  /^(?:[A-Z]+\.md|docs\/.*\.md)$/.test(path) && !/^docs\/internals\//.test(path);
+  /^(?:[A-Z]+\.md|docs\/.*\.md)$/.test(path) && !path.startsWith("docs/internals/");
 const isProductCode = (path: string): boolean =>
   /^(?:src|console|lab)\/.*\.tsx?$/.test(path) && !/\.test\.ts$|\/testing\//.test(path);
 const isSource = (path: string): boolean => /^src\/.*\.ts$/.test(path) && !path.endsWith(".test.ts");
