@@ -191,6 +191,10 @@ describe("HttpFiles", () => {
       details: { reason: "no-such-object" },
     });
     await expect(files.createBucket("box")).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
+    await expect(files.createBucket("box", { ifNotExists: true })).resolves.toBeUndefined();
+    await expect(files.createBucket("no name", { ifNotExists: true })).rejects.toMatchObject({
+      code: "REQUEST_INVALID",
+    });
   });
 
   it("streams a file that is larger than what the reader has taken", async () => {

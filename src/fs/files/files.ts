@@ -116,9 +116,15 @@ export class Files {
     return copyOfArgument((await this.#call("buckets", {}, options)).buckets); // a local node caches them
   }
 
-  /** Fails with ALREADY_EXISTS. */
-  async createBucket(bucket: string, options?: WaitOptions): Promise<void> {
-    await this.#call("create-bucket", { bucket }, options);
+  /** Fails with ALREADY_EXISTS, unless `ifNotExists` is set. */
+  async createBucket(bucket: string, options: WaitOptions & { readonly ifNotExists?: boolean } = {}): Promise<void> {
+    checkKnownOptions(`create the bucket ${bucket}`, options, [...waitOptionNames, "ifNotExists"]);
+    const { ifNotExists, ...waiting } = options;
+    try {
+      await this.#call("create-bucket", { bucket }, waiting);
+    } catch (error) {
+      if (ifNotExists !== true || !hasCode(error, "ALREADY_EXISTS")) throw error;
+    }
   }
 
   /** Fails with CONFLICT unless the bucket is empty. */

@@ -50,7 +50,7 @@ export class BucketChanges {
         const [reason, why] =
           other === owner
             ? (["bucket-owned-by-you", "you have it already"] as const)
-            : (["bucket-exists", "another user owns it"] as const);
+            : (["bucket-exists", "it exists with another owner; choose another name"] as const);
         throw new ObjectStoreError(reason, `Cannot create the bucket ${name}: ${why}`);
       }
       let count = 0;
