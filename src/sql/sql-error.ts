@@ -110,6 +110,8 @@ export function notSupported(feature: string, fields?: SqlErrorFields): SqlError
 export const transactionFailed = (): SqlError =>
   new SqlError("25P02", "current transaction is aborted, commands ignored until end of transaction block");
 
+export const cancelledByUser = (): SqlError => new SqlError("57014", "canceling statement due to user request");
+
 export const concurrentUpdate = (fields?: SqlErrorFields): SqlError =>
   new SqlError("40001", "could not serialize access due to concurrent update", fields);
 

@@ -93,7 +93,11 @@ export class ClientStream {
     this.#onDisconnect = onDisconnect;
     this.#charged = new Holding(load.received, addressAccount((socket as Partial<Socket>).remoteAddress));
     socket.once("close", () => this.#disconnect());
-    socket.once("end", () => this.#disconnect());
+    socket.once("end", () => {
+      // A cancel request can arrive together with the end, and must be read first.
+      if (this.reader.isTrusted) this.#disconnect();
+      else void setImmediate().then(() => this.#disconnect());
+    });
     socket.on("drain", () => {
       this.unread?.resume();
       this.#drained?.();

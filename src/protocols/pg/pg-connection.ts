@@ -38,7 +38,7 @@ import {
   rejected,
   runCoroutine,
 } from "../../sql/maybe-promise.ts";
-import { hasState, isRaised, SqlError, transactionFailed } from "../../sql/sql-error.ts";
+import { cancelledByUser, hasState, isRaised, SqlError, transactionFailed } from "../../sql/sql-error.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
 import { isLongRow } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
@@ -77,6 +77,7 @@ export interface PgConnectionOptions extends PgLoadOptions {
 }
 
 const LATEST_MINOR = 2;
+const CANCELLABLE: ReadonlySet<ClientMessage["type"]> = new Set(["query", "long-text", "parse", "bind", "execute"]);
 
 type Message<T extends ClientMessage["type"]> = Extract<ClientMessage, { readonly type: T }>;
 
@@ -89,6 +90,8 @@ export class PgConnection {
   /** The client has authenticated. */
   #isAdmitted = false;
   #isPooled = false;
+  /** A cancel request has arrived while the next message waited for its user's turn. */
+  #isCancelled = false;
   #session: SqlSession | undefined;
   /** ReadyForQuery was sent, and the client has sent nothing since. */
   #isIdle = false;
@@ -289,7 +292,9 @@ export class PgConnection {
       else {
         const message = arrived ?? (await stream.next());
         if (message === undefined) return;
+        const { cancelRequests } = session;
         for (let turn = stream.turn(); turn !== undefined; turn = stream.turn()) await turn;
+        this.#isCancelled = session.cancelRequests !== cancelRequests && CANCELLABLE.has(message.type);
         if (stream.isDisconnected) return; // pg-stream/stop-at-disconnect
         suspended = this.#serveArrived(session, message);
       }
@@ -339,8 +344,11 @@ export class PgConnection {
     const isFirst = this.#isIdle;
     if (isFirst) this.#beganMs = this.#options.traffic?.begin();
     this.#isIdle = false;
+    const isCancelled = this.#isCancelled;
+    this.#isCancelled = false;
     if (this.#skipsToSync && message.type !== "sync") return;
     try {
+      if (isCancelled) throw cancelledByUser();
       const done =
         isFirst && message.type === "parse"
           ? runCoroutine(this.#parseFirst(message, session))

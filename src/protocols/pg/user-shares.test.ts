@@ -6,7 +6,7 @@ import { NodeClock } from "../../host/node-clock.ts";
 import { Budget } from "../../sql/budget/budget.ts";
 import { MemoryPool } from "../../sql/budget/memory-pool.ts";
 import { PgLoad } from "./pg-load.ts";
-import { message, query, type RawClient, startup, TestPort } from "./testing/raw-client.ts";
+import { cancelRequest, message, query, type RawClient, startup, TestPort } from "./testing/raw-client.ts";
 import { UnreadOutput } from "./unread-output.ts";
 
 const MB = 2 ** 20;
@@ -31,7 +31,7 @@ async function setUp(bytesMax = 18 * MB) {
     expect.assert(found !== undefined);
     return found;
   };
-  return { ledger, pool, login, resource, ada: await login("ada"), bob: await login("bob") };
+  return { ledger, pool, port, login, resource, ada: await login("ada"), bob: await login("bob") };
 }
 
 test("the memory of statements, also after SET ROLE", async () => {
@@ -136,6 +136,21 @@ test("pg-unread/notifications: the queues of a user's listeners", async () => {
   );
   expect([counts.slice(0, 2).sort((a, b) => a - b), counts[2]]).toEqual([[0, 100], 20]);
   await vi.waitFor(() => expect(resource("sql_notification_bytes").used).toBe(0));
+});
+
+test("a cancel request ends a statement that waits for its user's turn", async () => {
+  const { ledger, port, ada } = await setUp();
+  const debt = Promise.withResolvers<void>();
+  const turn = vi.spyOn(ledger.time, "turn").mockReturnValue(debt.promise);
+  const waiting = ada.run("select 1");
+  await vi.waitFor(() => expect(turn).toHaveBeenCalledWith(ADA));
+  turn.mockRestore();
+  const canceller = await port.connect();
+  canceller.send(cancelRequest(...ada.key));
+  await canceller.closed;
+  debt.resolve();
+  expect((await waiting)[0]).toMatch(/^ERROR 57014/);
+  expect(await ada.run("select 1")).toEqual(OK);
 });
 
 test("thread-time/pauses: planning is charged, and a user in debt waits while another is served", async () => {

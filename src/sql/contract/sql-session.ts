@@ -110,6 +110,8 @@ export interface SqlSession {
   /** Both are 32 bits, as in BackendKeyData. The id encodes the node, so that a cancel request can be routed. */
   readonly processId: number;
   readonly cancelKey: number;
+  /** The number of cancel requests so far, including those that found no running statement. */
+  readonly cancelRequests: number;
   /** `failed`: every statement that does not end the transaction is rejected with 25P02. */
   readonly transaction: "none" | "open" | "failed";
   /** For the text and binary formats of values, under the current settings. */

@@ -36,7 +36,7 @@ import { dropTemporarySlots } from "../feed/session-slots.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
-import { afterCommit, hasState, notSupported, SqlError, transactionFailed } from "../sql-error.ts";
+import { afterCommit, cancelledByUser, hasState, notSupported, SqlError, transactionFailed } from "../sql-error.ts";
 import { CurrentSettings } from "../state/current-settings.ts";
 import { CurrentValues } from "../state/current-values.ts";
 import type { Cursor } from "../state/cursor.ts";
@@ -103,6 +103,7 @@ export class Session implements SqlSession, SessionContext {
   #otherTransaction: SqlTransaction | undefined;
   /** Aborts the wait for another process: the parser of large statements, or another node. */
   #waiting: { abort(): void } | undefined;
+  cancelRequests = 0;
   #isCancelled = false;
   #isTimedOut = false;
   /** A routine or a script of the client's current request has committed changes. */
@@ -697,11 +698,12 @@ export class Session implements SqlSession, SessionContext {
   /** Fails if the session is closed. */
   #interruption(): SqlError | undefined {
     this.#checkOpen();
-    if (this.#isCancelled) return new SqlError("57014", "canceling statement due to user request");
+    if (this.#isCancelled) return cancelledByUser();
     return this.#isTimedOut ? statementTimeout() : undefined;
   }
 
   cancel(): void {
+    this.cancelRequests++;
     if (!this.#isRunning) return;
     this.#isCancelled = true;
     this.#endWaiting();
