@@ -66,6 +66,9 @@ describe("resolveEndpoints()", () => {
     expect(identityWith(env)).toBe(env.AWS_ACCESS_KEY_ID);
     expect(identityWith({ ...env, ALTHING_TOKEN: "u" })).toBe("u");
     expect(identityWith({ ...env, AWS_ACCESS_KEY_ID: `AKIA${"X".repeat(16)}` })).toBe(token);
+    expect(identityWith({ ...env, AWS_ENDPOINT_URL: profile.endpoints[0] })).toBe(env.AWS_ACCESS_KEY_ID);
+    for (const AWS_ENDPOINT_URL of ["https://backups.example", "http://127.0.0.1:1"])
+      expect(identityWith({ ...env, AWS_ENDPOINT_URL })).toBe(token);
     expect(() => identityWith({ ...env, AWS_SECRET_ACCESS_KEY: undefined })).toThrow("set AWS_SECRET_ACCESS_KEY too");
     expect(() => identityWith({ ALTHING_TOKEN: "" })).toThrow("ALTHING_TOKEN: it is empty");
     await writeFile(path.join(root, ".althing", "credentials"), `aws_access_key_id = ${env.AWS_ACCESS_KEY_ID}\n`);

@@ -15,6 +15,7 @@ import type { AccessKey } from "../client/request-signer.ts";
 import { isLoopback } from "../protocols/address.ts";
 import type { ClientOptions, CommandContext } from "./context.ts";
 import { CliFailure } from "./failure.ts";
+import { s3AccessOf } from "./s3-access.ts";
 
 export type EndpointSource = "--endpoints" | "ALTHING_ENDPOINTS" | "ETCDCTL_ENDPOINTS" | "the profile" | "the default";
 
@@ -60,19 +61,28 @@ export function resolveEndpoints(options: ClientOptions, env: CommandContext["en
 }
 
 /**
- * Reads the access key from the variables that `althing key create` prints. For a local node, it ignores a key of AWS,
- * and that of the administrator which `althing dev` has stored.
+ * Reads the access key from the variables that `althing key create` prints. For a local node, it ignores a key of AWS
+ * or of another S3 server, such as a backup target, and that of the administrator which `althing dev` has stored.
  */
 function accessKeyFor(
   urls: readonly string[],
-  { AWS_ACCESS_KEY_ID: id = "", AWS_SECRET_ACCESS_KEY: secret = "" }: CommandContext["env"],
+  env: CommandContext["env"],
   profile: FoundProfile | undefined,
 ): AccessKey | undefined {
+  const { AWS_ACCESS_KEY_ID: id = "", AWS_SECRET_ACCESS_KEY: secret = "" } = env;
   if (id === "") return undefined;
   const isLocal = urls.every((url) => isLoopback(new URL(url).hostname));
-  if (isLocal && (!/^AL\w{18}$/.test(id) || (profile?.isDev === true && isStoredKey(id, profile)))) return undefined;
+  const isForeign =
+    !/^AL\w{18}$/.test(id) || namesOtherServer(s3AccessOf(env).endpoint, [...urls, ...(profile?.endpoints ?? [])]);
+  if (isLocal && (isForeign || (profile?.isDev === true && isStoredKey(id, profile)))) return undefined;
   if (secret !== "") return { id, secret };
   throw new CliFailure("usage", "Cannot use AWS_ACCESS_KEY_ID: set AWS_SECRET_ACCESS_KEY too, or unset both");
+}
+
+/** Whether the S3 endpoint is none of the local nodes at `urls`. */
+function namesOtherServer(endpoint: string | undefined, urls: readonly string[]): boolean {
+  const server = URL.parse(endpoint ?? "");
+  return server !== null && !(isLoopback(server.hostname) && urls.some((url) => URL.parse(url)?.port === server.port));
 }
 
 function isStoredKey(id: string, { directory }: FoundProfile): boolean {
