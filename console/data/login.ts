@@ -25,20 +25,22 @@ export function startSession(): void {
 /** Retries while the node is unreachable. A response with the status 401 opens the login page. */
 async function identify(): Promise<void> {
   try {
-    await activate();
+    const before = session.value;
+    const { user } = await activate();
+    // A link with another user's token can arrive while a page shows the previous user's data.
+    if (before.type === "active" && before.identity.user !== user) location.reload();
   } catch (error) {
     if (!(error instanceof RequestError && error.code === "UNAUTHENTICATED"))
       setTimeout(() => void identify(), RETRY_MS);
   }
 }
 
-async function activate(): Promise<void> {
+async function activate(): Promise<Identity> {
   const identity = await request<Identity>("whoami");
   if (hasToken() && UNAUTHENTICATED_ORIGIN.test(location.origin))
     setToken((await request<Issued>("console/token", { body: {} })).token); // console/token-ends-with-node
-  // A link with another user's token can arrive while a page shows the previous user's data.
-  if (session.value.type === "active" && session.value.identity.user !== identity.user) return location.reload();
   session.set({ type: "active", identity });
+  return identity;
 }
 
 /** Obtains a token for the process that now listens at another node's origin. Fails if either node is unreachable. */

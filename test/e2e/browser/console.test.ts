@@ -376,11 +376,16 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("link", { name: "dropped.txt" }).waitFor();
       expect(await api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 7 });
 
-      await page.getByLabel("Upload").setInputFiles({ name: "dropped.txt", mimeType: "", buffer: Buffer.from("new") });
+      await page
+        .getByLabel("Upload", { exact: true })
+        .setInputFiles({ name: "dropped.txt", mimeType: "", buffer: Buffer.from("new") });
       await page.getByText("not uploaded: the file exists").waitFor();
       expect(await api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 7 });
       await page.getByRole("button", { name: "Replace 1 existing file" }).click();
       await expect.poll(() => api("/_althing/v1/files/stat", { path: "drop/dropped.txt" })).toMatchObject({ size: 3 });
+      expect(open?.complaints).toEqual([expect.stringMatching(/status of 4(09|12)/)]); // the rejected upload
+      await open?.close();
+      open = undefined;
     });
 
     test("the SQL editor runs statements, completes names and marks errors; a URL does not run its text", async () => {
