@@ -38,6 +38,7 @@ const fixed: readonly Omit<Run, "consensus">[] = [
   { variant: "storm", nodes: 3, seed: 188, durationMs: 8_000 },
   { variant: "storm", nodes: 3, seed: 206, durationMs: 8_000 },
   { variant: "storm", nodes: 3, seed: 207, durationMs: 8_000 },
+  { variant: "storm", nodes: 5, seed: 234, durationMs: 8_000 },
   { variant: "storm", nodes: 5, seed: 240, durationMs: 8_000 },
   { variant: "storm", nodes: 5, seed: 251, durationMs: 8_000 },
 ];

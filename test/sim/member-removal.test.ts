@@ -245,13 +245,13 @@ test.for([
   ["remove", "drain"],
   ["drain", "drain"],
 ] as const)("erasure/placeable: of a concurrent %s and %s, one is rejected if a bucket needs a node", (actions) =>
-  runLargeCluster({ nodes: 6 }, async (client) => {
+  runLargeCluster({ nodes: 6, seed: 9 }, async (client) => {
     await at(client, 1, async ({ keyspace, node }) => {
       const { objects } = node.files ?? expect.unreachable();
       await objects.createBucket("coded", { owner: "" });
       await keyspace.admin.move(FIRST_TABLET, [1, 2, 3].map(nodeId));
       await erasureOf(objects, "coded", { dataShards: 3, parityShards: 2 });
-      const writer = objects.contents.write(); // the cluster has files, but none on nodes 4 and 6
+      const writer = objects.contents.write(); // with this seed, no copy is on nodes 4 and 6
       await writer.write(new Uint8Array(6_000));
       await writer.finish();
     });
