@@ -57,8 +57,6 @@ export class S3Site {
     this.cluster = cluster;
     this.key = key;
     this.scratch = mkdtempSync(join(tmpdir(), "althing-s3-"));
-    // Version 1 of the AWS CLI would presign with Signature Version 2.
-    writeFileSync(join(this.scratch, "aws-config"), "[default]\ns3 =\n  signature_version = s3v4\n");
     this.#forget = atExit(() => rmSync(this.scratch, { recursive: true, force: true }));
   }
 
@@ -94,6 +92,8 @@ export class S3Site {
 
   /** Runs `aws` against one node, over TLS. Returns its output. */
   async aws(node: number, ...args: readonly string[]): Promise<string> {
+    // Version 1 of the AWS CLI would presign with Signature Version 2.
+    writeFileSync(join(this.scratch, "aws-config"), "[default]\ns3 =\n  signature_version = s3v4\n");
     const to = ["--endpoint-url", this.tlsEndpoint(node), "--ca-bundle", this.caFile];
     return await runTool("aws", [...to, ...args], {
       env: { ...this.env, AWS_CONFIG_FILE: join(this.scratch, "aws-config") },
