@@ -18,6 +18,7 @@
  */
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
+import type { LocalCalls } from "./local/local-calls.ts";
 import type {
   Decision,
   DrawRequest,
@@ -218,6 +219,8 @@ export interface ReadBefore {
 }
 
 export interface PlainTransaction {
+  /** Synchronous calls, while the transaction lives at a leader in this process. Not during a call of `run`. */
+  readonly local?: LocalCalls | undefined;
   /**
    * Steps run one after the other, in the order of the calls. Fails with AlthingError, and has then done nothing:
    * CLOSED, REQUEST_INVALID (the transaction had ended already), or an error of the timestamp oracle. After a malformed
