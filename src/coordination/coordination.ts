@@ -155,16 +155,17 @@ export class Coordination {
     this.#autoCompaction = new AutoCompaction(ports, replicated, options.autoCompaction ?? { type: "off" });
     this.#clock = clock;
     this.alarms = new MemberAlarms(ports, replicated);
+    this.directory = new ReplicatedDirectory(handle, store);
     this.oracle = new TimestampOracle({
       handle,
       store,
+      directory: this.directory,
       clock,
       proof: readLevel,
       attemptMs,
       checkClock: () => checkClock(handle, clock),
     });
     this.timestamps = new TimestampRequests({ handle, oracle: this.oracle, clock, callTimeoutMs, attemptMs });
-    this.directory = new ReplicatedDirectory(handle, store);
     this.settings = new ReplicatedSettings(this.directory);
     this.#stopListening = store.listen({
       published: () => undefined,

@@ -212,4 +212,74 @@ export const readMutants: readonly Mutant[] = [
     ],
     why: "leaders move back and forth under a load near the limit",
   },
+  {
+    name: "oracle-ignores-delegations",
+    engine: "unit",
+    invariant: "oracle/delegations-first",
+    test: "test/sim/local-proofs.test.ts",
+    edits: [
+      {
+        file: "src/coordination/timestamps/timestamp-oracle.ts",
+        find: "if (state.delegated.length > 0) return this.#awaitDelegations(state);",
+        replace: "",
+      },
+    ],
+    why: "a deposed oracle's node commits below timestamps that its successor has issued",
+  },
+  {
+    name: "commit-timestamp-without-delegation",
+    engine: "unit",
+    invariant: "delegation/recorded-first",
+    test: "test/sim/local-proofs.test.ts",
+    edits: [
+      {
+        file: "src/node/tablets/tablet-proofs.ts",
+        find: "meta.term) || meta.mayReadNow())",
+        replace: "meta.term) || meta.isReadyLeader)",
+      },
+    ],
+    why: "the next oracle does not know that its predecessor may still commit",
+  },
+  {
+    name: "delegation-ended-by-any-replica",
+    engine: "unit",
+    invariant: "delegation/ended",
+    test: "test/sim/local-proofs.test.ts",
+    edits: [
+      {
+        file: "src/node/tablets/oracle-delegations.ts",
+        find: "group?.isReadyLeader === true && group.term > tabletTerm",
+        replace: "group !== undefined && options.meta.isReadyLeader",
+      },
+    ],
+    why: "the next oracle begins while the tablet's leader can still commit",
+  },
+  {
+    name: "proof-confirms-later-moments",
+    engine: "unit",
+    invariant: "tablet-proofs/began-after",
+    test: "test/sim/local-proofs.test.ts",
+    edits: [
+      {
+        file: "src/node/tablets/tablet-proofs.ts",
+        find: "this.#confirmedUpTo = upTo;",
+        replace: "this.#confirmedUpTo = this.#lastMoment;",
+      },
+    ],
+    why: "a deposed leader serves a read that arrived during its last proof",
+  },
+  {
+    name: "moment-outlives-the-oracle",
+    engine: "unit",
+    invariant: "tablet-proofs/same-terms",
+    test: "test/sim/local-proofs.test.ts",
+    edits: [
+      {
+        file: "src/node/tablets/tablet-proofs.ts",
+        find: " || (oracleTerm !== this.#oracleTerm && this.#oracleTerm !== 0)",
+        replace: "",
+      },
+    ],
+    why: "a snapshot from a lost term is confirmed when its node leads again",
+  },
 ];

@@ -3,8 +3,9 @@ import { expect, test } from "vitest";
 import { utf8 } from "../../src/base/bytes.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { keyspaceScenario } from "./lib/keyspace-scenario.ts";
+import { story } from "./lib/read-stories.ts";
 
-test("locks that are granted immediately count as load", async () => {
+async function tabletsUnderLoad(spareNodes: number): Promise<number> {
   const keys = Array.from({ length: 100 }, (_, i) => utf8(`row/${i}`));
   let tablets = 0;
   const scenario = keyspaceScenario(1, {
@@ -12,7 +13,7 @@ test("locks that are granted immediately count as load", async () => {
     nodes: 1,
     loads: [],
     durationMs: 12_000,
-    tuning: { controller: { splitRequestsPerSecond: 400 } },
+    tuning: { controller: { splitRequestsPerSecond: 400, spareNodes } },
     operations: async (client) => {
       while (!client.stopping && tablets < 2) {
         await client.sleep(100);
@@ -27,5 +28,27 @@ test("locks that are granted immediately count as load", async () => {
     },
   });
   await runSimulation(scenario);
-  expect(tablets).toBe(2);
+  return tablets;
+}
+
+test("locks that are granted immediately count as load", async () => {
+  expect(await tabletsUnderLoad(0)).toBe(2);
+});
+
+test("tablet-control/split-to-spread: no split by load while every node holds the tablet", async () => {
+  expect(await tabletsUnderLoad(1)).toBe(1);
+});
+
+test.each([
+  [3, 2 ** 20, false],
+  [3, 20_000, true],
+  [4, 2 ** 20, true],
+])("tablet-control/split-to-spread: %i nodes, at most %i bytes: split by size %s", async (nodes, max, isSplit) => {
+  const tuning = { controller: { spareNodes: 1, splitBytes: 10_000, replicaBytesMax: max } };
+  await story({ nodes, tuning, durationMs: 6_000, network: { datagram: undefined } }, async (client) => {
+    for (let i = 0; i < 30; i++) await client.call(1, ({ database }) => database.put(`row/${i}`, "x".repeat(1_000)));
+    await client.sleep(4_000);
+    const call = await client.call(1, async ({ keyspace }) => keyspace.descriptors.length > 1);
+    expect(call).toMatchObject({ value: isSplit });
+  });
 });

@@ -1,13 +1,16 @@
 /**
- * The leaders of SQL's tablets follow the timestamp oracle until its node is busy
+ * The leaders of SQL's tablets follow the timestamp oracle until its node is busy, and the oracle follows the clients
  * (design/transactions.md#leaders-and-follower-reads).
  */
 import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
+import { STAYS_MS } from "../../src/node/tablets/oracle-mover.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
+import type { SqlSession } from "../../src/sql/contract/sql-session.ts";
 import { storagePrefix } from "../../src/sql/storage/row-keys.ts";
 import type { KeyspaceNode } from "./lib/keyspace-scenario.ts";
-import { story } from "./lib/read-stories.ts";
+import { steadyNetwork, story } from "./lib/read-stories.ts";
+import { inSession, rowsOf } from "./lib/sql-load.ts";
 import { lead, toFirst } from "./lib/tablet-stories.ts";
 
 type Client = SimClient<KeyspaceNode>;
@@ -56,5 +59,42 @@ test("leaders gather at the oracle, follow it, and spread without flapping when 
     expect(await load(client, 60, 50)).toBe(1);
     expect((await leaders(client)).now).toEqual(first);
     expect(new Set(first).size).toBeGreaterThan(1);
+  });
+});
+
+test("oracle-mover/cooldown: the leaders follow the clients, whose transactions do not fail", async () => {
+  const tuning = { controller: { followWorkPerSecond: 20 } };
+  await story({ tuning, durationMs: 52_000, network: steadyNetwork }, async (client) => {
+    const run = async (node: number, work: (session: SqlSession) => Promise<unknown>): Promise<void> => {
+      expect((await inSession(client, work, { node, timeoutMs: 60_000 })).end).toBe("committed");
+    };
+    const roles = async (): Promise<unknown[]> => {
+      const call = await client.call(1, async ({ node }) => node.group.leader);
+      return [call.type === "response" && call.value, ...(await leaders(client)).now];
+    };
+    let commits = 0;
+    const write = async (node: number, forMs: number): Promise<void> => {
+      const untilMs = client.nowMs + forMs;
+      const update = async (session: SqlSession): Promise<void> => {
+        for (; client.nowMs < untilMs; commits++) {
+          await rowsOf(session, "begin; update t set n = n + 1 where id = 1");
+          await client.sleep(100);
+          await rowsOf(session, "commit");
+        }
+      };
+      await Promise.all([run(node, update), run(node, update)]);
+    };
+    await run(1, (session) =>
+      rowsOf(session, "create table t (id int primary key, n int); insert into t values (1, 0)"),
+    );
+    const [oracle] = await roles();
+    const [near, far] = [1, 2, 3].filter((node) => node !== oracle) as [number, number]; // two of three
+    await write(near, 14_000);
+    expect(await roles()).toEqual([near, near]);
+    await write(far, STAYS_MS - 14_000);
+    expect(await roles()).toEqual([near, near]);
+    await write(far, 12_000);
+    expect(await roles()).toEqual([far, far]);
+    await run(far, async (session) => expect(await rowsOf(session, "select n from t")).toEqual([[commits]]));
   });
 });

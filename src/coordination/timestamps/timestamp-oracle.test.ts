@@ -41,6 +41,7 @@ class Rig {
     const rig = this;
     this.oracle = new TimestampOracle({
       clock: this.clock,
+      directory: { list: () => [], onChange: () => () => undefined },
       proof,
       attemptMs: 1_000,
       ...(hasVoters ? { checkClock: () => checkClock(this.#voters(), this.clock) } : {}),

@@ -13,6 +13,8 @@
  *     gets a higher one, even from another leader: the next leader's first reservation is above everything that this
  *     leader can issue. A follower's request in the same term is itself such a proof if the two nodes form a quorum:
  *     one of them would have voted for a later leader.
+ * oracle/delegations-first. A new leader reserves nothing, and so issues nothing, while the directory has a delegation
+ *     of an earlier term (`delegation.ts`). Its predecessor may still commit at its own timestamps until then.
  * oracle/outvoted-clock. Before a cluster's first reservation, and before one that lags its clock by more than a
  *     step, the leader asks the voters for their time. If its clock is ahead of a majority's, it uses theirs for
  *     `OUTVOTED_MS`. Otherwise a wrong clock would move the timestamps 20 hours ahead in one hour. They would then
@@ -21,12 +23,15 @@
  * Without requests nothing is reserved, so a cluster that does not use timestamps has no reservations in its log.
  */
 import { AlthingError } from "../../base/errors.ts";
+import type { GroupId } from "../../base/ids.ts";
 import type { Caller, GroupHandle } from "../../group/handle.ts";
 import type { Outcome } from "../../group/outcome.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Directory } from "../directory.ts";
 import { CommandTag, command, TimestampReservation } from "../store/command.ts";
 import type { StoreResult } from "../store/store-result.ts";
 import type { ClockVerdict } from "./clock-quorum.ts";
+import { listDelegations } from "./delegation.ts";
 import { RESERVED_MAX_US, TimestampWindow, WINDOW_US } from "./timestamp-window.ts";
 
 const OUTVOTED_MS = 10_000;
@@ -40,6 +45,7 @@ export interface TimestampOracleOptions {
   readonly handle: Handle;
   /** This node's replica. */
   readonly store: { readonly timestampBound: number };
+  readonly directory: Pick<Directory, "list" | "onChange">;
   readonly clock: Clock;
   /** How this node proves that it leads. `lease` is safe only with suitable timings. */
   readonly proof: "linearizable" | "lease";
@@ -64,26 +70,32 @@ interface Leading {
   isReserving: boolean;
   /** oracle/confirmed-clock: requests wait for the next reservation, although the window has timestamps left. */
   isCatchingUp: boolean;
+  /** oracle/delegations-first: the tablets whose delegations have not ended, and the timeout of waiting requests. */
+  delegated: readonly GroupId[];
+  timeout: Timer | undefined;
 }
 
 type State = { readonly type: "idle" } | Leading | { readonly type: "closed" };
 
 export class TimestampOracle {
   readonly #options: TimestampOracleOptions;
-  readonly #stopListening: () => void;
+  readonly #stopListening: readonly (() => void)[];
   /** oracle/outvoted-clock: the majority's time minus the monotonic time, and the monotonic time of its expiry. */
   #outvoted: { readonly offsetMs: number; readonly untilMs: number } | undefined;
   #state: State = { type: "idle" };
 
   constructor(options: TimestampOracleOptions) {
     this.#options = options;
-    this.#stopListening = options.handle.onChange(() => this.#follow());
+    this.#stopListening = [
+      options.handle.onChange(() => this.#follow()),
+      options.directory.onChange(() => this.#checkDelegations()),
+    ];
     this.#follow();
   }
 
   close(): void {
     if (this.#state.type === "closed") return;
-    this.#stopListening();
+    for (const stop of this.#stopListening) stop();
     this.#stepDown();
     this.#state = { type: "closed" };
   }
@@ -177,6 +189,7 @@ export class TimestampOracle {
 
   #reserve(state: Leading, wallUs: number, missing: number): void {
     const { clock, store, checkClock } = this.#options;
+    if (state.delegated.length > 0) return this.#awaitDelegations(state); // oracle/delegations-first
     const bound = store.timestampBound;
     const upTo = state.window.nextReservation({ bound, wallUs, nowMs: clock.monotonicMs(), missing });
     if (upTo === undefined) return;
@@ -191,6 +204,29 @@ export class TimestampOracle {
       this.#outvoted = { offsetMs: verdict.offsetMs, untilMs: clock.monotonicMs() + OUTVOTED_MS };
       this.#propose(state, Math.min(upTo, Math.max(bound, this.#wallUs()) + WINDOW_US + missing), false);
     });
+  }
+
+  #awaitDelegations(state: Leading): void {
+    const { clock, attemptMs } = this.#options;
+    state.timeout ??= clock.timer(attemptMs, () => {
+      state.timeout = undefined;
+      rejectWaiting(state, () => stillDelegated(state.delegated));
+    });
+  }
+
+  /** A delegation that is recorded later than the term began was never used (delegation/recorded-first). */
+  #checkDelegations(): void {
+    const state = this.#state;
+    if (state.type !== "leading" || state.delegated.length === 0) return;
+    state.delegated = this.#delegatedBefore(state.term);
+    if (state.delegated.length > 0) return;
+    state.timeout?.cancel();
+    if (state.waiting.length > 0) this.#serve(state);
+  }
+
+  #delegatedBefore(term: number): readonly GroupId[] {
+    const earlier = listDelegations(this.#options.directory).filter(({ oracleTerm }) => oracleTerm < term);
+    return earlier.map(({ tablet }) => tablet);
   }
 
   #propose(state: Leading, upTo: number, isConfirmed: boolean): void {
@@ -233,13 +269,16 @@ export class TimestampOracle {
     this.#stepDown();
     if (!handle.isReadyLeader) return;
     const window = new TimestampWindow(); // oracle/own-reservation
-    this.#state = { type: "leading", term: handle.term, window, waiting: [], isReserving: false, isCatchingUp: false };
+    const { term } = handle;
+    const waits = { waiting: [], delegated: this.#delegatedBefore(term), timeout: undefined };
+    this.#state = { type: "leading", term, window, ...waits, isReserving: false, isCatchingUp: false };
   }
 
   #stepDown(): void {
     const state = this.#state;
     if (state.type !== "leading") return;
     this.#state = { type: "idle" };
+    state.timeout?.cancel();
     rejectWaiting(state, notLeading);
   }
 }
@@ -252,6 +291,11 @@ function rejectWaiting(state: Leading, error: () => AlthingError): void {
 
 function notLeading(): AlthingError {
   return new AlthingError("GROUP_NO_LEADER", "Cannot issue timestamps: this node is not the leader");
+}
+
+function stillDelegated(tablets: readonly GroupId[]): AlthingError {
+  const why = `the former leader has not responded, and tablet ${tablets.join(", ")} has no new leader yet`;
+  return new AlthingError("GROUP_NO_LEADER", `Cannot issue timestamps: ${why}; start the stopped nodes`);
 }
 
 function notReserved(): AlthingError {

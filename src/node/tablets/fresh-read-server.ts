@@ -83,16 +83,21 @@ export class FreshReadServer {
       const last = timestamp(first + count - 1);
       for (const { service, term, isProved, isBySender } of tablets.values())
         if (isProved === true && !isBySender) service.server.recordProof(term, last);
-      done(this.#read(batch, tablets, timestamp(first)));
+      done(this.#read(batch, tablets, timestamp(first), from));
     });
   }
 
-  #read({ requests }: FreshReadBatch, tablets: ReadonlyMap<GroupId, TabletClaim>, first: Timestamp): BatchResult {
+  #read(
+    { requests }: FreshReadBatch,
+    tablets: ReadonlyMap<GroupId, TabletClaim>,
+    first: Timestamp,
+    from: NodeId | undefined,
+  ): BatchResult {
     let bytesLeft = this.#options.bytesMax;
     const responses = requests.map(({ read, tablet, request }) => {
       const claim = tablets.get(tablet);
       if (claim?.isProved !== true || bytesLeft <= 0) return undefined;
-      const response = tryRead(claim, { ...request, at: timestamp(first + read) });
+      const response = tryRead(claim, { ...request, at: timestamp(first + read) }, from);
       if (response?.type !== "values" && response?.type !== "rows") return undefined;
       bytesLeft -= sizeOf(response);
       return response;
@@ -102,9 +107,13 @@ export class FreshReadServer {
 }
 
 /** An error of one tablet's store must not fail the batch. The regular request reports it. */
-function tryRead({ service, term }: TabletClaim, request: ReadRequest): TabletResponse | undefined {
+function tryRead(
+  { service, term }: TabletClaim,
+  request: ReadRequest,
+  from: NodeId | undefined,
+): TabletResponse | undefined {
   try {
-    return service.readInTerm(request, term);
+    return service.readInTerm(request, term, from);
   } catch (error) {
     if (!(error instanceof AlthingError)) throw error;
     return undefined;

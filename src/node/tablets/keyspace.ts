@@ -20,7 +20,7 @@ import type { TimestampOracle } from "../../coordination/timestamps/timestamp-or
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import { type Database, openDatabase } from "../../database/database.ts";
 import { SnapshotHolds } from "../../database/held-snapshot.ts";
-import type { GroupStatus } from "../../group/handle.ts";
+import type { GroupHandle } from "../../group/handle.ts";
 import { noMajorityError } from "../../group/members/majority.ts";
 import { PeerCalls } from "../../group/peers/node-calls.ts";
 import { compactionLimitsFor } from "../../keyspace/runs/compaction-limits.ts";
@@ -57,23 +57,23 @@ import type { KeyspaceAdmin } from "./keyspace-admin.ts";
 import { LeaderPlacement } from "./leader-placement.ts";
 import { LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
 import { eligibleNodes, expectNodeRecord } from "./node-records.ts";
+import { OracleDelegations } from "./oracle-delegations.ts";
+import { OracleMover } from "./oracle-mover.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "./placement.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import { serveTabletCalls } from "./tablet-call-server.ts";
 import { defaultTabletControllerLimits, type TabletControllerLimits } from "./tablet-controller.ts";
 import { TabletEngine } from "./tablet-engine.ts";
 import { handOverTablets } from "./tablet-handover.ts";
+import { NodeProofs } from "./tablet-proofs.ts";
 import { isOnlyVoter, type TabletReplica, TabletReplicas } from "./tablet-replicas.ts";
 import { TabletRouter } from "./tablet-router.ts";
 import { TabletService } from "./tablet-service.ts";
 import { openVersions, type VersionRequest, type VersionSource } from "./version-reader.ts";
 
 /** The meta group, whose members are the cluster's nodes. */
-export interface MetaGroup extends ProvableGroup {
-  /** `missing`: the voters that do not respond, if there is no majority without them. */
-  status(): Pick<GroupStatus, "missing" | "removedAsOf">;
-  onChange(listener: () => void): () => void;
-}
+export type MetaGroup = ProvableGroup &
+  Pick<GroupHandle<never, never, unknown>, "status" | "onChange" | "transferLeader">;
 
 /** Settings that a node's configuration does not have. */
 export interface KeyspaceTuning {
@@ -223,6 +223,7 @@ export class Keyspace {
     const controller = { ...defaultTabletControllerLimits, ...options.controller };
     this.controllerLimits = controller;
     this.#tabletCalls = tabletCalls;
+    const { delegations, placement } = this.#leadOracle(scope, tabletCalls);
     const shared = {
       ports,
       directory,
@@ -235,7 +236,9 @@ export class Keyspace {
       readers: () => engine.readers,
       txn: tabletTxnLimits,
       features: options.features,
-      placement: new LeaderPlacement({ nodeId, clock, meta, workMax: controller.oracleWorkPerSecond }),
+      placement,
+      delegations,
+      proofs: new NodeProofs({ clock, meta, oracle, proofs, delegations }),
       isShuttingDown: () => this.#isShuttingDown,
       followerSnapshots,
       limits: controller,
@@ -308,6 +311,44 @@ export class Keyspace {
     this.whileFenced = (member, remove) => admin.whileFenced(member, remove);
     this.database = openDatabase(this.service, ports);
     this.#holds = new SnapshotHolds(this.database, ports);
+  }
+
+  /** The parts that keep the leaders of the oracle and of the tablets together. */
+  #leadOracle(scope: Scope, calls: TabletCallClient): { delegations: OracleDelegations; placement: LeaderPlacement } {
+    const { runtime, directory, meta, features } = this.#options;
+    const { ports, config, nodeId } = runtime;
+    const { oracleWorkPerSecond: workMax, followWorkPerSecond: followWorkMin } = this.controllerLimits;
+    const delegations = new OracleDelegations({
+      ports: runtime.taskPorts,
+      nodeId,
+      incarnation: runtime.identity.incarnation,
+      directory,
+      meta,
+      isEnabled: () =>
+        runtime.peers.consensus === "raft" && config.timings.leaseMs === 0 && features.isActive("safe-defaults"),
+      groupOf: (tablet) => this.#replicas.get(tablet)?.replica.group,
+      isDeclared: (tablet) => this.#map.descriptorOf(tablet) !== undefined,
+      isMergedAway: (tablet) => this.#isMergedAway(tablet),
+      handOver: async (tablet) => {
+        const service = this.#replicas.get(tablet);
+        await service?.server.transferring(() => service.replica.group.handOver());
+      },
+    });
+    scope.own(delegations);
+    const mover = new OracleMover({
+      ports,
+      directory,
+      meta,
+      calls,
+      mayMove: (tablet) => workMax > 0 && config.priority === 0 && this.#map.descriptorOf(tablet)?.pinned === false,
+      moved: () => {
+        for (const service of this.#replicas.services) service.oracleMoved();
+      },
+    });
+    scope.own(mover);
+    const clientsAt = (node: NodeId, tablet: GroupId): void => mover.clientsAt(node, tablet);
+    const placement = new LeaderPlacement({ nodeId, clock: ports.clock, meta, workMax, followWorkMin, clientsAt });
+    return { delegations, placement };
   }
 
   /** For metrics: the damaged replicas since the start, by reason. */

@@ -23,6 +23,9 @@
  *     row locks would move (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split
  *     until the tablet has 16 times its size (design/transactions.md#row-locks). The remaining locks move through the
  *     log (`txn/tablet/lock-handover.ts`), or are lost if the cluster version is below 3.
+ * tablet-control/split-to-spread. A split turns commits into two-phase commits. That is a gain only if the parts can
+ *     move to other nodes. So while every node holds the tablet, it is split only at `replicaBytesMax`, never by load.
+ *     A split by size separates tables before it divides one.
  * tablet-control/live-successor. A tablet accepts no write during a leadership transfer. So the leadership moves to its
  *     preferred node only if that node has just agreed, and follows the log. So it does between two voters: a successor
  *     that is about to be rebuilt would only return the leadership (replicas/demoted-first).
@@ -52,21 +55,28 @@ import { verifyReplica } from "../scrub/verify-replica.ts";
 import type { LeaderPlacement } from "./leader-placement.ts";
 import { LockDrain } from "./lock-drain.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
-import { nodeRecord } from "./node-records.ts";
+import { eligibleNodes, nodeRecord } from "./node-records.ts";
 import { nodesFor, slotTable } from "./placement.ts";
+import { tableBoundary } from "./table-boundary.ts";
 import { decodeTabletLeaderInfo } from "./tablet-call-wire.ts";
 import type { TabletLoad } from "./tablet-load.ts";
 import type { TabletGroup } from "./tablet-replicas.ts";
 
 export interface TabletControllerLimits {
+  /** tablet-control/split-to-spread: the number of nodes without a replica from which the next two limits apply. */
+  readonly spareNodes: number;
   /** A larger tablet is split. */
   readonly splitBytes: number;
   /** A tablet with more requests a second than this, for some seconds, is split too. */
   readonly splitRequestsPerSecond: number;
+  /** A larger tablet is split even if its parts cannot spread, because a repair copies it as a whole. */
+  readonly replicaBytesMax: number;
   /** Two neighbours that are smaller than this together are merged. */
   readonly mergeBytes: number;
   /** The oracle's node leads SQL's tablets up to this load (`leader-placement.ts`). 0: it never does on purpose. */
   readonly oracleWorkPerSecond: number;
+  /** The oracle moves to a node that causes nearly all work, and at least this much a second. */
+  readonly followWorkPerSecond: number;
   /** A node whose tablets have more work a second than this passes some to other nodes (`placement-planner.ts`). */
   readonly busyWorkPerSecond: number;
   /** How long overwritten versions can still be read. A transaction that takes longer must be retried. */
@@ -74,10 +84,13 @@ export interface TabletControllerLimits {
 }
 
 export const defaultTabletControllerLimits: TabletControllerLimits = {
+  spareNodes: 1,
   splitBytes: 256 * 1024 * 1024,
   splitRequestsPerSecond: 20_000,
+  replicaBytesMax: 4 * 1024 * 1024 * 1024,
   mergeBytes: 1024 * 1024,
   oracleWorkPerSecond: 60_000,
+  followWorkPerSecond: 200,
   busyWorkPerSecond: 5_000,
   historyMs: 600_000,
 };
@@ -315,7 +328,7 @@ export class TabletController {
   async #moveLeadership(descriptor: TabletDescriptor): Promise<boolean> {
     const { replica, ports, placement, load, calls } = this.#options;
     const isDeclined = ports.clock.monotonicMs() - this.#declinedMs < DECLINED_MS;
-    const preferred = placement.preferredLeader(descriptor, load.isUsedBySql && !isDeclined);
+    const preferred = placement.preferredLeader(descriptor, load.isUsedBySql && !isDeclined, load.work.last);
     const sinceMs = this.#leadsSinceMs ?? ports.clock.monotonicMs();
     const hasChanged = preferred !== this.#lastPreferred;
     this.#lastPreferred = preferred;
@@ -324,7 +337,8 @@ export class TabletController {
     const mustWait = !(this.#isFirstLeader && load.isUsedBySql && preferred === placement.oracleNode);
     if (mustWait && ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;
     if (!(await this.#mayLead(preferred))) return false;
-    const admit = { type: "admit", tablet: replica.tablet, work: load.work.last } as const;
+    const work = placement.remoteWorkAt(preferred, load.work.last);
+    const admit = { type: "admit", tablet: replica.tablet, work } as const;
     if (preferred !== descriptor.replicas[0] && (await calls.accepts(preferred, admit, CHECK_MS)) !== true) {
       this.#declinedMs = ports.clock.monotonicMs();
       return false;
@@ -355,16 +369,20 @@ export class TabletController {
 
   async #splitIfLarge(descriptor: TabletDescriptor): Promise<boolean> {
     const { replica, load, limits, directory } = this.#options;
-    const isLarge = replica.store.sizeBytes > limits.splitBytes;
-    const isHot = load.requestsPerSecond > limits.splitRequestsPerSecond;
+    const { sizeBytes } = replica.store;
+    const isOverLoad = load.requestsPerSecond > limits.splitRequestsPerSecond;
+    const maySpread = (isOverLoad || sizeBytes > limits.splitBytes) && this.#maySpread(descriptor);
+    const bytesMax = maySpread ? limits.splitBytes : Math.max(limits.splitBytes, limits.replicaBytesMax);
+    const [isLarge, isHot] = [sizeBytes > bytesMax, isOverLoad && maySpread];
     if (!isLarge && !isHot) {
       this.#forgetSplit();
       return await this.#mergeIfSmall(descriptor);
     }
-    const at = this.#splitKey ?? (isLarge ? await this.#measureSplitKey() : load.middle(descriptor.range));
+    const at =
+      this.#splitKey ?? (isLarge ? await this.#measureSplitKey(descriptor, bytesMax) : load.middle(descriptor.range));
     if (at === undefined) return false;
     const verdict = this.#beforeSplit.step(at); // tablet-control/drain-locks
-    if (verdict !== "proceed" && replica.store.sizeBytes <= OVERSIZE * limits.splitBytes) {
+    if (verdict !== "proceed" && replica.store.sizeBytes <= Math.max(OVERSIZE * limits.splitBytes, 2 * bytesMax)) {
       this.#splitKey = at;
       return verdict === "draining";
     }
@@ -372,17 +390,24 @@ export class TabletController {
     return await update(directory, declareSplit(directory, descriptor.tablet, at));
   }
 
+  /** tablet-control/split-to-spread */
+  #maySpread({ replicas }: TabletDescriptor): boolean {
+    const { directory, nodes, limits } = this.#options;
+    const spare = eligibleNodes(directory, nodes()).filter(({ id }) => !replicas.some((one) => String(one) === id));
+    return spare.length >= limits.spareNodes;
+  }
+
   /** A tablet that holds the versions of a single key has none. Measuring reads them all, so it is seldom repeated. */
-  async #measureSplitKey(): Promise<Uint8Array | undefined> {
-    const { replica, ports, limits } = this.#options;
+  async #measureSplitKey({ range }: TabletDescriptor, bytesMax: number): Promise<Uint8Array | undefined> {
+    const { replica, ports } = this.#options;
     const [atMs, bytes] = [ports.clock.monotonicMs(), replica.store.sizeBytes];
     const last = this.#unsplittable;
     if (last !== undefined && atMs - last.atMs < UNSPLITTABLE_MS && bytes < 1.5 * last.bytes) return undefined;
     const measured = await replica.store.measure();
-    // A tablet that has at most half of `splitBytes` after all is not split.
-    const splitKey = 2 * measured.bytes > limits.splitBytes ? measured.splitKey : undefined;
+    // A tablet that has at most half of the limit after all is not split.
+    const splitKey = 2 * measured.bytes > bytesMax ? measured.splitKey : undefined;
     this.#unsplittable = splitKey === undefined ? { atMs, bytes } : undefined;
-    return splitKey;
+    return splitKey === undefined ? undefined : (tableBoundary(range, splitKey) ?? splitKey);
   }
 
   #forgetSplit(): void {

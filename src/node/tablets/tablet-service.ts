@@ -18,6 +18,7 @@ import type { Ports } from "../../ports/ports.ts";
 import type { ReaderPool } from "../../storage/engine/reader-pool.ts";
 import type { RecoveryDriver } from "../../txn/recovery/recovery-driver.ts";
 import { ClosedTimestamp } from "../../txn/tablet/closed-timestamp.ts";
+import type { LocalProofs } from "../../txn/tablet/local-proofs.ts";
 import { computeInThread } from "../../txn/tablet/row-programs.ts";
 import { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TabletLink } from "../../txn/tablet-link.ts";
@@ -32,12 +33,14 @@ import type {
 import type { TxnLimits } from "../../txn/txn-limits.ts";
 import type { FollowerSnapshots } from "./follower-snapshots.ts";
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
-import { type LeaderPlacement, workOf } from "./leader-placement.ts";
+import { HEAVY, type LeaderPlacement, workOf } from "./leader-placement.ts";
 import { termUnder } from "./leadership-proofs.ts";
 import { LockDrain } from "./lock-drain.ts";
+import type { OracleDelegations } from "./oracle-delegations.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 import { TabletController, type TabletControllerLimits } from "./tablet-controller.ts";
 import { TabletLoad } from "./tablet-load.ts";
+import { type NodeProofs, TabletProofs } from "./tablet-proofs.ts";
 import type { TabletReplica } from "./tablet-replicas.ts";
 
 /** The services that all tablets of a node share. */
@@ -52,6 +55,8 @@ export interface SharedTabletServices {
   readonly recoveries: RecoveryDriver;
   readonly calls: TabletCallClient;
   readonly placement: LeaderPlacement;
+  readonly proofs: NodeProofs;
+  readonly delegations: Pick<OracleDelegations, "tabletChanged">;
   readonly isShuttingDown: () => boolean;
   readonly followerSnapshots: FollowerSnapshots;
   readonly readers: () => ReaderPool | undefined;
@@ -68,9 +73,11 @@ export class TabletService {
   readonly replica: TabletReplica;
   readonly server: TabletServer;
   readonly load: TabletLoad;
+  readonly proofs: LocalProofs;
   readonly #shared: SharedTabletServices;
   readonly #controller: TabletController;
   readonly #closedTimestamp: ClosedTimestamp;
+  readonly #stopListening: () => void;
   /** The calls of `middleKey` in progress. They read the storage engine, so `close` waits for them. */
   readonly #measuring = new Set<Promise<unknown>>();
   #isClosed = false;
@@ -80,6 +87,9 @@ export class TabletService {
     this.replica = replica;
     this.#shared = shared;
     this.load = new TabletLoad(ports.clock);
+    const { tablet, group } = replica;
+    this.proofs = new TabletProofs(tablet, group, shared.proofs, (isCommit) => this.#servedLocally(isCommit));
+    this.#stopListening = group.onChange(() => shared.delegations.tabletChanged(tablet));
     this.server = new TabletServer({ ...ports, ...replica, timestamps, link, recoveries, features, limits: txn });
     this.#closedTimestamp = new ClosedTimestamp({ ...replica, link, kernels: ports.kernels, limits: txn });
     const { load, server } = this;
@@ -99,10 +109,10 @@ export class TabletService {
     return response;
   }
 
-  /** As `TabletServer.readInTerm`. */
-  readInTerm(request: ReadRequest, term: number): TabletResponse | undefined {
+  /** As `TabletServer.readInTerm`. `from`: the sender, if it is another node. */
+  readInTerm(request: ReadRequest, term: number, from?: NodeId): TabletResponse | undefined {
     const response = this.server.readInTerm(request, term);
-    if (response !== undefined) this.#served(request);
+    if (response !== undefined) this.#served(request, from);
     return response;
   }
 
@@ -126,7 +136,7 @@ export class TabletService {
     done: (response: TabletResponse) => void,
     confirmation?: TermConfirmation,
   ): () => void {
-    this.#served(request);
+    this.#served(request, confirmation?.from);
     if (request.type !== "compute" || request.program.length === 0)
       return this.server.handle(request, timeoutMs, done, confirmation);
     return this.#compute(request, timeoutMs, done, (settled) =>
@@ -162,15 +172,30 @@ export class TabletService {
     this.server.abort();
   }
 
-  #served(request: TabletRequest): void {
-    this.#count(request);
+  #served(request: TabletRequest, from?: NodeId): void {
+    this.#count(request, from);
     this.#controller.requestArrived();
   }
 
-  #count(request: TabletRequest): void {
+  /** A transaction that runs at the leader sends no requests. It passes its keys to `sample`. */
+  #servedLocally(isCommit: boolean): void {
+    const work = isCommit ? HEAVY : 1;
+    this.load.work.add(work);
+    this.#shared.placement.addOwn(work);
+  }
+
+  /** Counts an access to `key` by a transaction that runs at the leader, for splits and the placement of leaders. */
+  sample(key: Uint8Array): void {
+    if (!this.load.count()) return;
+    this.#sample(key.slice());
+    this.#controller.requestArrived();
+  }
+
+  #count(request: TabletRequest, from?: NodeId): void {
     const [{ load }, { placement }, work] = [this, this.#shared, workOf(request)];
     load.work.add(work);
-    placement.work.add(work);
+    if (from === undefined) placement.addOwn(work);
+    else placement.addRemote(work, from, load.isUsedBySql ? this.replica.tablet : undefined);
     if (request.type === "try-locks") {
       for (const { key } of request.locks) if (load.count()) this.#sample(key);
     } else if (load.count()) this.#sample(keyOf(request));
@@ -178,7 +203,7 @@ export class TabletService {
 
   #sample(key: Uint8Array): void {
     this.load.sample(key);
-    this.#shared.placement.work.closeWindow();
+    this.#shared.placement.closeWindow();
   }
 
   /** handover/no-return, replicas/damage-is-local */
@@ -248,12 +273,18 @@ export class TabletService {
     return new LockDrain(this.server, this.#shared.ports.clock).closeIfFree();
   }
 
+  /** The leader of a tablet in use follows the oracle without waiting for its next check. */
+  oracleMoved(): void {
+    if (this.load.isUsedBySql && this.load.work.last > 0) this.#controller.scheduleReconcile();
+  }
+
   directoryChanged(): void {
     this.#controller.scheduleReconcile();
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#stopListening();
     this.#shared.followerSnapshots.forget(this.#closedTimestamp);
     await this.#controller.close();
     this.server.close();

@@ -511,7 +511,8 @@ async function startNode(
   }: KeyspaceRunOptions,
   answered: () => void,
 ): Promise<KeyspaceNode> {
-  const controller = { splitBytes: 12 * 1024, splitRequestsPerSecond: 400, mergeBytes: 0, ...tuning.controller };
+  const splits = { spareNodes: 0, splitBytes: 12 * 1024, splitRequestsPerSecond: 400, mergeBytes: 0 };
+  const controller = { ...splits, ...tuning.controller };
   const watchedLink = (link: TabletLink): TabletLink => (tuning.watchedLink ?? ((same) => same))(wellFormed(link));
   const node = await AlthingNode.open(ports, engines(ports, config.id), config, { ...tuning, controller, watchedLink });
   const { keyspace } = node;

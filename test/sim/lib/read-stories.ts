@@ -42,7 +42,8 @@ export async function story(
     });
     isTold = true;
   };
-  const tuning = { ...options.tuning, controller: { splitBytes: 2 ** 20, ...options.tuning?.controller } };
+  const placed = { splitBytes: 2 ** 20, followWorkPerSecond: Number.POSITIVE_INFINITY };
+  const tuning = { ...options.tuning, controller: { ...placed, ...options.tuning?.controller } };
   const all = {
     consensus: "raft",
     durationMs: 8_000,

@@ -1,0 +1,28 @@
+/**
+ * Timestamps and proofs of leadership for a transaction that runs at the leader of its tablet. The transaction executes
+ * first, and holds back its response until the leadership is confirmed (design/transactions.md#reads).
+ * Source  ReadIndex: Ongaro 2014, section 6.4.
+ */
+import type { Timestamp } from "../../base/timestamp.ts";
+
+export interface LocalProofs {
+  /**
+   * A snapshot timestamp without a proof: it may be lower than those of a later oracle. Until it is confirmed, neither
+   * it nor anything read at it may leave the node. Undefined: the caller has to request a timestamp, and wait.
+   */
+  readTimestamp(): Timestamp | undefined;
+  /**
+   * A timestamp for one entry of this tablet that commits a transaction in one phase, and only in the current term. If
+   * that entry is applied, the timestamp was valid. Undefined: the caller has to request a timestamp, and wait.
+   */
+  commitTimestamp(): Timestamp | undefined;
+  /** Names the present. Call it after the reads, without yielding since `readTimestamp`. */
+  moment(): number;
+  /** True if this node still led the tablet after `moment`, and also the oracle if it led that then. */
+  isConfirmed(moment: number): boolean;
+  /**
+   * Confirms `moment`, together with all others of this event-loop iteration. `done` is called once, never
+   * synchronously. False: a leadership has ended, or no quorum has responded in time.
+   */
+  whenConfirmed(moment: number, done: (isConfirmed: boolean) => void): void;
+}
