@@ -1,4 +1,5 @@
 /** The reports that nodes exchange about their sessions (design/sql.md#activity). Types only, of plain JSON values. */
+import type { RelationCounts } from "../catalog/relation-counters.ts";
 
 /** The transport of a session. */
 export interface ClientConnection {
@@ -98,6 +99,8 @@ export interface ActivityReports {
   readonly databases: DatabaseReport;
   readonly statements: StatementReport;
   readonly "reset-statements": never;
+  readonly relations: RelationCounts;
+  readonly "reset-relations": never;
   readonly "refresh-roles": never;
   /** Only the keys that the node can name. */
   readonly keys: { readonly key: string; readonly name: KeyName };
@@ -115,6 +118,9 @@ export type ActivityRequest = { readonly processId?: number | undefined } & (
   | { readonly type: "statements"; readonly top?: number }
   /** Stored keys in base64. */
   | { readonly type: "keys"; readonly keys: readonly string[] }
+  /** A node of cluster version 2 responds to these two with no reports. */
+  | { readonly type: "relations"; readonly database: number }
+  | { readonly type: "reset-relations"; readonly database: number; readonly relation?: number | undefined }
   | { readonly type: "reset-statements"; readonly filter: StatementFilter }
 );
 

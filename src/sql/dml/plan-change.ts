@@ -139,11 +139,12 @@ export function changesInWith(text: string): ChangePlanner {
       if ("MergeStmt" in node) throw new SqlError("0A000", "MERGE not supported in WITH query");
       const { binding: inner } = binding as { readonly binding: { readonly context: PlanContext } };
       const change = new ChangeBinding(inner.context, text, statementOf(node), binding);
-      const { columns, run } = planNode(node, change, inner.context);
+      const { columns, description, run } = planNode(node, change, inner.context);
       const { updatedTables } = change.binding;
       const { catalog } = inner.context;
       return {
         columns,
+        description,
         run: (execution, emit) => {
           // changed-rows/once. The binding is complete only after planning.
           const { work, statement } = changing(execution);

@@ -181,6 +181,7 @@ export class TableLoader {
   addStored(row: Uint8Array, length: number): void {
     const packed = (this.#packed ??= new PackedRows(this.#writer, this.table.indexes, this.#execution));
     packed.addRow(row, length);
+    this.#writer.counters.inserted++;
     // Values may be views of the row, whose buffer is reused
     if (this.#hasParents)
       this.#execution.work.recordInsert(this.table, packed.reader.open(row.slice(0, length)).values());

@@ -274,7 +274,11 @@ export class TargetStream {
     this.#mustRestart ||= await this.#needsRestart(changed);
     if (this.#mustRestart) return;
     await this.#apply(this.#writtenIn(previous.batch, new Set(changed.map(keyName))), true);
-    this.#count -= changed.filter((key) => !previous.batch.skipped.has(keyName(key))).length;
+    const { segment, skipped } = previous.batch;
+    const unwritten = changed.filter((key) => !skipped.has(keyName(key))).length;
+    this.#count -= unwritten;
+    this.#plan.writer.counters[this.#plan.assign === undefined ? "deleted" : "updated"] +=
+      segment.rows - skipped.size - unwritten;
     const { keys } = session.batchSizes;
     for (let at = 0; at < changed.length; at += keys) await this.#evaluateAgain(changed.slice(at, at + keys));
   }

@@ -11,6 +11,7 @@
  */
 import { fromBase64 } from "../../base/base64.ts";
 import { sleep } from "../../ports/clock.ts";
+import type { DatabaseCounters } from "../catalog/relation-counters.ts";
 import type { ActivityReports, ActivityRequest, SessionReport } from "../contract/activity.ts";
 import { SqlError } from "../sql-error.ts";
 import { nameOfKey } from "./key-reports.ts";
@@ -46,9 +47,23 @@ export function reportActivity(services: SharedServices, request: ActivityReques
     case "reset-statements":
       services.activity.statements.reset(request.filter);
       return [];
+    case "relations":
+      return services.activity.reportsOf(request.database);
+    case "reset-relations":
+      services.activity.reset(request.database, request.relation);
+      return [];
     case "refresh-roles":
       return []; // `LazySqlServer` has waited for them
   }
+}
+
+/** The counters for a new plan. Those of dropped tables are removed now and then. */
+export function relationCounters({ services, database }: SessionContext): DatabaseCounters {
+  const counters = services.activity.relationsOf(database.oid);
+  const newest = counters.isCrowded ? services.store.newest(database.oid) : undefined;
+  if (newest !== undefined)
+    counters.retain([newest, ...[...services.sessions()].flatMap(({ block }) => block?.state.draft?.catalog ?? [])]);
+  return counters;
 }
 
 function signalLocal(session: SessionContext, signal: Signal): void {

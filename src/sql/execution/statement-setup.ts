@@ -34,6 +34,7 @@ import { builtinTypes } from "../values/type-registry.ts";
 import { CatalogHeaderRow } from "./catalog-header.ts";
 import { SessionNames } from "./catalog-names.ts";
 import { CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
+import { relationCounters } from "./cluster-activity.ts";
 import { referencesTo } from "./child-references.ts";
 import type { SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
 import { type InnerStatements, StatementChanges } from "./statement-changes.ts";
@@ -247,6 +248,7 @@ export class StatementSetup {
     return {
       catalog,
       statistics: services.analyzer.statistics(database.oid),
+      counters: relationCounters(this.#session),
       unscannableIndexes: block.state.draft?.unscannableIndexes,
       searchPath: searchPathIn(catalog, authority.usablePath(catalog, this.#session.roles.path)),
       environment: this.environment(block, catalog),

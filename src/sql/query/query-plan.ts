@@ -11,6 +11,7 @@ import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import type { Authority } from "../catalog/authority.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { DatabaseStatistics, Oid, Table, View } from "../catalog/relation.ts";
+import type { DatabaseCounters } from "../catalog/relation-counters.ts";
 import type { Volatility } from "../functions/resolved-call.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
@@ -37,6 +38,8 @@ export interface PlanContext {
   readonly catalog: Catalog;
   /** Absent: no table has statistics. */
   readonly statistics?: DatabaseStatistics | undefined;
+  /** Absent: scans and changed rows are not counted. */
+  readonly counters?: DatabaseCounters | undefined;
   /** The storages of the indexes that the plan must not scan (catalog/index-after-snapshot). */
   readonly unscannableIndexes?: ReadonlySet<number> | undefined;
   /** Schemas for name resolution, including `pg_catalog` at its position. */
@@ -69,6 +72,8 @@ export interface PlanContext {
   readonly skipsViews?: boolean;
   /** Called when a policy or a security barrier hides rows from the current user. */
   readonly onHiddenRows?: () => void;
+  /** Called with the `Subplan` of each subquery that belongs to no operator, as in RETURNING. */
+  readonly onSubplan?: (subplan: object) => void;
   /** Called with the expansion of each `*`, so that a view can be stored with the current columns of its tables. */
   readonly onStar?: (star: object, columns: readonly StarColumn[]) => void;
   /**
@@ -200,10 +205,15 @@ export interface TableLocks {
   lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): MaybePromise<readonly RowLockState[]>;
 }
 
+/** The sums over all loops of an operator. */
 export interface Measure {
   rows: number;
   loops: number;
   milliseconds: number;
+  /** The rows that its condition has rejected. */
+  filtered: number;
+  /** The rows of a scan that the keys of a join have rejected (`loops/key-filter.ts`). */
+  unmatched: number;
 }
 
 export interface QueryPlan {
@@ -254,6 +264,8 @@ export interface ChangePlanner {
 }
 
 export interface ChangePlan {
+  /** For EXPLAIN. `source`: the operator whose rows it writes. */
+  readonly description: { readonly title: string; readonly source: unknown };
   /** The RETURNING columns. Undefined without RETURNING; the CTE then cannot be referenced. */
   readonly columns: readonly ResultColumn[] | undefined;
   /** Executes the change and returns the number of affected rows. Streams the RETURNING rows to `emit`. */

@@ -1,6 +1,8 @@
 /** `pg_get_expr`, `pg_get_viewdef`, `pg_get_indexdef` and `pg_get_constraintdef`. `definitions/` prints the text. */
 import type { Catalog } from "../catalog/catalog.ts";
+import { extensionViews } from "../catalog/extensions.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
+import { columnsOf } from "../catalog/system-relations.ts";
 import { systemRelationOf } from "../catalog/system-relations.ts";
 import { expressionText } from "../definitions/expression-text.ts";
 import type { DefinitionOptions } from "../definitions/printer.ts";
@@ -30,9 +32,19 @@ export function treeText(execution: SessionExecution, value: string, oid: Oid, i
 
 export function viewDefinition(execution: SessionExecution, oid: Oid, isPretty: SqlValue = false): string | null {
   const view = execution.catalog.relationOf(oid);
-  const query = view?.kind === "view" ? view.query : view?.kind === "table" ? view.materialized?.query : undefined;
-  if (view === undefined || view.kind === "sequence" || query === undefined) return null;
+  if (view === undefined) return extensionViewDefinition(execution.catalog, oid);
+  const query = view.kind === "view" ? view.query : view.kind === "table" ? view.materialized?.query : undefined;
+  if (view.kind === "sequence" || query === undefined) return null;
   return viewText(definitionOptions(execution, isPretty), { query, columns: view.columns });
+}
+
+/** As in PostgreSQL, where the view of pg_stat_statements selects from the function of the same name. */
+function extensionViewDefinition(catalog: Catalog, oid: Oid): string | null {
+  const view = extensionViews(catalog).find((it) => it.oid === oid);
+  if (view === undefined) return null;
+  const columns = columnsOf(view).map(({ name }) => name);
+  const selected = columns.map((column) => `${view.name}.${column}`).join(",\n    ");
+  return ` SELECT ${selected}\n   FROM ${view.name}(true) ${view.name}(${columns.join(", ")});`;
 }
 
 const tableOf = (catalog: Catalog, oid: unknown): Table | undefined =>

@@ -15,6 +15,7 @@ import type { RangeScans, RowPage } from "../../txn/transaction-service.ts";
 import type { BudgetLimit } from "../budget/memory-pool.ts";
 import type { CatalogChange } from "../catalog/catalog-version.ts";
 import type { DatabaseStatistics, Oid } from "../catalog/relation.ts";
+import type { RelationCounts } from "../catalog/relation-counters.ts";
 import type { LoopOptions } from "../query/loops/loop-options.ts";
 import type { SqlErrorFields } from "../sql-error.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
@@ -118,8 +119,13 @@ export type FromThread =
       readonly heldBytes: number;
       readonly buffers: Buffers;
     }
-  /** The buffer, if any, has the last result rows. */
-  | { readonly type: "end"; readonly outcome: Outcome; readonly buffers: Buffers };
+  /** The buffer, if any, has the last result rows. `counts`: what the query's scans have read. */
+  | {
+      readonly type: "end";
+      readonly outcome: Outcome;
+      readonly counts: readonly RelationCounts[];
+      readonly buffers: Buffers;
+    };
 
 /** An upper bound for the length of a varint. */
 const LENGTH_BYTES = 5;

@@ -17,6 +17,7 @@ import { Budget, limitErrorOf } from "../budget/budget.ts";
 import { MemoryPool } from "../budget/memory-pool.ts";
 import { runSteps } from "../budget/steps.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
+import { DatabaseCounters } from "../catalog/relation-counters.ts";
 import type { ThreadMessage } from "../contract/query-threads.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { SessionNames } from "../execution/catalog-names.ts";
@@ -52,11 +53,19 @@ class Aborted extends Error {
 
 const EMPTY_CATALOG = new CatalogVersion(0, new Map());
 
+/** The plans for one catalog, and the counters that they refer to. */
+interface Plans {
+  readonly cache: PlanCache;
+  readonly counters: DatabaseCounters;
+}
+
+const newPlans = (): Plans => ({ cache: new PlanCache(), counters: new DatabaseCounters() });
+
 /** The parser must be loaded, because views are stored as text. */
 export class QueryWorker {
   readonly #ports: QueryWorkerPorts;
   #catalog = EMPTY_CATALOG;
-  #plans = new PlanCache();
+  #plans = newPlans();
   #query: WorkerQuery | undefined;
 
   constructor(ports: QueryWorkerPorts) {
@@ -69,15 +78,17 @@ export class QueryWorker {
     switch (message.type) {
       case "catalog":
         this.#catalog = (message.isFirst ? EMPTY_CATALOG : this.#catalog).with(message.version, message.changes);
-        this.#plans = new PlanCache();
+        this.#plans = newPlans();
         return;
       case "query": {
         assert(this.#query === undefined, "thread-pool/exclusive: a thread runs one query at a time");
         const query = new WorkerQuery(this.#ports, message.request, message.otherBytes);
         this.#query = query;
+        const { counters } = this.#plans;
+        counters.reset();
         void query.run(this.#catalog, this.#plans, message.buffers[0] ?? EMPTY_BYTES).then(({ outcome, rows }) => {
           this.#query = undefined;
-          this.#send({ type: "end", outcome, buffers: rows.length > 0 ? [rows] : [] });
+          this.#send({ type: "end", outcome, counts: counters.counts(), buffers: rows.length > 0 ? [rows] : [] });
           this.#ports.onIdle?.();
         });
         return;
@@ -126,7 +137,7 @@ class WorkerQuery implements Calls {
   /** Never fails. `rows`: the last result rows, which precede an error too (operator/rows-before-error). */
   async run(
     catalog: CatalogVersion,
-    plans: PlanCache,
+    plans: Plans,
     parameters: Uint8Array,
   ): Promise<{ readonly outcome: Outcome; readonly rows: Uint8Array }> {
     const outcome = await this.#execute(catalog, plans, parameters).catch((error: unknown) => this.#outcomeOf(error));
@@ -176,7 +187,7 @@ class WorkerQuery implements Calls {
     if (++this.#slices - this.#slicesAtLastCall >= PROGRESS_SLICES) this.notify({ type: "progress" });
   };
 
-  async #execute(catalog: CatalogVersion, plans: PlanCache, parameters: Uint8Array): Promise<Outcome> {
+  async #execute(catalog: CatalogVersion, plans: Plans, parameters: Uint8Array): Promise<Outcome> {
     const request = this.#request;
     const environment = this.#environment(catalog);
     const plan = this.#plan(catalog, plans, environment);
@@ -243,14 +254,14 @@ class WorkerQuery implements Calls {
   }
 
   /** Returns undefined unless the plan has the columns that the client expects. */
-  #plan(catalog: CatalogVersion, plans: PlanCache, environment: SqlEnvironment): QueryPlan | undefined {
+  #plan(catalog: CatalogVersion, { cache, counters }: Plans, environment: SqlEnvironment): QueryPlan | undefined {
     const { tree, text, searchPath, parameterTypes, columnTypes, user, database, statistics } = this.#request;
     const names = { user, database: database.name, databaseOid: database.oid };
-    const context = { catalog, statistics, searchPath, environment, parameterTypes, ...names };
+    const context = { catalog, statistics, counters, searchPath, environment, parameterTypes, ...names };
     // The tree identifies the statement among those of its text.
     const statement = { node: JSON.parse(tree) as Node, text, inner: tree }; // the main thread has parsed it
     try {
-      const planned = planStatement(statement, 0, context, plans);
+      const planned = planStatement(statement, 0, context, cache);
       // Without the user's privileges, a function may not be inlined that was in the main thread's plan.
       if (planned.type !== "query" || planned.plan.usesSession) return undefined;
       return planned.plan.columns.map(({ type }) => type.oid).join() === columnTypes.join() ? planned.plan : undefined;

@@ -102,6 +102,8 @@ export class ThreadRun implements ThreadUser {
     const [bytes] = message.buffers;
     if (message.type === "end") {
       if (bytes !== undefined) this.#chunks.push({ bytes, id: undefined });
+      const { services, database } = this.#execution.owner;
+      services.activity.relationsOf(database.oid).add(message.counts);
       return this.#onEnd(message.outcome);
     }
     const { id, call } = message;

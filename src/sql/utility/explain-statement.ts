@@ -11,10 +11,11 @@ import { StatementAttempts } from "../execution/statement-attempts.ts";
 import { checkReadOnly, checkWritable } from "../execution/statement-permissions.ts";
 import { afterWrites, isRetryable } from "../execution/statement-setup.ts";
 import { runCoroutine } from "../maybe-promise.ts";
-import { changeOperator, type ExplainOptions, explain, type TablePlacement } from "../query/explain.ts";
+import { type ExplainOptions, explain, type TablePlacement } from "../query/explain.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { Execution } from "../query/query-plan.ts";
-import type { Operator } from "../query/run/operator.ts";
+import { changeOperator, measureChange } from "../query/run/change-operator.ts";
+import type { Subplan } from "../query/run/operator.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import { as } from "../syntax/node-tag.ts";
@@ -40,17 +41,20 @@ export async function explainQuery(
       try {
         const catalog = await setup.current(block);
         const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
+        const subplans: Subplan[] = [];
         const context = {
           ...setup.context(block, catalog, given.parameterTypes),
           changes,
           hasParameters,
           variables,
           onHiddenRows: () => void (options = { ...options, hidesRows: true }),
+          onSubplan: (subplan: object) => void subplans.push(subplan as Subplan), // from the planner
         };
         const execution = setup.execution(block, catalog, given.parameters);
         if ("SelectStmt" in query) {
           queryExecution = execution;
           const { operator, isWriting, reads, targets } = planQuery(query.SelectStmt, text, context);
+          operator.info.subplans = [...(operator.info.subplans ?? []), ...subplans];
           execution.work.reads = reads;
           attempts.willRun({ isWriting });
           if (options.isAnalyzed && isWriting) {
@@ -72,17 +76,15 @@ export async function explainQuery(
           checkReadOnly(block, plan, catalog);
           await execution.session.lockTargets(plan.targets);
         }
-        // The planner created it
-        const operator = changeOperator(plan.description.title, plan.description.source as Operator | undefined);
-        const run = async (measured: Execution): Promise<void> => {
-          const from = setup.now();
-          const rows = await session.runner.change(
-            { plan },
-            { ...execution, ...measured, session: execution.session, statement: execution.statement },
+        const operator = changeOperator(plan.description);
+        operator.info.subplans = subplans;
+        const run = (measured: Execution): Promise<void> =>
+          measureChange(operator, measured, () =>
+            session.runner.change(
+              { plan },
+              { ...execution, ...measured, session: execution.session, statement: execution.statement },
+            ),
           );
-          const milliseconds = Number(setup.now() - from) / 1_000;
-          measured.measures?.set(operator.info, { rows, loops: 1, milliseconds });
-        };
         return await explain(
           { operator, run, placements: placementsOf(plan.reads, catalog, placement) },
           execution,

@@ -1,6 +1,7 @@
 /** A condition on typed batches. */
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import type { Expression } from "../bound/bound-tree.ts";
+import type { Measure } from "../query-plan.ts";
 import { compile } from "../run/compile-expression.ts";
 import type { Compute } from "../run/compute.ts";
 import type { Runtime } from "../run/runtime.ts";
@@ -34,9 +35,12 @@ export class FilterRun {
   readonly run: LoopRun;
   readonly selection: Selection = { work: 0, rows: NO_INTEGERS, count: 0 };
   readonly #selector = new RowSelector();
+  readonly #measure: Measure | undefined;
 
-  constructor({ loop, test }: FilterLoop, runtime: Runtime) {
+  /** `measure`: for EXPLAIN ANALYZE, it counts the rejected rows. */
+  constructor({ loop, test }: FilterLoop, runtime: Runtime, measure?: Measure) {
     const { selection } = this;
+    this.#measure = measure;
     this.run = new LoopRun(
       loop,
       selection,
@@ -52,7 +56,12 @@ export class FilterRun {
   test(batch: TypedBatch): MaybePromise<number> {
     this.selection.rows = withCapacity(this.selection.rows, batch.length);
     this.selection.count = 0;
-    return this.run.process(batch);
+    const [tested, measure] = [this.run.process(batch), this.#measure];
+    if (measure === undefined) return tested;
+    return andThen(tested, (count) => {
+      measure.filtered += count - this.selection.count;
+      return count;
+    });
   }
 
   /** The rows that satisfy the condition, up to the one at which `run` has failed. */

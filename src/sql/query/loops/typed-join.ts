@@ -11,6 +11,7 @@ import {
   type Batch,
   batchesOf,
   isDeferrable,
+  measureOf,
   type Operator,
   operatorOver,
   type TypedBatches,
@@ -145,7 +146,8 @@ class TypedHashJoin {
       lefts ??= open(left, leftFilters);
       const allLefts = resumed(ahead, lefts, leftFailure);
       if (fits) {
-        const condition = this.#condition && new FilterRun(this.#condition, runtime);
+        const condition =
+          this.#condition && new FilterRun(this.#condition, runtime, measureOf(this.#spec.join.info, runtime));
         yield* new JoinProbe(this.#probe, table, condition, runtime).join(allLefts);
       } else yield* this.#spilled(allLefts, resumed(table, rights, undefined), runtime);
     } finally {
@@ -161,7 +163,10 @@ class TypedHashJoin {
     const rowsOf = ({ operator, kept }: Side, batches: TypedBatches): Operator =>
       operatorOver(operator, decoded(batches, operator.variables, kept, runtime));
     const inputs = { left: rowsOf(this.#left, lefts), right: rowsOf(this.#right, rights) };
-    const rows: AsyncIterable<Batch> = batchesOf(overRows({ ...join, ...inputs, info: { ...join.info } }), runtime);
+    const rows: AsyncIterable<Batch> = batchesOf(
+      { ...overRows({ ...join, ...inputs }), info: { ...join.info } },
+      runtime,
+    );
     return encoded(rows, join.variables, positionsIn(join.variables, needed), runtime);
   }
 }

@@ -3,7 +3,7 @@
 import type { Expression } from "../bound/bound-tree.ts";
 import { hasSideEffects, isVolatile } from "../bound/expression.ts";
 import { isAsync } from "../run/compile-expression.ts";
-import { batchesOf, type Operator, operatorOver, type TypedBatches } from "../run/operator.ts";
+import { batchesOf, measureOf, type Operator, operatorOver, type TypedBatches } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { FilterLoop, FilterRun } from "./filter-loop.ts";
@@ -37,7 +37,7 @@ export function typedFilter(
   }
   const loop = lazily(() => new FilterLoop(condition, { variables: input.variables, layout }));
   async function* open(runtime: Runtime, filters: readonly KeyFilter[]): TypedBatches {
-    const run = new FilterRun(loop(), runtime);
+    const run = new FilterRun(loop(), runtime, measureOf(filter.info, runtime));
     for await (const batch of typedBatchesOf(input, [], filters, runtime)) {
       const rows = await run.apply(batch);
       if (rows.length > 0) yield rows;

@@ -8,9 +8,10 @@ import { inlineRow } from "../../values/large-row.ts";
 import type { StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import type { PlannedProgram } from "../programs/plan-program.ts";
-import type { Batch, TypedBatches, TypedSource } from "../run/operator.ts";
+import { type Batch, measureOf, type TypedBatches, type TypedSource } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
 import type { Runtime } from "../run/runtime.ts";
+import { type CountedScan, countSkipped } from "../run/scan-counts.ts";
 import { FilterLoop, FilterRun } from "./filter-loop.ts";
 import { KeyFilterRun } from "./key-filter.ts";
 import { isPacked, unpack } from "./packed-page.ts";
@@ -19,7 +20,7 @@ import type { KeyFilter } from "./typed-batch.ts";
 import { columnOf, nullColumn, type TypedBatch } from "./typed-batch.ts";
 import { decoded, spendOn } from "./typed-source.ts";
 
-export interface TypedScanSpec {
+export interface TypedScanSpec extends CountedScan {
   /** One for each of `columns`, and then the partial states if the program has those. */
   readonly variables: readonly Variable[];
   readonly columns: readonly StoredColumn[];
@@ -59,16 +60,21 @@ export class TypedScan {
     filters: readonly KeyFilter[],
     runtime: Runtime,
   ): AsyncGenerator<readonly StoredRow[], void> {
-    const { program } = this.#spec;
+    const { program, counters } = this.#spec;
     const options = { program: () => program.encode(runtime, filters), isLarge: program.isLarge };
-    for (const range of await ranges(runtime)) yield* runtime.execution.reads.scan(range, options);
+    for (const range of await ranges(runtime)) {
+      counters.scans++;
+      for await (const page of runtime.execution.reads.scan(range, options))
+        yield countSkipped(page, this.#spec, runtime);
+    }
   }
 
   async *#batches(pages: Pages, filters: readonly KeyFilter[], runtime: Runtime): TypedBatches {
-    const { variables, columns, condition, program, layout } = this.#spec;
+    const { variables, columns, condition, program, layout, counters, info } = this.#spec;
+    const measure = measureOf(info, runtime);
     const { batchRows } = runtime.loops;
     this.#filters ??= [condition, program.residual].map((e) => e && new FilterLoop(e, { variables, layout }));
-    const [storedFilter, packedFilter] = this.#filters.map((loop) => loop && new FilterRun(loop, runtime));
+    const [storedFilter, packedFilter] = this.#filters.map((loop) => loop && new FilterRun(loop, runtime, measure));
     const keyFilters = filters.map((filter) => new KeyFilterRun(filter));
     const buffer = new StoredRowBuffer(columns, runtime.environment.types, batchRows);
     const loader = new RowLoader(columns, runtime.environment.types);
@@ -85,10 +91,14 @@ export class TypedScan {
           : unpack(first[1], variables.length, batchRows);
         for (const batch of batches) {
           runtime.budget.spend(batch.columns[0]?.longest ?? 0);
-          const pause = spendOn(batch.length, runtime);
+          const read = batch.length;
+          const pause = spendOn(read, runtime);
           if (pause !== undefined) await pause;
           let rows = filter === undefined ? batch : await filter.apply(batch);
+          const passed = rows.length;
           if (isStored) for (const keyFilter of keyFilters) rows = keyFilter.apply(rows);
+          counters.rows += read;
+          if (measure !== undefined) measure.unmatched += passed - rows.length;
           if (rows.length > 0) yield rows;
           filter?.run.throwIfFailed();
         }

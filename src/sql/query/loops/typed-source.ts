@@ -58,7 +58,10 @@ export function typedBatchesOf(
   const { typed, variables } = operator;
   if (typed === undefined) return encoded(batchesOf(operator, runtime), variables, needed, runtime);
   const batches = typed.open(runtime, filters);
-  return runtime.measures === undefined ? batches : measured(batches, measureOf(operator, runtime.measures), runtime);
+  const measure = measureOf(operator.info, runtime);
+  if (measure === undefined) return batches;
+  measure.loops++;
+  return measured(batches, measure, runtime);
 }
 
 /** For EXPLAIN ANALYZE. */

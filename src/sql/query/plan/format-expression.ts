@@ -3,13 +3,19 @@ import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { Expression, SortKey } from "../bound/bound-tree.ts";
 import type { ExplainDetail } from "../run/operator.ts";
 
-function formatExpression(e: Expression, environment: SqlEnvironment): string {
-  const format = (child: Expression): string => formatExpression(child, environment);
+export interface FormatContext {
+  readonly environment: SqlEnvironment;
+  /** `SubPlan 1`, for each subquery that the plan shows. */
+  readonly subplanNames: ReadonlyMap<Expression, string>;
+}
+
+function formatExpression(e: Expression, context: FormatContext): string {
+  const format = (child: Expression): string => formatExpression(child, context);
   const list = (args: readonly Expression[]): string => args.map(format).join(", ");
   switch (e.type) {
     case "constant": {
       if (e.value === null) return "NULL";
-      const text = e.dataType.textOf(e.value, environment);
+      const text = e.dataType.textOf(e.value, context.environment);
       if (["int4", "float8", "numeric"].includes(e.dataType.name) && !text.startsWith("-")) return text;
       if (e.dataType.name === "bool") return text === "t" ? "true" : "false";
       return `'${text.replaceAll("'", "''")}'::${e.dataType.nameWith(e.typmod)}`;
@@ -64,19 +70,19 @@ function formatExpression(e: Expression, environment: SqlEnvironment): string {
     case "let":
       return `(LET ${e.variable.name} = ${format(e.value)} IN ${format(e.body)})`;
     case "subquery":
-      return e.kind === "exists" ? "EXISTS(SubPlan)" : "(SubPlan)";
+      return `${e.kind === "exists" ? "EXISTS" : ""}(${context.subplanNames.get(e) ?? "SubPlan"})`;
   }
 }
 
-export function formatDetail([name, detail]: ExplainDetail, environment: SqlEnvironment): string {
+export function formatDetail([name, detail]: ExplainDetail, context: FormatContext): string {
   if (typeof detail === "string") return detail;
   const parts = detail.map((part) =>
-    "expression" in part ? formatKey(part, environment) : formatExpression(part, environment),
+    "expression" in part ? formatKey(part, context) : formatExpression(part, context),
   );
   return parts.join(name.endsWith("Cond") ? " AND " : ", ");
 }
 
-function formatKey({ expression, isDescending, nullsFirst }: SortKey, environment: SqlEnvironment): string {
+function formatKey({ expression, isDescending, nullsFirst }: SortKey, context: FormatContext): string {
   const nulls = nullsFirst === isDescending ? "" : nullsFirst ? " NULLS FIRST" : " NULLS LAST";
-  return `${formatExpression(expression, environment)}${isDescending ? " DESC" : ""}${nulls}`;
+  return `${formatExpression(expression, context)}${isDescending ? " DESC" : ""}${nulls}`;
 }

@@ -294,7 +294,8 @@ function lateral(
   const { kind } = node;
   const rows = node.isLateral ? left.info.rows * inner.info.rows : joinedRows(planner, node, left);
   const variables = variablesOfJoin(kind, left, inner);
-  const info = planner.describe(loopTitle(kind), [left, inner], rows, left.info.rows * inner.info.cost);
+  const details = condition === undefined ? [] : [["Join Filter", [condition]] as const];
+  const info = planner.describe(loopTitle(kind), [left, inner], rows, left.info.rows * inner.info.cost, details);
   const test = condition && compileAsync(condition, all);
   const spec = { kind, left, right: inner, variables, condition: test, info };
   return nestedLoop(spec, { frame: inside, fill, mayStopEarly: rowGoal !== undefined });
@@ -362,8 +363,8 @@ function planLookupJoin(
   if (lefts * cost >= (isEquiJoin ? hashCost : readCost + lefts * fullScan.info.rows * PAIR_COST)) return undefined;
   if (hashed === undefined || trial.keyed !== undefined)
     return lateral(planner, node, left, inside, rest, needed, required);
-  return adaptiveJoin(left, entriesOf(storagePrefix(tableBelow(node.right).rows.storage)), (lefts) => {
-    const [lookups, once] = [lateral(planner, node, lefts, inside, rest, needed, required), hashed(lefts, fullScan)];
+  return adaptiveJoin(left, entriesOf(storagePrefix(tableBelow(node.right).rows.storage)), (first, others) => {
+    const [lookups, once] = [lateral(planner, node, first, inside, rest, needed, required), hashed(others, fullScan)];
     const common = lookups.variables.filter(({ id }) => once.variables.some((other) => other.id === id));
     return [planner.ordered(lookups, common), planner.ordered(once, common)];
   });

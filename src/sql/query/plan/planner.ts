@@ -14,6 +14,7 @@
 import type { Catalog } from "../../catalog/catalog.ts";
 import { leavesOf } from "../../catalog/partitions.ts";
 import type { Index, StoredExpression, Table, TableStatistics } from "../../catalog/relation.ts";
+import { countersOf, type RelationCounters } from "../../catalog/relation-counters.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import type { Binding } from "../bind/binding.ts";
@@ -34,9 +35,10 @@ import { spend } from "../bound/planning-steps.ts";
 import { hasLocks, idsOf, inputsOf, variablesOf } from "../bound/query-node.ts";
 import { typedFilter, typedProjection } from "../loops/typed-operators.ts";
 import { type PlanContext, withoutPrivileges } from "../query-plan.ts";
+import { changeOperator } from "../run/change-operator.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import { lockRows } from "../run/lock-rows.ts";
-import { batchRows, type Operator, type OperatorInfo, positionsOf } from "../run/operator.ts";
+import { batchRows, type Operator, type OperatorInfo, positionsOf, type Subplan } from "../run/operator.ts";
 import { type Frame, RowLayout, Slots } from "../run/row-layout.ts";
 import { filter, gathered, oneRow, project, projectAsync, syncValues, values } from "../run/row-operators.ts";
 import { distinct, setOperation } from "../run/row-sets.ts";
@@ -73,6 +75,10 @@ export class Planner implements Planning {
   #recursionDepth = 0;
   /** The `#reopenTest` of each WITH clause that has been planned. */
   readonly #reopenTests: (() => boolean)[] = [];
+  /** The subqueries of the nodes that are being planned, the innermost node's last. */
+  readonly #subplans: Subplan[] = [];
+  /** The number of those nodes. */
+  #depth = 0;
 
   constructor(binding: Binding) {
     const { context } = binding;
@@ -89,8 +95,12 @@ export class Planner implements Planning {
     return this.#binding.hasBarrier;
   }
 
-  readonly planInner = (node: QueryNode, frame: Frame): Operator =>
-    this.plan(node, { needed: idsOf(variablesOf(node)), frame }).operator;
+  readonly planInner = (node: QueryNode, frame: Frame, expression: Expression): Operator => {
+    const { operator } = this.plan(node, { needed: idsOf(variablesOf(node)), frame });
+    if (this.#depth > 0) this.#subplans.push({ expression, operator, frame });
+    else this.#context.onSubplan?.({ expression, operator, frame });
+    return operator;
+  };
 
   layoutOf(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): RowLayout {
     spend(10 + 2 * operator.variables.length);
@@ -134,6 +144,10 @@ export class Planner implements Planning {
     return indexes.filter(({ state, storage }) => state === "public" && unscannableIndexes?.has(storage) !== true);
   }
 
+  countersOf({ oid }: Table | Index): RelationCounters {
+    return countersOf(this.#context, oid);
+  }
+
   selectivityOf(condition: Expression): number {
     return selectivityOf(condition, this);
   }
@@ -145,6 +159,16 @@ export class Planner implements Planning {
   }
 
   plan(node: QueryNode, required: RequiredProperties): Planned {
+    const before = this.#subplans.length;
+    this.#depth++;
+    const planned = this.#plan(node, required);
+    this.#depth--;
+    const { info } = planned.operator;
+    if (this.#subplans.length > before) info.subplans = [...(info.subplans ?? []), ...this.#subplans.splice(before)];
+    return planned;
+  }
+
+  #plan(node: QueryNode, required: RequiredProperties): Planned {
     const { needed, frame, order, rowGoal, goalFactor } = required;
     switch (node.type) {
       case "one-row":
@@ -353,10 +377,11 @@ export class Planner implements Planning {
       frame?.removeShared(cte);
       this.#varying.delete(cte);
     }
-    const inputs = [input.operator, ...queries.map(({ operator }) => operator)];
-    const details = queries.map(({ cte }) => ["CTE", cte.name] as const);
+    const changes = node.changes.map((change) => ({ ...change, operator: changeOperator(change.plan.description) }));
+    const inputs = [input, ...queries, ...changes].map(({ operator }) => operator);
+    const details = [...queries, ...changes].map(({ cte }) => ["CTE", cte.name] as const);
     const info = this.describe("With", inputs, input.operator.info.rows, 0, details);
-    return { operator: withShared(input.operator, queries, node, info), isOrdered: input.isOrdered };
+    return { operator: withShared(input.operator, queries, { ...node, changes }, info), isOrdered: input.isOrdered };
   }
 
   #recursiveUnion(node: QueryNode & { readonly type: "recursive-union" }, { frame }: RequiredProperties): Planned {

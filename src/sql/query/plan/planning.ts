@@ -1,6 +1,7 @@
 /** Types and helpers that the parts of the planner share. */
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { Index, StoredExpression, Table } from "../../catalog/relation.ts";
+import type { RelationCounters } from "../../catalog/relation-counters.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { keyOf, variablesIn } from "../bound/expression.ts";
@@ -61,6 +62,7 @@ export interface Planning extends Tables {
   ): OperatorInfo;
   /** The table's indexes that have the rows of the statement's snapshot. */
   scannableIndexes(table: Table): readonly Index[];
+  countersOf(relation: Table | Index): RelationCounters;
   selectivityOf(condition: Expression): number;
   /** Binds an index expression over the columns of one scan. It checks no privileges: compare it, never evaluate it. */
   bindStored(stored: StoredExpression, columns: readonly Variable[], tableName: string): Expression;

@@ -5,6 +5,7 @@
 
 import { intersectRanges } from "../../../keyspace/key-range.ts";
 import { type Index, isOrderedIndex, type StoredIndex, type Table } from "../../catalog/relation.ts";
+import { newCounters } from "../../catalog/relation-counters.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { hasIcuOrder } from "../../values/collation.ts";
@@ -120,7 +121,8 @@ export function planScan(
   const shared = { ...properties, needed: withColumns(required.needed, conditions), grouping: undefined };
   const plan = (span: Span): Operator => planPath(planner, node, { ...best, span }, conditions, shared).operator;
   const usual = plan(best.span);
-  const operator = either((_, runtime) => fallback.isNeeded(runtime), [plan(fallback.span), usual], usual.info);
+  const delegates = [plan(fallback.span), usual] as const;
+  const operator = either((_, runtime) => fallback.isNeeded(runtime), delegates, { ...usual.info, delegates });
   return { operator, isOrdered: false };
 }
 
@@ -213,6 +215,7 @@ function planPath(
   const compute = condition && compile(condition, layout);
   const isSequential = best.secondary === undefined && best.span.equal.length === 0;
   const info = { ...planner.describe(titleOf(best, table, name), [], rows, best.cost, details), isSequential };
+  const counters = best.isByTid === true ? newCounters() : planner.countersOf(indexOf(best, table) ?? table);
 
   const guards = plain.filter((e) => isRowIndependent(e, tableIds));
   const bounds = [...best.span.equal, best.span.lower, best.span.upper].flatMap((bound) => bound?.values ?? []);
@@ -226,6 +229,7 @@ function planPath(
       frame,
       condition: compute,
       isDirect: !best.span.equal.some(({ values }) => values.some(isAsync)),
+      counters,
       info,
     });
   } else {
@@ -234,7 +238,15 @@ function planPath(
     const guardedRanges = guarded(within(ranges, node), guards, outerLayout);
     const typedScan =
       program?.isPacked === true
-        ? new TypedScan({ variables, columns: read.map(({ stored }) => stored), condition, program, layout })
+        ? new TypedScan({
+            variables,
+            columns: read.map(({ stored }) => stored),
+            condition,
+            program,
+            layout,
+            counters,
+            info,
+          })
         : undefined;
     // Short ranges are read in batches instead.
     const isOneRange = frame === undefined && isSingle(best.span);
@@ -252,6 +264,7 @@ function planPath(
       program: program?.encode,
       unpacker: typedScan,
       typed: isOneRange && program?.mayStopEarly === false ? typedScan?.source(guardedRanges, best.rows) : undefined,
+      counters,
       info,
     });
   }
@@ -267,7 +280,11 @@ function planPath(
       query: compileGin(best.gin.condition, outerLayout),
       condition: compute,
       fullScan: operator,
-      info: planner.describe(`Index Scan using ${index.name} on ${name}`, [], rows, best.cost, lines),
+      counters: planner.countersOf(index),
+      info: {
+        ...planner.describe(`Index Scan using ${index.name} on ${name}`, [], rows, best.cost, lines),
+        delegates: [operator],
+      },
     });
   }
   const isOrdered = best.direction !== undefined;
@@ -314,12 +331,18 @@ function guarded<T>(
   return (runtime) => (test([], runtime) === true ? keys(runtime) : []);
 }
 
-function titleOf({ secondary, span, direction, isByTid }: Path, table: Table, name: string): string {
-  if (isByTid === true) return `Tid Scan on ${name}`;
-  if (secondary === undefined && !isConstrained(span) && direction === undefined) return `Seq Scan on ${name}`;
-  const index = secondary ?? table.indexes.find(({ isPrimary }) => isPrimary);
-  const backward = direction === "reversed" ? " Backward" : "";
-  return `Index Scan${backward} using ${index?.name ?? `${table.name}_pkey`} on ${name}`;
+const isWholeTable = ({ secondary, span, direction }: Path): boolean =>
+  secondary === undefined && !isConstrained(span) && direction === undefined;
+
+/** Undefined for a sequential scan. */
+const indexOf = (path: Path, table: Table): Index | undefined =>
+  isWholeTable(path) ? undefined : (path.secondary ?? table.indexes.find(({ isPrimary }) => isPrimary));
+
+function titleOf(path: Path, table: Table, name: string): string {
+  if (path.isByTid === true) return `Tid Scan on ${name}`;
+  if (isWholeTable(path)) return `Seq Scan on ${name}`;
+  const backward = path.direction === "reversed" ? " Backward" : "";
+  return `Index Scan${backward} using ${indexOf(path, table)?.name ?? `${table.name}_pkey`} on ${name}`;
 }
 
 function storedColumn({ types }: Planning, table: Table, variable: Variable): StoredColumn {

@@ -105,6 +105,7 @@ export function planProgram({
       })),
       packed: needed && read.flatMap(({ variable: { id } }, at) => (needed.has(id) || residualIds.has(id) ? [at] : [])),
       mayStopEarly,
+      reportsSkipped: true,
       scannedRowsMax: knownRows === undefined ? undefined : Math.max(REQUEST_ROWS_MIN, Math.ceil(knownRows / REQUESTS)),
       isGenerated: Number.isFinite(runtime.loops.closureRows),
       condition: condition && fixed(condition),

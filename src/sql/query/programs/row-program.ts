@@ -47,6 +47,7 @@ import { openPackingProgram, PACKING_PROGRAM } from "./packing-program.ts";
 import { encodeStates } from "./partial-states.ts";
 import { openSampleProgram } from "./sample-program.ts";
 import { openSizeProgram, SIZE_PROGRAM, TABLE_SIZE_PROGRAM } from "./size-program.ts";
+import { type SkippedRows, withSkipped } from "./skipped-rows.ts";
 
 export interface RowProgram {
   /** Changes whenever a node of another version would interpret a program differently. */
@@ -61,6 +62,8 @@ export interface RowProgram {
   readonly packed: readonly number[] | undefined;
   /** The consumer probably takes only the first rows, so pages are small. */
   readonly mayStopEarly: boolean;
+  /** pushdown/skipped-rows. Nodes of cluster version 2 neither set nor read it. */
+  readonly reportsSkipped?: boolean;
   /** A packed page ends after reading about this many rows. */
   readonly scannedRowsMax: number | undefined;
   /** If false, closures evaluate all rows. */
@@ -131,6 +134,8 @@ export function openRowProgram(bytes: Uint8Array, kernels: Kernels, limit: numbe
     budget,
     runtime,
     limit,
+    skipped: { filtered: 0, unmatched: 0, merged: 0 },
+    reportsSkipped: program.reportsSkipped === true,
   };
   if (program.packed === undefined) return new StoredRows(scan);
   return new PackedRows(scan, program, program.packed, decodeFilters(encoded));
@@ -143,7 +148,12 @@ interface ProgramScan {
   readonly budget: ProgramBudget;
   readonly runtime: Runtime;
   readonly limit: number;
+  readonly skipped: SkippedRows;
+  readonly reportsSkipped: boolean;
 }
+
+const pageOf = (rows: readonly StoredRow[], { skipped, reportsSkipped }: ProgramScan): readonly StoredRow[] =>
+  reportsSkipped ? withSkipped(rows, skipped) : rows;
 
 function now<T>(value: MaybePromise<T>): T {
   assert(!(value instanceof Promise), "the budget of a row program is never due");
@@ -164,7 +174,7 @@ class StoredRows implements ProgramRun {
   }
 
   add(batch: RowBatch, from: number, to: number): number {
-    const { buffer, filter } = this.#scan;
+    const { buffer, filter, skipped } = this.#scan;
     const { bytes, valueStarts, valueEnds } = batch;
     const next = buffer.addRows(bytes, valueStarts, valueEnds, VALUE_OFFSET, from, to);
     const located = buffer.take();
@@ -176,13 +186,16 @@ class StoredRows implements ProgramRun {
       const value = bytes.subarray((valueStarts[i] as number) + VALUE_OFFSET, valueEnds[i]);
       this.#rows.push([key, new Uint8Array(value)]);
       this.#bytes += key.length + value.length;
-      if (this.isFull) return i + 1;
+      if (!this.isFull) continue;
+      skipped.filtered += i - from - n;
+      return i + 1;
     }
+    skipped.filtered += next - from - count;
     return next;
   }
 
   finish(): readonly StoredRow[] {
-    return this.#rows;
+    return pageOf(this.#rows, this.#scan);
   }
 }
 
@@ -194,6 +207,7 @@ class PackedRows implements ProgramRun {
   readonly #rows: ColumnStore;
   readonly #rowsMax: number;
   #bytes = 0;
+  #keptRows = 0;
   #scannedRowsLeft: number;
 
   constructor(scan: ProgramScan, program: RowProgram, packed: readonly number[], filters: readonly KeyFilter[]) {
@@ -219,10 +233,15 @@ class PackedRows implements ProgramRun {
   }
 
   #flush(): void {
-    const { buffer, filter } = this.#scan;
+    const { buffer, filter, skipped } = this.#scan;
     let batch = buffer.take();
+    const read = batch.length;
     if (filter !== undefined) batch = now(filter.apply(batch));
+    const passed = batch.length;
     for (const keyFilter of this.#keyFilters) batch = keyFilter.apply(batch);
+    skipped.filtered += read - passed;
+    skipped.unmatched += passed - batch.length;
+    this.#keptRows += batch.length;
     if (this.#groups === undefined) this.#rows.add(batch);
     else this.#groups.add(batch, this.#rows);
     this.#bytes = this.#rows.size + (this.#groups?.bytes ?? 0);
@@ -231,7 +250,9 @@ class PackedRows implements ProgramRun {
   finish(): readonly StoredRow[] {
     this.#flush();
     const rows = this.#rows;
-    return [...(this.#groups?.finish() ?? []), ...(rows.count === 0 ? [] : [pack(rows.count, rows.writers)])];
+    this.#scan.skipped.merged = this.#keptRows - rows.count - (this.#groups?.count ?? 0);
+    const page = [...(this.#groups?.finish() ?? []), ...(rows.count === 0 ? [] : [pack(rows.count, rows.writers)])];
+    return pageOf(page, this.#scan);
   }
 }
 
@@ -248,6 +269,10 @@ class Groups {
     const { projection } = this.#loop.layout;
     this.#keys = projection && new ProjectionRun(projection, runtime);
     this.#width = input.variables.length;
+  }
+
+  get count(): number {
+    return this.#table.count;
   }
 
   get bytes(): number {

@@ -9,7 +9,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { KeyRange } from "../../../keyspace/key-range.ts";
-import { type Batch, type BatchCursor, batchesOf, fromGenerator, type Operator } from "./operator.ts";
+import { type Batch, type BatchCursor, batchesOf, fromGenerator, type Operator, open } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
 /** In the units of `Runtime.spend`. Most joins finish earlier. */
@@ -78,11 +78,11 @@ class LeftRows implements BatchCursor {
   }
 }
 
-/** `table`: the right table's key range. `joins` builds both joins, with equal variables, over a left input. */
+/** `table`: the right table's key range. `joins` builds both joins, with equal variables, over their left inputs. */
 export function adaptiveJoin(
   left: Operator,
   table: KeyRange,
-  joins: (left: Operator) => readonly [lookups: Operator, hashed: Operator],
+  joins: (first: Operator, rest: Operator) => readonly [lookups: Operator, hashed: Operator],
 ): Operator {
   const owner = {};
   const current = (runtime: Runtime): { rows?: LeftRows } => runtime.stateOf(owner, () => ({}));
@@ -92,9 +92,14 @@ export function adaptiveJoin(
     return rows;
   };
   // separate EXPLAIN ANALYZE entries, so that no row is counted twice
-  const [lookups, hashed] = joins({ variables: left.variables, info: { ...left.info }, open: openLeft });
+  const { variables, info } = left;
+  const rest = { title: "Remaining Outer Rows", details: [], inputs: [], rows: info.rows, cost: info.cost };
+  const [lookups, hashed] = joins(
+    { variables, info: { ...info, delegates: [left] }, open: openLeft },
+    { variables, info: rest, open: openLeft },
+  );
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    const source = left.open(runtime);
+    const source = open(left, runtime);
     const rows = new LeftRows(source, table, runtime);
     current(runtime).rows = rows;
     try {
@@ -104,5 +109,9 @@ export function adaptiveJoin(
       await source.close();
     }
   }
-  return { variables: lookups.variables, info: { ...lookups.info }, open: (runtime) => fromGenerator(run(runtime)) };
+  return {
+    variables: lookups.variables,
+    info: { ...lookups.info, delegates: [lookups, hashed] },
+    open: (runtime) => fromGenerator(run(runtime)),
+  };
 }

@@ -5,7 +5,7 @@ import type { Index, Table } from "../../catalog/relation.ts";
 import { CONJUNCTS_MAX, type TermQuery } from "../../functions/gin/gin-class.ts";
 import type { MaybePromise } from "../../maybe-promise.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
-import { type Batch, batchRows, fromGenerator, type Operator } from "./operator.ts";
+import { type Batch, batchesOf, batchRows, fromGenerator, type Operator } from "./operator.ts";
 import { after, intersection, type Postings, prefixList, TermList, union } from "./posting-lists.ts";
 import type { Runtime } from "./runtime.ts";
 import { type LookupSpec, lookup } from "./scan.ts";
@@ -15,7 +15,7 @@ export type IndexQuery =
   | { readonly type: "part"; readonly position: number; readonly query: TermQuery }
   | { readonly type: "and" | "or"; readonly args: readonly IndexQuery[] };
 
-export interface GinScanSpec extends Pick<LookupSpec, "parts" | "variables" | "condition" | "info"> {
+export interface GinScanSpec extends Pick<LookupSpec, "parts" | "variables" | "condition" | "counters" | "info"> {
   readonly table: Table;
   readonly index: Index;
   readonly query: (runtime: Runtime) => MaybePromise<IndexQuery>;
@@ -115,26 +115,25 @@ class Search {
   }
 }
 
-async function* batchesOf(operator: Operator, runtime: Runtime): AsyncGenerator<Batch, void> {
-  const cursor = operator.open(runtime);
-  try {
-    for (let batch = await cursor.next(); batch !== undefined; batch = await cursor.next()) yield batch;
-  } finally {
-    await cursor.close();
-  }
-}
-
 /** The rows are in key order. */
 export function ginScan({ table, index, query, fullScan, ...spec }: GinScanSpec): Operator {
   const prefix = keyName(storagePrefix(table.rows.storage));
   /** Passes the keys to `byKey`, which reads them when it is opened. */
   const nextKeys = (runtime: Runtime): { keys: readonly Uint8Array[] } => runtime.stateOf(spec, () => ({ keys: [] }));
-  const byKey = lookup({ ...spec, keys: (runtime) => nextKeys(runtime).keys, frame: undefined, isDirect: false });
+  const rowsByKey = lookup({
+    ...spec,
+    keys: (runtime) => nextKeys(runtime).keys,
+    frame: undefined,
+    isDirect: false,
+    isSearched: true,
+  });
+  const byKey = { ...rowsByKey, info: { ...spec.info } }; // so that EXPLAIN ANALYZE counts no row twice
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const search = new Search(index, runtime);
     try {
       const list = await search.start(await query(runtime));
       if (list === undefined) return yield* batchesOf(fullScan, runtime);
+      spec.counters.scans++;
       for (let from = "", size = FIRST_ROWS; ; size = Math.min(4 * size, PAGE_ROWS)) {
         const { rows, last } = await list.page(from, size);
         for (let at = 0; at < rows.length; at += batchRows) {

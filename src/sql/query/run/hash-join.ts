@@ -13,7 +13,7 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";
 import { allPairs, type JoinSpec, nulls, Output } from "./join.ts";
-import { type Batch, batchesOf, batchRows, fromGenerator, type Operator } from "./operator.ts";
+import { type Batch, batchesOf, batchRows, countFiltered, fromGenerator, type Operator } from "./operator.ts";
 import { Partitions, type RowFile, rowFormat } from "./row-file.ts";
 import { isSameKey, keyEncoder, type RowKey, RowMap } from "./row-map.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
@@ -191,7 +191,10 @@ class HashJoin {
               const due = runtime.spend(1);
               if (due !== undefined) await due;
               const value = condition(joined, runtime);
-              if ((value instanceof Promise ? await value : value) !== true) continue;
+              if ((value instanceof Promise ? await value : value) !== true) {
+                countFiltered(this.#spec.info, 1, runtime);
+                continue;
+              }
             }
             hasMatch = true;
             if (kind === "semi" || kind === "anti") break;

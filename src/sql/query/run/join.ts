@@ -3,16 +3,19 @@ import { BATCH_BYTES } from "../../budget/budget.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { JoinKind, Variable } from "../bound/bound-tree.ts";
+import type { Measure } from "../query-plan.ts";
 import { outerRowsOf } from "./batched-reads.ts";
 import type { AsyncCompute } from "./compute.ts";
 import {
   type Batch,
   batchesOf,
   batchRows,
+  countFiltered,
   failAfter,
   fromGenerator,
   isDeferrable,
   type KeyedRows,
+  measureOf,
   type Operator,
   type OperatorInfo,
 } from "./operator.ts";
@@ -98,7 +101,7 @@ export class Output {
 
 /** Joins one left row with right rows. Sets `matched` to 1 at the position of each matching right row. */
 async function* probe(
-  { kind, right, condition }: JoinSpec,
+  { kind, right, condition, info }: JoinSpec,
   row: SqlRow,
   rows: AsyncIterable<Batch> | readonly Batch[],
   output: Output,
@@ -117,7 +120,10 @@ async function* probe(
       if (condition !== undefined) {
         if (runtime.budget.isDue) await runtime.spend(0);
         const value = condition(joined, runtime);
-        if ((value instanceof Promise ? await value : value) !== true) continue;
+        if ((value instanceof Promise ? await value : value) !== true) {
+          countFiltered(info, 1, runtime);
+          continue;
+        }
       }
       hasMatch = true;
       if (kind === "semi" || kind === "anti") break search;
@@ -176,9 +182,11 @@ export function nestedLoop(spec: JoinSpec, lateral: Lateral | undefined): Operat
 
   async function* run(output: Output, runtime: Runtime): AsyncGenerator<Batch, void> {
     if (fill !== undefined && right.keyed !== undefined) {
+      const measure = measureOf(right.info, runtime);
       for await (const batch of batchesOf(left, runtime)) {
-        for (const [row, matches] of await lookupMatches(batch, right.keyed, fill, runtime)) {
-          yield* probe(spec, row, matches, output, runtime);
+        const found = lookupMatches(batch, right.keyed, fill, runtime);
+        for (const [row, matches] of await (measure === undefined ? found : timed(found, measure, runtime))) {
+          yield* probe(spec, row, measure === undefined ? matches : counted(matches, measure), output, runtime);
         }
         if (lateral?.mayStopEarly === true) yield output.flush();
       }
@@ -224,6 +232,25 @@ export function nestedLoop(spec: JoinSpec, lateral: Lateral | undefined): Operat
       return fromGenerator(output.flushedOnError(run(output, runtime)));
     },
   };
+}
+
+/** For EXPLAIN ANALYZE. The join does the work of its right side, which is never opened. */
+async function timed<T>(work: Promise<T>, measure: Measure, { environment: { clock } }: Runtime): Promise<T> {
+  const from = clock();
+  const result = await work;
+  measure.milliseconds += Number(clock() - from) / 1000;
+  return result;
+}
+
+async function* counted(
+  matches: AsyncIterable<Batch> | readonly Batch[],
+  measure: Measure,
+): AsyncGenerator<Batch, void> {
+  measure.loops++;
+  for await (const batch of matches) {
+    measure.rows += batch.length;
+    yield batch;
+  }
 }
 
 /** Fetches the matches of all rows in one request. Each step of the iterator leaves the slots filled for its row. */

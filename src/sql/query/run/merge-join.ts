@@ -8,7 +8,15 @@ import type { SqlValue } from "../../values/sql-value.ts";
 import type { Compute } from "./compute.ts";
 import type { HashKeys } from "./hash-join.ts";
 import { type JoinSpec, nulls, Output } from "./join.ts";
-import { type Batch, batchesOf, batchRows, failAfter, fromGenerator, type Operator } from "./operator.ts";
+import {
+  type Batch,
+  batchesOf,
+  batchRows,
+  countFiltered,
+  failAfter,
+  fromGenerator,
+  type Operator,
+} from "./operator.ts";
 import { type RowFormat, rowFormat } from "./row-file.ts";
 import { RowStore } from "./row-store.ts";
 import type { Runtime } from "./runtime.ts";
@@ -65,7 +73,10 @@ export function mergeJoin(spec: JoinSpec, keys: Pick<HashKeys, "left" | "right" 
             if (runtime.budget.isDue) await runtime.spend(0);
             const joined = [...row, ...other];
             const value = condition === undefined ? true : condition(joined, runtime);
-            if ((value instanceof Promise ? await value : value) !== true) continue;
+            if ((value instanceof Promise ? await value : value) !== true) {
+              countFiltered(info, 1, runtime);
+              continue;
+            }
             hasMatch = true;
             if (isSemiOrAnti) break;
             output.push(joined);

@@ -8,11 +8,11 @@
  *     SELECT (SELECT max(y) FROM b WHERE b.x = a.x) FROM a
  *     the frame of the subquery has a slot for a.x; each row of a sets it
  */
-import type { Cte, QueryNode, Variable } from "../bound/bound-tree.ts";
+import type { Cte, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import type { Operator } from "./operator.ts";
 
 /** Plans a subquery of an expression. */
-export type PlanInner = (node: QueryNode, frame: Frame) => Operator;
+export type PlanInner = (node: QueryNode, frame: Frame, expression: Expression) => Operator;
 
 /** Allocates slot numbers, which are unique within a plan. */
 export class Slots {

@@ -1,6 +1,7 @@
 /** Executes materialized and recursive CTEs. */
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { Cte, Variable, WithChange } from "../bound/bound-tree.ts";
+import { measureChange } from "./change-operator.ts";
 import type { Execution } from "../query-plan.ts";
 import { KeySet } from "./key-set.ts";
 import {
@@ -74,11 +75,16 @@ const keptRows = {};
 /** Data-modifying CTEs and RETURNING have their own plans and runtimes. They find the statement's CTE rows here. */
 const statementRows = new WeakMap<Execution, Map<Cte, SharedRows>>();
 
+export interface SharedChange extends WithChange {
+  /** Its line in EXPLAIN. */
+  readonly operator: Operator;
+}
+
 /** Wraps a query in its CTEs. It may be reopened with other outer values, so the CTEs restart unless they are kept. */
 export function withShared(
   input: Operator,
   queries: readonly SharedQuery[],
-  { changes, isStatementLevel }: { readonly changes: readonly WithChange[]; readonly isStatementLevel: boolean },
+  { changes, isStatementLevel }: { readonly changes: readonly SharedChange[]; readonly isStatementLevel: boolean },
   info: OperatorInfo,
 ): Operator {
   const isSimple = changes.length === 0;
@@ -113,12 +119,14 @@ export function withShared(
     const changed: SharedRows[] = [];
     try {
       // every data-modifying CTE runs to completion, however much of it the query reads
-      for (const { cte, plan } of changes) {
+      for (const { cte, plan, operator } of changes) {
         const types = (plan.columns ?? []).map(({ type }) => type);
         const store = new RowStore(runtime, () => new RowFormat(types, runtime.environment.types));
         const rows = new SharedRows(store, undefined);
         changed.push(rows);
-        await plan.run(runtime.execution, (batch) => store.add(batch));
+        await measureChange(operator, runtime.execution, () =>
+          plan.run(runtime.execution, (batch) => store.add(batch)),
+        );
         publish(runtime, cte, rows);
       }
       yield* batchesOf(input, runtime);
