@@ -27,6 +27,7 @@ import {
   type Oid,
   type Table,
 } from "../catalog/relation.ts";
+import { countersOf, type RelationCounters } from "../catalog/relation-counters.ts";
 import { type EncodedEntry, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../catalog/table-entries.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
@@ -83,6 +84,8 @@ export class TableWriter {
   /** Positions of the columns that a foreign key could refer to. Changing one takes the row lock `update`. */
   readonly referablePositions: readonly number[];
   readonly encoder: RowEncoder;
+  /** A caller that writes a stored row itself also counts it. */
+  readonly counters: RelationCounters;
   readonly triggers: RelationTriggers | undefined;
   /** Set if the table has subscribers. Every row must then pass through this class. */
   readonly capture: TableCapture | undefined;
@@ -109,6 +112,7 @@ export class TableWriter {
   /** `assigned`: the names of the columns that the statement updates, for triggers with UPDATE OF. */
   constructor(context: PlanContext, table: Table, assigned?: readonly string[]) {
     this.table = table;
+    this.counters = countersOf(context, table.oid);
     this.triggers = RelationTriggers.of(context, table, assigned);
     this.capture = captureOf(context.catalog, table);
     this.partitions =
@@ -328,6 +332,7 @@ export class TableWriter {
     const key = this.keyOf(values, execution);
     work.lastKey = key;
     work.affected?.written(key);
+    this.counters.inserted++;
     if (this.table.rows.key.length === 0) writes.add(key, bytes);
     else {
       this.#recordUnique(key, this.#primary, values, execution);
@@ -399,6 +404,7 @@ export class TableWriter {
     execution: ChangeExecution,
   ): MaybePromise<void> {
     if (stored === undefined) return this.#update(key, undefined, before, after, execution);
+    this.counters.updated++;
     if (this.#verified.length > 0) recordOldRow(key, stored, execution);
     const bytes = isLargeRow(stored) ? undefined : this.encoder.encode(after, execution);
     if (bytes !== undefined) return this.#update(key, bytes, before, after, execution);
@@ -503,6 +509,7 @@ export class TableWriter {
   ): MaybePromise<void> {
     if (this.partitions !== undefined) return this.partitions.remove(key, stored, values, execution);
     if (stored !== undefined) execution.writes.remove(key);
+    if (stored !== undefined) this.counters.deleted++;
     if (stored !== undefined && this.#verified.length > 0) recordOldRow(key, stored, execution);
     if (stored !== undefined && isLargeRow(stored)) removeChunks(stored, execution);
     execution.work.changedRows?.add(key);

@@ -101,6 +101,16 @@ export interface OperatorInfo {
   readonly cost: number;
   /** Set for a scan of the rows of a table that no equality narrows. */
   readonly isSequential?: boolean;
+  /** The operators to which it leaves its work at run time. EXPLAIN ANALYZE shows those that ran in its place. */
+  readonly delegates?: readonly Operator[];
+  /** The subqueries of its expressions, which the planner adds. One expression may have been planned several times. */
+  subplans?: readonly Subplan[] | undefined;
+}
+
+export interface Subplan {
+  readonly expression: Expression;
+  readonly operator: Operator;
+  readonly frame: { readonly isUncorrelated: boolean };
 }
 
 /** Starts one execution of a plan. Its temporary files are removed after the last row, after an error, and on close. */
@@ -153,15 +163,15 @@ export function start(operator: Operator, execution: Execution): QueryRows {
 
 /** Opens an operator. Under EXPLAIN ANALYZE, also measures its output. */
 export function open(operator: Operator, runtime: Runtime): BatchCursor {
-  const { measures } = runtime;
-  if (measures === undefined) return operator.open(runtime);
+  const counted = measureOf(operator.info, runtime);
+  if (counted === undefined) return operator.open(runtime);
   // a projection shares the line of its input and is opened first, so only it is measured
   const above = runtime.measured;
   runtime.measured = operator.info;
   const cursor = operator.open(runtime);
   runtime.measured = above;
   if (above === operator.info) return cursor;
-  const counted = measureOf(operator, measures);
+  counted.loops++;
   const clock = runtime.environment.clock;
   const count = (batch: Batch | undefined, from: bigint): Batch | undefined => {
     counted.rows += batch?.length ?? 0;
@@ -178,12 +188,22 @@ export function open(operator: Operator, runtime: Runtime): BatchCursor {
   };
 }
 
-/** Counts one more execution of an operator. */
-export function measureOf({ info }: Operator, measures: Map<object, Measure>): Measure {
+/** Undefined except under EXPLAIN ANALYZE. */
+export function measureOf(
+  info: OperatorInfo,
+  { measures }: Pick<Execution, "measures"> | Runtime,
+): Measure | undefined {
+  if (measures === undefined) return undefined;
   let measure = measures.get(info);
-  if (measure === undefined) measures.set(info, (measure = { rows: 0, loops: 0, milliseconds: 0 }));
-  measure.loops++;
+  if (measure === undefined)
+    measures.set(info, (measure = { rows: 0, loops: 0, milliseconds: 0, filtered: 0, unmatched: 0 }));
   return measure;
+}
+
+/** For EXPLAIN ANALYZE: the operator's condition has rejected these rows. */
+export function countFiltered(info: OperatorInfo, rows: number, runtime: Runtime): void {
+  const measure = measureOf(info, runtime);
+  if (measure !== undefined) measure.filtered += rows;
 }
 
 /** Stands for an input in one execution, which has already opened and measured it. */

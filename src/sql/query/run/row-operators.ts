@@ -14,6 +14,7 @@ import {
   type BatchCursor,
   batchesOf,
   batchRows,
+  countFiltered,
   failAfter,
   fromGenerator,
   fromProducer,
@@ -194,6 +195,7 @@ export function filter(
       if (condition(row, runtime) === true) rows.push(row);
       if (runtime.budget.isDue) break;
     }
+    countFiltered(info, used - rows.length, runtime);
     return used;
   };
   const keepAsync = (batch: Batch, rows: SqlRow[], runtime: Runtime): Promise<number> =>
@@ -206,6 +208,7 @@ export function filter(
         if ((value instanceof Promise ? await value : value) === true) rows.push(row);
         if (hasSideEffects && rows.length > 0) break;
       }
+      countFiltered(info, position.at + 1 - rows.length, runtime);
       return position.at + 1;
     });
   return {

@@ -21,15 +21,16 @@ import {
   type Batch,
   type BatchCursor,
   batchRows,
+  countFiltered,
   failAfter,
   fromGenerator,
   fromProducer,
   type Operator,
-  type OperatorInfo,
   type TypedSource,
 } from "./operator.ts";
 import type { Frame } from "./row-layout.ts";
 import { type Runtime, workUnitsMax } from "./runtime.ts";
+import { type CountedScan, countSkipped } from "./scan-counts.ts";
 
 /** The cost of starting a range scan, in rows. */
 const rangeWork = 10;
@@ -64,9 +65,11 @@ function rowDecoder({ columns, hasKey, hasStored, types }: RowSpec): (key: Uint8
 class LargeRows {
   readonly #parts: RowSpec;
   readonly #condition: Compute | undefined;
+  readonly #scan: CountedScan;
   #loader: RowLoader | undefined;
 
-  constructor(parts: RowSpec, condition: Compute | undefined) {
+  constructor(parts: RowSpec, condition: Compute | undefined, counted: CountedScan) {
+    this.#scan = counted;
     this.#parts = parts;
     this.#condition = condition;
   }
@@ -88,11 +91,14 @@ class LargeRows {
     const row = await this.#rows.values(stored, runtime.execution);
     if (this.#parts.hasKey) row.push(key);
     if (this.#parts.hasStored) row.push(stored);
-    return this.#condition === undefined || this.#condition(row, runtime) === true ? [row] : [];
+    this.#scan.counters.rows++;
+    if (this.#condition === undefined || this.#condition(row, runtime) === true) return [row];
+    countFiltered(this.#scan.info, 1, runtime);
+    return [];
   }
 }
 
-export interface ScanSpec {
+export interface ScanSpec extends CountedScan {
   readonly table: Table;
   readonly parts: RowSpec;
   readonly variables: readonly Variable[];
@@ -113,7 +119,6 @@ export interface ScanSpec {
   /** Decodes the program's output, if that is packed. */
   readonly unpacker: { rowsOf(page: readonly StoredRow[], runtime: Runtime): AsyncIterable<Batch> } | undefined;
   readonly typed: TypedSource | undefined;
-  readonly info: OperatorInfo;
 }
 
 export function scan({
@@ -130,14 +135,17 @@ export function scan({
   program,
   unpacker,
   typed,
+  counters,
   info,
 }: ScanSpec): Operator {
+  const counted = { counters, info };
   const decode = rowDecoder(parts);
   const needsRow = parts.columns.length > 0 || parts.hasStored;
-  const large = new LargeRows(parts, condition);
+  const large = new LargeRows(parts, condition, counted);
   /** Adds the rows from `from` on to `batch`, until the budget is due or one is large. Returns the next position. */
   const decodeRows = (rows: readonly StoredRow[], from: number, batch: SqlRow[], runtime: Runtime): number => {
     const { budget } = runtime;
+    const before = batch.length;
     let at = from;
     while (at < rows.length) {
       const [key, value] = rows[at] as StoredRow;
@@ -148,6 +156,8 @@ export function scan({
       if (condition === undefined || condition(row, runtime) === true) batch.push(row);
       if (budget.isDue) break;
     }
+    counters.rows += at - from;
+    countFiltered(info, at - from - (batch.length - before), runtime);
     return at;
   };
   /** Continues where `decodeRows` has stopped. */
@@ -189,6 +199,7 @@ export function scan({
           yield batch;
           batch = [];
         }
+        counters.scans++;
         const pending = batched?.firstPage(all, i, entriesMax);
         const { rows: first, rest } = (pending instanceof Promise ? yield* awaited(pending) : pending) ?? {
           rows: [],
@@ -210,7 +221,8 @@ export function scan({
         };
         const pages = cursorOf(runtime.execution.reads.scan(rest, options));
         try {
-          for (let page = yield* awaited(pages.next()); page !== undefined; page = yield* awaited(pages.next())) {
+          for (let sent = yield* awaited(pages.next()); sent !== undefined; sent = yield* awaited(pages.next())) {
+            const page = countSkipped(sent, counted, runtime);
             if (unpacker !== undefined && page.some(isPacked)) {
               const unpacked = cursorOf(unpacker.rowsOf(page, runtime));
               try {
@@ -240,7 +252,7 @@ export function scan({
   return { variables, info, typed, open: (runtime) => fromProducer(run(runtime)) };
 }
 
-export interface LookupSpec {
+export interface LookupSpec extends CountedScan {
   readonly parts: RowSpec;
   readonly variables: readonly Variable[];
   readonly keys: (runtime: Runtime) => MaybePromise<readonly Uint8Array[]>;
@@ -249,18 +261,21 @@ export interface LookupSpec {
   readonly frame: Frame | undefined;
   /** `keys` never waits. */
   readonly isDirect: boolean;
-  readonly info: OperatorInfo;
+  /** The keys are the result of one search, which the caller counts. */
+  readonly isSearched?: boolean;
 }
 
 /** Point lookups by full key, with at most one promise for all of them. */
-export function lookup({ parts, variables, keys, frame, condition, isDirect, info }: LookupSpec): Operator {
+export function lookup(spec: LookupSpec): Operator {
+  const { parts, variables, keys, frame, condition, isDirect, counters, info } = spec;
+  const scansPerKey = spec.isSearched === true ? 0 : 1;
   const decode = rowDecoder(parts);
   const source = { frame, items: keys };
   const readerOf = (runtime: Runtime): Pick<StatementReads, "get"> =>
     frame === undefined || !runtime.hasEnd
       ? runtime.execution.reads
       : runtime.stateOf(source, () => new BatchedKeys(source, runtime));
-  const large = new LargeRows(parts, condition);
+  const large = new LargeRows(parts, condition, spec);
   const hasLarge = (values: StoredValues): boolean => values.some((value) => large.includes(value));
   async function* oneByOne(
     requested: readonly Uint8Array[],
@@ -269,6 +284,7 @@ export function lookup({ parts, variables, keys, frame, condition, isDirect, inf
   ): AsyncGenerator<Batch, void> {
     for (const [i, key] of requested.entries()) {
       const value = values[i];
+      counters.scans += scansPerKey;
       if (value === undefined) continue;
       await runtime.spend(1);
       yield await large.batchOf([key, value], runtime);
@@ -289,10 +305,13 @@ export function lookup({ parts, variables, keys, frame, condition, isDirect, inf
     return rows.length === 0 ? undefined : rows;
   };
   const addRow = (key: Uint8Array, value: Uint8Array | undefined, rows: SqlRow[], runtime: Runtime): void => {
+    counters.scans += scansPerKey;
     if (value === undefined) return;
+    counters.rows++;
     const row = decode(key, value);
     if (value.length > LONG_ROW_BYTES) runtime.budget.created(value.length, 0);
     if (condition === undefined || condition(row, runtime) === true) rows.push(row);
+    else countFiltered(info, 1, runtime);
   };
   const decodeRows = (
     requested: readonly Uint8Array[],

@@ -52,6 +52,7 @@ export function compileSubquery(e: Expression & SubqueryExpression, layout: RowL
   const operator = layout.planInner(
     hasNoSelectList ? { type: "project", input: e.query, outputs: [] } : e.query,
     frame,
+    e,
   );
   const isTested = e.kind === "any" || e.kind === "all" || e.kind === "compare";
   const result = isTested ? testOf(e, operator, layout, compile) : plainResult(e, operator);
