@@ -227,6 +227,11 @@ export class AcceptorGroup<Result, Query, QueryResult> implements GroupHandle<Re
   }
 
   async close(): Promise<void> {
+    this.halt();
+  }
+
+  /** As `Group.halt`. */
+  halt(): void {
     this.#driver.close();
     this.#calls.close();
   }

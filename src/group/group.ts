@@ -449,7 +449,13 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
 
   /** `isNodeClosing`: closing the connections will notify the other replicas, so a saturated node wakes none. */
   async close({ isNodeClosing = false }: { readonly isNodeClosing?: boolean } = {}): Promise<void> {
-    if (this.#driver.closed) return;
+    if (!this.#driver.closed) await this.#prepareClose(isNodeClosing);
+    this.halt();
+    await this.#snapshots.close();
+    await this.#checkpoints.idle();
+  }
+
+  async #prepareClose(isNodeClosing: boolean): Promise<void> {
     const skipsWake = isNodeClosing && this.#quiescence.isQuiescent && this.#quiescence.isSaturated;
     if (!skipsWake) this.#quiescence.wake("it is closed here");
     if (!skipsWake && this.isLeader) await this.#admin.handOver();
@@ -458,13 +464,16 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       // group/disk-failure-stops: the node may continue without this group
       if (hasCode(error, "DISK_FAILED")) this.#driver.failed(error);
     }); // other errors are harmless: the next start replays more of the log
+  }
+
+  /** Stops the replica, and fails its pending and later requests. Needs no disk and no peer. `close` must follow. */
+  halt(): void {
+    if (this.#driver.closed) return;
     this.#driver.close();
     this.#quiescence.close();
     this.#proposer.close();
     this.#reads.close();
     this.#calls.close();
-    await this.#snapshots.close();
-    await this.#checkpoints.idle();
   }
 
   // ---------------------------------------------------------------- the end of an iteration

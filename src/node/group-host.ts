@@ -310,6 +310,12 @@ export class GroupHost {
     await this.#port.registry.idle();
   }
 
+  /** node/failure-ends-waits. `closeAll` must follow. */
+  halt(): void {
+    this.#closed = true;
+    for (const { group } of this.#open.values()) group.halt();
+  }
+
   async #stop(group: GroupId, open: Open): Promise<void> {
     await open.group.close({ isNodeClosing: this.#closed });
     if (this.#open.get(group) !== open) return;

@@ -1,6 +1,9 @@
 /**
  * The resources that all groups of a node share: the data directory, the write-ahead log, and the connections to other
  * nodes. The same code runs on Node.js and in the simulator, because it reaches the outside only through `ports`.
+ *
+ * node/failure-ends-waits. A node that has failed leaves the cluster at once, as if it had crashed, and its pending
+ *     requests fail. So closing it waits for no work that needs its disk or a quorum.
  */
 import { assert } from "../base/assert.ts";
 import { Deferred } from "../base/deferred.ts";
@@ -49,7 +52,9 @@ const RETAINED =
   "the node rejoins, and retains its data until then; if most nodes report this, stop them and run `althing recover`";
 const cores: Readonly<Record<NodeConfig["consensus"], CoreFactory>> = { raft: recoverRaft, paxos: recoverPaxos };
 
-type OpenGroup = Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange" | "applied" | "abstains">;
+type OpenGroup = Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange" | "applied" | "abstains"> & {
+  halt(): void;
+};
 
 /** The use of a data directory. Neither use can read the data of the other. */
 export type DirectoryUse = "cluster-node" | "program-group";
@@ -128,6 +133,7 @@ export class NodeRuntime {
     this.#scope = parts.scope;
     this.#failed = new Deferred();
     this.failed = this.#failed.promise;
+    void this.failed.then(() => this.#halt()); // not in `fail`, whose caller may be in the middle of a step
     this.floor = parts.floor;
     void parts.floor.failed.then((error) => this.fail(error));
     this.host = new GroupHost({
@@ -420,6 +426,13 @@ export class NodeRuntime {
       this.ports.observer.observe({ type: "node-failed", level: "error", node: this.config.id, why, code });
     }
     this.#failed.resolve(error);
+  }
+
+  /** node/failure-ends-waits */
+  #halt(): void {
+    for (const group of this.#groups) group.halt();
+    this.host.halt();
+    this.peers.close().catch(ignoreOperatingError);
   }
 
   async close(): Promise<void> {

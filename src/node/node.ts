@@ -206,6 +206,7 @@ export class AlthingNode {
         vouch: (claim): Promise<boolean> => access.vouchesFor(claim),
       }),
     );
+    void runtime.failed.then(() => coordination.timestamps.close()); // node/failure-ends-waits
     let isClosing = false; // then the node stops anyway, and closing the tablets may take a while
     scope.own(
       new DamageHandler(ports, {

@@ -6,6 +6,16 @@ const guessed = "src/database/speculative-reads.ts";
 
 export const nodeMutants: readonly Mutant[] = [
   {
+    name: "failed-node-keeps-its-groups",
+    engine: "unit",
+    invariant: "node/failure-ends-waits",
+    edits: [
+      { file: "src/node/node-runtime.ts", find: "this.failed.then(() => this.#halt());", replace: "this.failed;" },
+    ],
+    test: "test/sim/close-under-load.test.ts",
+    why: "a node whose disk has failed waits for its groups, and is killed instead of reporting the error",
+  },
+  {
     name: "one-tablet-keeps-all-others-waiting",
     engine: "node",
     invariant: "replicas/one-at-a-time",

@@ -2,6 +2,7 @@
  * A node closes while its peers keep calling it. A call that outlasts the storage engine fails the engine's assertion,
  * and so the run. Other simulations either kill a node, or close all nodes after their clients have ended.
  */
+import { expect } from "vitest";
 import { AssertionError, assert } from "../../src/base/assert.ts";
 import { EMPTY_BYTES, utf8 } from "../../src/base/bytes.ts";
 import { nodeId } from "../../src/base/ids.ts";
@@ -41,6 +42,12 @@ const requests: readonly Request[] = [
   ({ node }) => node.coordination.kv.put(PutRequest.decode(PutRequest.encode({ key: utf8("key") }))),
 ];
 
+/** Keeps the controllers and the background tasks of all nodes busy. */
+const split: Request = async ({ node: { keyspace }, ports }) => {
+  const key = utf8(`key/${ports.random.below(1_000_000)}`);
+  await keyspace?.admin.split(keyspace.map.at(key).descriptor.tablet, key);
+};
+
 /** Makes calls last longer: they wait for the free disk space, and for the event loop between slices of work. */
 function slowDown({ ports: { clock, disk } }: MixedNode, delayMs: number): void {
   const freeBytes = disk.freeBytes.bind(disk);
@@ -78,3 +85,36 @@ for (const consensus of upperLayerEngines) {
     });
   });
 }
+
+testSeeds(
+  "node/failure-ends-waits: a node whose disk has failed closes at once",
+  { usual: 1, long: 30 },
+  async (seed) => {
+    await MixedCluster.run({ seed, builds: ["new", "new", "new"] }, async (cluster) => {
+      const { client } = cluster;
+      const schema = ["create table t (id int primary key, n int)", "insert into t select generate_series(1, 300), 0"];
+      await cluster.at(1, (at) => runSql(at, ...schema));
+      for (const failing of [1, 2, 3]) {
+        let isClosed = false;
+        const load = async (request: Request, i: number): Promise<void> => {
+          for (; !isClosed; await client.sleep(5))
+            await cluster.at(((failing + i) % 3) + 1, (at) => request(at, failing).catch(ignoreUnlessBug));
+        };
+        const fail = async (): Promise<void> => {
+          await client.sleep(20 + ((seed * 37) % 100));
+          const closeMs = await cluster.at(failing, async (at) => {
+            at.failSyncs();
+            await at.node.failed;
+            const failedMs = at.ports.clock.monotonicMs();
+            await at.close().catch(ignoreUnlessBug);
+            return at.ports.clock.monotonicMs() - failedMs;
+          });
+          isClosed = true;
+          expect(closeMs).toBeLessThan(200);
+        };
+        await Promise.all([fail(), ...[split, ...requests].map(load)]);
+        await cluster.restart(failing, "new");
+      }
+    });
+  },
+);

@@ -149,7 +149,7 @@ async function serve(
     const { server, log } = running;
     const jobs = await running.openJobs();
     let closingJobs: Promise<void> | undefined;
-    const closeJobs = async (): Promise<void> => await (closingJobs ??= jobs?.close());
+    const closeJobs = async (graceMs?: number): Promise<void> => await (closingJobs ??= jobs?.close(graceMs));
     try {
       const { address, peerAddress } = server;
       emit({ event: "ready", id: settings.node.id, pid: process.pid, address, peerAddress });
@@ -167,6 +167,7 @@ async function serve(
       ]);
       if (ending !== undefined) {
         exitAfterGrace(); // a failed node must end even if closing the rest of it hangs
+        await closeJobs(0); // node/failure-ends-waits: its worker cannot hand over anything through this node
         throw ending.error;
       }
       emit({ event: "draining" });

@@ -108,12 +108,15 @@ export class JobHost {
     void this.#watch();
   }
 
-  /** The worker hands over its jobs and exits. An unresponsive one is killed, and its jobs move when its lease ends. */
-  async close(): Promise<void> {
+  /**
+   * The worker hands over its jobs and exits. One that does not within `graceMs` is killed, and its jobs move when its
+   * lease ends.
+   */
+  async close(graceMs: number = EXIT_MS): Promise<void> {
     this.#stop.abort();
     this.#jobs.close();
     if (this.#worker?.connected === true) this.#worker.disconnect();
-    const timer = setTimeout(() => this.#worker?.kill("SIGKILL"), EXIT_MS);
+    const timer = setTimeout(() => this.#worker?.kill("SIGKILL"), graceMs);
     await this.#ended;
     clearTimeout(timer);
   }

@@ -6,7 +6,7 @@ import { crc32 } from "node:zlib";
 import { assert } from "../../../src/base/assert.ts";
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { Deferred } from "../../../src/base/deferred.ts";
-import { type AlthingError, hasCode } from "../../../src/base/errors.ts";
+import { AlthingError, hasCode } from "../../../src/base/errors.ts";
 import type { ConsensusEngine, NodeConfig } from "../../../src/config/node-config.ts";
 import { AlthingNode } from "../../../src/node/node.ts";
 import { sleep } from "../../../src/ports/clock.ts";
@@ -32,6 +32,8 @@ export interface MixedNode {
   readonly stopped: Promise<unknown>;
   /** Kills the process. The simulator starts it again. */
   kill(): void;
+  /** Every later sync fails. The process continues to run after the node's failure, so that it can be closed. */
+  failSyncs(): void;
   close(): Promise<void>;
 }
 
@@ -55,6 +57,7 @@ export class MixedCluster {
   readonly #builds: BuildName[];
   readonly #starts = new Map<number, number>();
   #wasActivated = false;
+  #hasFailedSyncs = false;
   #client: SimClient<MixedNode> | undefined;
 
   private constructor(options: MixedOptions) {
@@ -80,7 +83,8 @@ export class MixedCluster {
       isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
       startMayFail: refused,
       tolerates: (event, node) =>
-        event["code"] === "DATA_NEWER" && cluster.refusals.push(`${node}: ${String(event["why"])}`) > 0,
+        (event["code"] === "DISK_FAILED" && cluster.#hasFailedSyncs) ||
+        (event["code"] === "DATA_NEWER" && cluster.refusals.push(`${node}: ${String(event["why"])}`) > 0),
       client: async (client) => {
         cluster.#client = client;
         await tell(cluster);
@@ -128,6 +132,8 @@ export class MixedCluster {
   async #start(ports: Ports, number: number): Promise<MixedNode> {
     const build = this.#builds[number - 1] ?? "new";
     const wasActivated = this.#wasActivated;
+    let failsSyncs = false;
+    failSyncsIf(ports.disk, () => failsSyncs);
     const node = await AlthingNode.open(ports, memoryEngineOpener(ports), this.#configOf(number, build));
     const isFounder = number <= (this.#options.founders ?? number);
     assert(
@@ -162,7 +168,11 @@ export class MixedCluster {
         sql ??= openSql();
         return sql;
       },
-      stopped: Promise.race([node.failed, killed.promise]),
+      stopped: Promise.race([node.failed.then((why) => (failsSyncs ? killed.promise : why)), killed.promise]),
+      failSyncs: () => {
+        failsSyncs = true;
+        this.#hasFailedSyncs = true;
+      },
       kill: () => killed.resolve(),
       close: async () => {
         await sql?.close();
@@ -182,6 +192,17 @@ export class MixedCluster {
       ...(build === "old" ? { clusterVersionMax: 1 } : {}),
     };
   }
+}
+
+function failSyncsIf(disk: Ports["disk"], isBroken: () => boolean): void {
+  const open = disk.open.bind(disk);
+  disk.open = async (path, options) => {
+    const file = await open(path, options);
+    if (file === undefined) return undefined;
+    const sync = file.sync.bind(file);
+    file.sync = () => (isBroken() ? Promise.reject(new AlthingError("DISK_FAILED", `Cannot sync ${path}`)) : sync());
+    return file;
+  };
 }
 
 function withoutChangeLogs(service: TransactionService): TransactionService {
