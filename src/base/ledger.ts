@@ -66,13 +66,21 @@ export interface Usage {
   readonly rejections: number;
 }
 
+interface Balance {
+  readonly account: Account;
+  readonly isAddress: boolean;
+  held: number;
+}
+
 export class Resource implements Usage {
   readonly spec: ResourceSpec;
   /** The number of charges that did not fit. */
   rejections = 0;
   readonly #anonymousMax: number;
-  /** Has no entry for an account that holds nothing. */
-  readonly #held = new Map<Account, number>();
+  /** Has no entry for an account that holds nothing, except for `#recent`. */
+  readonly #balances = new Map<Account, Balance>();
+  /** Consecutive charges are mostly for one account, and then need no look-up. */
+  #recent: Balance | undefined;
   #used = 0;
   #anonymous = 0;
 
@@ -86,18 +94,20 @@ export class Resource implements Usage {
   }
 
   get holders(): ReadonlyMap<Account, number> {
-    return this.#held;
+    const balances = [...this.#balances.values()].filter(({ held }) => held > 0);
+    return new Map(balances.map(({ account, held }) => [account, held]));
   }
 
   heldBy(account: Account): number {
-    return this.#held.get(account) ?? 0;
+    return (this.#recent?.account === account ? this.#recent : this.#balances.get(account))?.held ?? 0;
   }
 
   /** Whether `amount` more is within the account's share. Changes nothing. */
   fits(account: Account, amount = 1): boolean {
-    const held = this.heldBy(account) + amount;
+    const balance = this.#balanceOf(account);
+    const held = balance.held + amount;
     if (!isWithinShare(held, this.#used + amount, this.spec.max)) return false;
-    return !isAddress(account) || this.#anonymous + amount + Math.floor(held / ADDRESS_FACTOR) <= this.#anonymousMax;
+    return !balance.isAddress || this.#anonymous + amount + Math.floor(held / ADDRESS_FACTOR) <= this.#anonymousMax;
   }
 
   /** Whether the account must not begin anything that is charged afterwards (ledger/overdraft). */
@@ -129,12 +139,11 @@ export class Resource implements Usage {
 
   /** Charges what is already in use, even above the share. The account's next requests are then rejected. */
   charge(account: Account, amount: number): void {
-    const held = this.heldBy(account) + amount;
-    assert(held >= 0, "an account releases at most what it holds", this.spec);
-    if (held === 0) this.#held.delete(account);
-    else this.#held.set(account, held);
+    const balance = this.#balanceOf(account);
+    assert(balance.held + amount >= 0, "an account releases at most what it holds", this.spec);
+    balance.held += amount;
     this.#used += amount;
-    if (isAddress(account)) this.#anonymous += amount;
+    if (balance.isAddress) this.#anonymous += amount;
   }
 
   release(account: Account, amount = 1): void {
@@ -152,6 +161,19 @@ export class Resource implements Usage {
   rejection(account: Account, operation: string): AlthingError {
     const details = { resource: this.spec.name, setting: this.spec.setting };
     return new AlthingError("GROUP_OVERLOADED", `Cannot ${operation}: ${this.explain(account)}`, { details });
+  }
+
+  #balanceOf(account: Account): Balance {
+    const recent = this.#recent;
+    if (recent?.account === account) return recent;
+    if (recent?.held === 0) this.#balances.delete(recent.account);
+    let balance = this.#balances.get(account);
+    if (balance === undefined) {
+      balance = { account, isAddress: isAddress(account), held: 0 };
+      this.#balances.set(account, balance);
+    }
+    this.#recent = balance;
+    return balance;
   }
 }
 

@@ -3,7 +3,7 @@ import { compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { INSPECT_UNITS, runToEnd, type SliceMeter, type Steps, sortInSlices, unlimited } from "../../base/slices.ts";
 import type { EtcdErrorCode } from "../etcd-error.ts";
 import { type KeyValue, type RangeRequest, SortOrder, SortTarget } from "../messages.ts";
-import type { Mvcc } from "./mvcc.ts";
+import { FOUND_ROW_BYTES, type Mvcc } from "./mvcc.ts";
 
 /**
  * The limit on the bytes of keys and values that the reads of one request may find, counting 256 bytes per row: so also
@@ -26,7 +26,16 @@ export type RangeResult =
 
 /** `rangeInSlices` without yielding. */
 export function range(mvcc: Mvcc, request: RangeRequest): RangeResult {
-  return runToEnd(rangeInSlices(mvcc, request, unlimited));
+  const keys = mvcc.keyRange(request.key, request.rangeEnd);
+  if (keys.type !== "one" || request.countOnly || isFiltered(request) || mvcc.readError(request.revision) !== undefined)
+    return runToEnd(rangeInSlices(mvcc, request, unlimited));
+  // The most frequent request needs none of the generators.
+  const revision = mvcc.readRevision;
+  const kv = mvcc.getAt(keys.name, request.revision <= 0 ? revision : request.revision);
+  if (kv === undefined) return { type: "range", revision, kvs: [], more: false, count: 0, foundBytes: 0 };
+  const kvs = [request.keysOnly ? withoutValue(kv) : kv];
+  const foundBytes = kv.key.length + kv.value.length + FOUND_ROW_BYTES;
+  return { type: "range", revision, kvs, more: false, count: 1, foundBytes };
 }
 
 /** Reads the state as of the first slice, whatever is written between the slices. */

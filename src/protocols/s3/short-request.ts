@@ -33,7 +33,21 @@ const requestLine = /^(GET|HEAD|PUT|POST|DELETE) (\/[\x21-\x7e]*) HTTP\/1\.1\r\n
 /**
  * The value includes its surrounding white space: two overlapping quantifiers would take seconds for 16 KiB of spaces.
  */
-const fieldLine = /([\w!#$%&'*+.^`|~-]+):([\t\x20-\x7e\x80-\xff]*)\r\n/y;
+const fieldLine = /[\w!#$%&'*+.^`|~-]+:[\t\x20-\x7e\x80-\xff]*\r\n/y;
+/** The lower case of frequent names. V8 has interned these strings, so they are faster as keys than computed ones. */
+const usualFields: ReadonlyMap<string, string> = new Map(
+  (
+    [
+      ["Host", "host"],
+      ["Authorization", "authorization"],
+      ["Content-Length", "content-length"],
+      ["Content-Type", "content-type"],
+      ["User-Agent", "user-agent"],
+      ["X-Amz-Date", "x-amz-date"],
+      ["X-Amz-Content-Sha256", "x-amz-content-sha256"],
+    ] as const
+  ).flatMap(([name, lower]) => [[name, lower] as const, [lower, lower] as const]),
+);
 /** Fields that change how the body is sent, or what happens to the connection. */
 const unsupportedFields = /\n(?:transfer-encoding|expect|upgrade|trailer|te|proxy-connection):/i;
 const HEAD_END = Buffer.from("\r\n\r\n");
@@ -64,22 +78,23 @@ function fieldsIn(text: string, from: number): Record<string, string | undefined
   const headers: Record<string, string | undefined> = {};
   for (let at = from; at < text.length; at = fieldLine.lastIndex) {
     fieldLine.lastIndex = at;
-    const field = fieldLine.exec(text);
-    if (field === null) return undefined;
-    const lower = (field[1] ?? "").toLowerCase();
+    if (!fieldLine.test(text)) return undefined;
+    const colon = text.indexOf(":", at);
+    const name = text.slice(at, colon);
+    const lower = usualFields.get(name) ?? name.toLowerCase();
     if (headers[lower] !== undefined) return undefined; // also names that every object has, such as `constructor`
-    headers[lower] = withoutSpace(field[2] ?? "");
+    headers[lower] = withoutSpace(text, colon + 1, fieldLine.lastIndex - 2);
   }
   return headers;
 }
 
-/** Strips spaces and tabs from both ends. `trim()` would strip more, such as the byte 0xA0. */
-function withoutSpace(value: string): string {
-  let from = 0;
-  let to = value.length;
-  while (from < to && isSpace(value.charCodeAt(from))) from++;
-  while (to > from && isSpace(value.charCodeAt(to - 1))) to--;
-  return value.slice(from, to);
+/** A slice without spaces and tabs at its ends. `trim()` would strip more, such as the byte 0xA0. */
+function withoutSpace(text: string, start: number, end: number): string {
+  let from = start;
+  let to = end;
+  while (from < to && isSpace(text.charCodeAt(from))) from++;
+  while (to > from && isSpace(text.charCodeAt(to - 1))) to--;
+  return text.slice(from, to);
 }
 
 const isSpace = (code: number): boolean => code === 0x20 || code === 0x09;

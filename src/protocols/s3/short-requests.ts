@@ -197,8 +197,8 @@ class Connection {
     const { method, url, headers, body } = request;
     const { remoteAddress: address = "", isEncrypted, isForeign } = this.#security;
     const socket = this.#socket;
-    const client = { address, isEncrypted, isForeign, socket };
-    const result = await this.#options.handle({ method, url, headers, body: sourceOf(body), ...client });
+    const received = { method, url, headers, body: sourceOf(body), address, isEncrypted, isForeign, socket };
+    const result = await this.#options.handle(received);
     if (socket.destroyed) return result.charges?.close();
     this.#state = "sending";
     this.#isHeadSent = false;
