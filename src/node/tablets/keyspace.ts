@@ -295,7 +295,10 @@ export class Keyspace {
     const isDiskFull = (addsData: boolean): boolean => this.#fullNodes[addsData ? "full" : "exhausted"]().length > 0;
     this.#gateway = new Gateway({ process, link, timestamps, clock, transaction, isDiskFull });
     scope.own(this.#gateway);
-    void runtime.failed.then(() => this.#gateway.abandon());
+    void runtime.failed.then(() => {
+      this.#gateway.abandon(); // node/failure-ends-waits
+      calls.close();
+    });
     scope.defer(
       meta.onChange(() => {
         const { missing, removedAsOf } = meta.status();
