@@ -94,7 +94,7 @@ export class SharedEngine implements EngineReader {
     this.#engine = engine;
     this.#damaged = damaged;
     const heads = this.tablets();
-    this.segments = new SegmentStore(this, heads);
+    this.segments = new SegmentStore(this, heads, engine.cacheBytes);
     for (const { storageId, more } of heads)
       this.#lastStorageId = Math.max(this.#lastStorageId, storageId, ...more.map((piece) => piece.storageId));
     for (const [key, bytes] of engine.range(tombstonesSpan)) {

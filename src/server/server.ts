@@ -97,7 +97,7 @@ import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import type { DataServices } from "./protocols.ts";
 import { replicationMetrics } from "./replication-metrics.ts";
 import { scrubMetrics } from "./scrub-metrics.ts";
-import { scanThreadsOf, sqlBudget } from "./sql-budget.ts";
+import { engineSizes, sqlBudget } from "./sql-budget.ts";
 import { versionMetrics } from "./version-metrics.ts";
 import { withoutListening } from "./without-ports.ts";
 import { publishZone } from "./zone-publisher.ts";
@@ -252,7 +252,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
   const observer = fanOut(rateLimited(fanOut(options.observer, log)), metrics, events);
   const { cluster, id: nodeId, peerListen, limits } = options.node;
   const certificates = openCertificates({ cluster, nodeId }, { ...options, peerListen }, observer);
-  const { ports: opened, engines } = await openStorage(options.dir, { observer, certificates }, scanThreadsOf(limits));
+  const { ports: opened, engines } = await openStorage(options.dir, { observer, certificates }, engineSizes(limits));
   if (isNew && options.expectsRows === true) prepareWriterThread();
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
   const ports = { ...opened, network: options.dev?.around(network) ?? network };
@@ -447,7 +447,7 @@ function dataServices(
       parser,
       ...budget,
       analyzeMs: options.node.timings.sqlAnalyzeMs,
-      scanThreads: scanThreadsOf(options.node.limits),
+      scanThreads: engineSizes(options.node.limits).readersMax,
       slowStatementMs: () => node.coordination.settings.get("sql.log_min_duration_statement"),
       preparedMax: () => node.coordination.settings.get("sql.max_prepared_transactions"),
       counts: sqlCounts,
@@ -522,7 +522,7 @@ function blobDirsOf({ dir, blobDirs = [], node }: ServerOptions): readonly strin
 async function openStorage(
   dir: string | undefined,
   shared: { readonly observer: Observer; readonly certificates: NodeCertificates },
-  readersMax: number,
+  sizes: ReturnType<typeof engineSizes>,
 ): Promise<{ readonly ports: Ports; readonly engines: EngineOpener }> {
   if (dir === undefined) {
     const ports = openMemoryPorts(shared);
@@ -535,7 +535,7 @@ async function openStorage(
       ? siblingModule(import.meta.url, "tablet-reader-thread")
       : siblingModule(import.meta.url, "reader-thread");
   const open = (directory: string): Promise<Engine> =>
-    lmdbOpener(dir, { readerModule: readerModule(directory), readersMax }).open(directory);
+    lmdbOpener(dir, { readerModule: readerModule(directory), ...sizes }).open(directory);
   return { ports, engines: { ...lmdbOpener(dir), open } };
 }
 

@@ -52,7 +52,11 @@ export function sqlSizes(
   };
 }
 
-export const scanThreadsOf = (limits: Limits): number => sqlSizes(limits).scanThreads;
+/** The sizes of a node's engines. The block cache gets a sixteenth of the node's memory. */
+export function engineSizes(limits: Limits): { readonly readersMax: number; readonly cacheBytes: number } {
+  const memory = memoryBudget(limits.memoryBytesMax);
+  return { readersMax: sqlSizes(limits, memory).scanThreads, cacheBytes: Math.floor(memory.totalBytes / 16) };
+}
 
 export function sqlBudget(
   { limits, timings, ledger }: { readonly limits: Limits; readonly timings: Timings; readonly ledger: Ledger },

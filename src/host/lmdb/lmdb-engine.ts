@@ -47,6 +47,8 @@ export interface LmdbOptions {
   readonly readerModule?: URL;
   /** As `Engine.readersMax`. */
   readonly readersMax?: number;
+  /** As `Engine.cacheBytes`. */
+  readonly cacheBytes?: number;
   /** For tests: the heap of a reader thread, in MiB. */
   readonly readerHeapMbMax?: number;
 }
@@ -129,6 +131,7 @@ export class LmdbEngine implements Engine {
   /** Undefined: this engine has no reader threads. */
   readonly startReader?: () => LmdbReader;
   readonly readersMax: number | undefined;
+  readonly cacheBytes: number | undefined;
   /** Threads that may still have the environment open. */
   readonly #readers = new Set<LmdbReader>();
   /** lmdb/reads-acknowledged. */
@@ -153,6 +156,7 @@ export class LmdbEngine implements Engine {
     this.#files = new ValueFiles(directory, (key) => this.#mayNeedFile(key));
     const { readerModule, readerHeapMbMax } = options;
     this.readersMax = options.readersMax;
+    this.cacheBytes = options.cacheBytes;
     if (readerModule !== undefined) this.startReader = () => this.#startReader(readerModule, readerHeapMbMax);
   }
 

@@ -19,6 +19,7 @@ import type { TabletHead } from "../tablet-head.ts";
 import { BlockCache } from "./block-cache.ts";
 import { Segment, type SegmentSource } from "./segment.ts";
 
+/** For an engine that does not state its `cacheBytes`. */
 const BLOCK_CACHE_BYTES = 64 * 1024 * 1024;
 /** The segments that one step deletes. */
 const SWEPT_MAX = 64;
@@ -31,7 +32,7 @@ export interface SegmentStorePort extends Pick<EngineReader, "range" | "readPart
 }
 
 export class SegmentStore implements SegmentSource {
-  readonly blockCache: BlockCache = new BlockCache(BLOCK_CACHE_BYTES);
+  readonly blockCache: BlockCache;
   /** Called when a tablet may have segments to compact, or segments may have become unused. */
   onWork: (() => void) | undefined;
   /** Totals since the start, for metrics. */
@@ -50,7 +51,8 @@ export class SegmentStore implements SegmentSource {
   /** The open readers, each with the number of sweeps before it. */
   readonly #holds = new Set<{ readonly sweeps: number }>();
 
-  constructor(port: SegmentStorePort, heads: readonly TabletHead[]) {
+  constructor(port: SegmentStorePort, heads: readonly TabletHead[], cacheBytes: number = BLOCK_CACHE_BYTES) {
+    this.blockCache = new BlockCache(cacheBytes);
     this.#port = port;
     for (const { tablet, segments } of heads) this.#used.set(tablet, segments);
     for (const [key, value] of port.range(segmentListSpan)) {

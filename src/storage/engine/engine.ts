@@ -72,6 +72,8 @@ export interface Engine extends EngineReader {
   readonly startReader?: () => ReaderThread;
   /** How many such threads a pool may run. Default 1. */
   readonly readersMax?: number | undefined;
+  /** The memory that its user may spend on caching parts of large values, which the engine does not cache. */
+  readonly cacheBytes?: number | undefined;
   /** Bytes on disk, and how many of them hold data. */
   size(): { readonly fileBytes: number; readonly usedBytes: number };
   /** How much new data fits into the file before it grows. 0 for an engine that only appends. */
