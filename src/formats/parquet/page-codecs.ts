@@ -1,6 +1,7 @@
 /**
  * Decompresses a page into exactly the size that its header declares.
- * Source  format_description.txt of google/snappy; lz4_Block_format.md of lz4/lz4.
+ * Source  format_description.txt of google/snappy; lz4_Block_format.md of lz4/lz4; Compression.md of
+ *         apache/parquet-format.
  */
 import { CompressionCodecs } from "hyparquet/src/constants.js";
 import type { NativeCodec } from "../compression.ts";
@@ -25,17 +26,45 @@ export async function unpackPage(
   let bytes = packed;
   if (size === 0) bytes = new Uint8Array(0);
   else if (nativeCodec !== undefined) bytes = await compression.unpack(nativeCodec, packed, size);
-  else if (name === "SNAPPY" || name === "LZ4_RAW") {
-    const input = new Cursor(packed);
-    if (name === "SNAPPY" && input.varint() !== size) throw wrongSize();
+  else if (name === "SNAPPY" || name === "LZ4_RAW" || name === "LZ4") {
     const step = name === "SNAPPY" ? snappyStep : lz4Step;
     bytes = new Uint8Array(size);
-    let at = step(input, bytes, 0);
-    for (; input.at < packed.length; at = step(input, bytes, at)) await pause?.();
-    bytes = bytes.subarray(0, at);
+    let at = 0;
+    let pausedAt = 0;
+    for (const block of name === "LZ4" && isHadoopLz4(packed, size) ? hadoopBlocks(packed) : [{ packed, size }]) {
+      const input = new Cursor(block.packed);
+      if (name === "SNAPPY" && input.varint() !== size) throw wrongSize();
+      const out = bytes.subarray(at, at + block.size);
+      let end = step(input, out, 0);
+      for (; input.at < block.packed.length; end = step(input, out, end)) await pause?.();
+      if (end !== block.size) throw wrongSize();
+      at += end;
+      if (at === size || at - pausedAt < STEP_BYTES) continue;
+      pausedAt = at;
+      await pause?.();
+    }
   } else if (name !== "UNCOMPRESSED") throw new RangeError(`the compression ${name} is not supported`);
   if (bytes.length !== size) throw wrongSize();
   return bytes;
+}
+
+/** Hadoop precedes each block by its size and its compressed size. Ends at the first block that cannot be one. */
+function* hadoopBlocks(page: Uint8Array): Generator<{ readonly packed: Uint8Array; readonly size: number }> {
+  for (const input = new Cursor(page); input.at + 8 < page.length; ) {
+    const [size, length] = [input.view.getUint32(input.skip(4)), input.view.getUint32(input.skip(4))];
+    if (size === 0 || input.at + length > page.length) return;
+    yield { packed: input.take(length), size };
+  }
+}
+
+/** Under the name LZ4, parquet-mr writes Hadoop's blocks, and parquet-cpp wrote one raw block. The sizes tell. */
+function isHadoopLz4(page: Uint8Array, size: number): boolean {
+  let [read, written] = [0, 0];
+  for (const block of hadoopBlocks(page)) {
+    read += 8 + block.packed.length;
+    written += block.size;
+  }
+  return read === page.length && written === size;
 }
 
 const wrongSize = (): RangeError => new RangeError("the page does not have the size that its header declares");

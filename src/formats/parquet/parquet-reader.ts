@@ -25,6 +25,9 @@ const BATCH_VALUES = 64 * 1024;
 const CHUNK_BYTES = 512;
 /** Before Arrow 4, parquet-cpp compared each byte of a decimal as signed, also for the new bounds (PARQUET-1655). */
 const MISORDERS_DECIMALS = /^parquet-cpp(?!-arrow)|^parquet-cpp-arrow version [0-3]\./;
+/** Before 1.2.9, parquet-mr left the header of the dictionary page out of a chunk's size (PARQUET-816). */
+const OMITS_DICTIONARY_HEADER = /^parquet-mr(?:$| version 1\.(?:[01]\.|2\.[0-8]\b))/;
+const DICTIONARY_HEADER_BYTES = 100;
 
 interface StoredGroup extends RowGroup {
   readonly chunks: readonly Chunk[];
@@ -116,9 +119,13 @@ async function readFooter(
     await pause();
   }
   if (fields === undefined) throw new RangeError("the footer has no schema");
-  if (declaredRows !== firstRow) throw new RangeError("the row groups do not have the rows that the footer declares");
+  // Early versions of parquet-rs declare 0.
+  if (declaredRows !== firstRow && declaredRows !== 0)
+    throw new RangeError("the row groups do not have the rows that the footer declares");
   const writer = createdBy instanceof Uint8Array ? String.fromCharCode(...createdBy.subarray(0, 64)) : "";
-  return { fields, groups, writer };
+  if (!OMITS_DICTIONARY_HEADER.test(writer)) return { fields, groups, writer };
+  const padded = (chunk: Chunk): Chunk => ({ ...chunk, to: Math.min(dataEnd, chunk.to + DICTIONARY_HEADER_BYTES) });
+  return { fields, groups: groups.map((group) => ({ ...group, chunks: group.chunks.map(padded) })), writer };
 }
 
 function chunkOf(chunk: Struct, dataEnd: number): Chunk {

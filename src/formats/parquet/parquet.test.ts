@@ -113,16 +113,26 @@ interface HandMade {
   readonly chunk?: object;
   readonly element?: object;
   readonly createdBy?: string;
+  readonly declaredRows?: number;
 }
 
 /** One required INT32 column in one plain page, unless the arguments change that. */
-function handMade({ page, count, rows = count, header, chunk, element, createdBy }: HandMade): Uint8Array {
+function handMade({
+  page,
+  count,
+  rows = count,
+  header,
+  chunk,
+  element,
+  createdBy,
+  declaredRows = rows,
+}: HandMade): Uint8Array {
   const dataHeader = { field_1: count, field_2: 0, field_3: 3, field_4: 3 };
   const head = thrift({ field_1: 0, field_2: page.length, field_3: page.length, field_5: dataHeader, ...header });
   const meta = { field_4: 0, field_5: count, field_7: head.length + page.length, field_9: 4, ...chunk };
   const footer = thrift({
     field_2: [{ field_4: "root", field_5: 1 }, byId({ field_1: 1, field_3: 0, field_4: "n", ...element })],
-    field_3: rows,
+    field_3: declaredRows,
     field_4: [{ field_1: [{ field_3: meta }], field_3: rows }],
     field_6: createdBy,
   });
@@ -230,6 +240,40 @@ test("an LZ4 copy may be longer than its distance", async () => {
   const page = Uint8Array.of(0x4f, 7, 0, 0, 0, 4, 0, 255, 122, 0x40, 9, 0, 0, 0);
   const bytes = handMade({ page, count: 101, header: { field_2: 404 }, chunk: { field_4: 7 } });
   expect((await rowsOf(bytes)).flat()).toEqual([...new Array<number>(100).fill(7), 9]);
+});
+
+test("the old codec LZ4 has Hadoop's blocks or one raw block", async () => {
+  const read = (...page: readonly number[]) =>
+    rowsOf(handMade({ page: Uint8Array.from(page), count: 2, header: { field_2: 8 }, chunk: { field_4: 5 } }));
+  const block = (value: number, size = 4) => [0, 0, 0, size, 0, 0, 0, 5, 0x40, value, 0, 0, 0];
+  expect(await read(...block(7), ...block(9))).toEqual([[7], [9]]);
+  expect(await read(0x80, 7, 0, 0, 0, 9, 0, 0, 0)).toEqual([[7], [9]]);
+  await expect(read(...block(7, 3), ...block(9, 5))).rejects.toThrow(FormatError);
+  await expect(read(...block(7))).rejects.toThrow(FormatError);
+});
+
+test("a footer may declare 0 rows, but no other wrong number", async () => {
+  const declaring = (declaredRows: number) => handMade({ page: Uint8Array.of(7, 0, 0, 0), count: 1, declaredRows });
+  expect(await rowsOf(declaring(0))).toEqual([[7]]);
+  await expect(rowsOf(declaring(2))).rejects.toThrow("the rows that the footer declares");
+});
+
+test("only a chunk of an early parquet-mr may be longer than it declares", async () => {
+  const by = (createdBy: string) =>
+    handMade({ page: Uint8Array.of(7, 0, 0, 0), count: 1, chunk: { field_7: 8 }, createdBy });
+  for (const writer of ["parquet-mr", "parquet-mr version 1.2.8 (build a)"])
+    expect(await rowsOf(by(writer))).toEqual([[7]]);
+  for (const writer of ["parquet-mr version 1.2.10", "parquet-mr version 1.13.1"])
+    await expect(rowsOf(by(writer))).rejects.toThrow("the data ends too early");
+});
+
+test("an INT96 of Spark is read with the overflow with which it was written", async () => {
+  const page = new DataView(new ArrayBuffer(12));
+  const julian = BigInt.asIntN(64, 9_089_380_393_200_000_000n + 2_440_588n * 86_400_000_000n);
+  page.setBigInt64(0, (julian % 86_400_000_000n) * 1_000n, true);
+  page.setInt32(8, Number(julian / 86_400_000_000n), true);
+  const bytes = handMade({ page: new Uint8Array(page.buffer), count: 1, element: { field_1: 3 } });
+  expect(await rowsOf(bytes)).toEqual([["290000-12-30T23:00:00Z"]]);
 });
 
 test("a large Snappy page is unpacked in steps", async () => {

@@ -259,9 +259,14 @@ function signedOf(bytes: Uint8Array, precision: number): bigint {
   return BigInt.asIntN(8 * bytes.length, BigInt(`0x0${hexOf(bytes)}`));
 }
 
-/** The timestamp of Impala and Spark: nanoseconds of the day, and the Julian day. */
+/**
+ * The timestamp of Impala and Spark: nanoseconds of the day, and the Julian day. Spark computes both from microseconds
+ * with 64 bits, which overflow after the year 287,564, and reads them back with the same overflow.
+ */
 function int96Text(bytes: Uint8Array): string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const days = BigInt(view.getInt32(8, true)) - JULIAN_1970;
-  return timestampText(days * 86_400_000_000_000n + view.getBigInt64(0, true), 9, true);
+  const nanoseconds = view.getBigInt64(0, true);
+  const microseconds = BigInt.asIntN(64, days * 86_400_000_000n + nanoseconds / 1_000n);
+  return timestampText(microseconds * 1_000n + (nanoseconds % 1_000n), 9, true);
 }
