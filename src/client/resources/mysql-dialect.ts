@@ -30,6 +30,7 @@ import {
 } from "./dialect.ts";
 
 export const errno = {
+  recordChanged: 1020,
   duplicateKey: 1062,
   noSuchThread: 1094,
   noSuchTable: 1146,

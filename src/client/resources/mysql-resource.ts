@@ -210,11 +210,24 @@ function guardedMethod(guard: BranchGuard, method: Method): Method {
   };
 }
 
-/** A deadlock has rolled back the whole branch. The server itself rejects COMMIT, ROLLBACK and DDL in a branch. */
+/** The last error of each branch after which the server may have rolled it back. */
+const lastErrors = new WeakMap<BranchGuard, Error>();
+
+/**
+ * A deadlock, and a write conflict under `innodb_snapshot_isolation`, roll back the whole branch. For other errors that
+ * depends on settings such as `innodb_rollback_on_timeout`, and only the next statement shows it. The server itself
+ * rejects COMMIT, ROLLBACK and DDL in a branch.
+ */
 function observeError(guard: BranchGuard, error: Error): Error {
   const number = fieldOf(error, "errno");
-  if (number === errno.deadlock) guard.failure ??= error;
-  return number === errno.wrongXaState ? guard.rejectControl("BEGIN, COMMIT, ROLLBACK or DDL", error) : error;
+  if (number === errno.deadlock || number === errno.recordChanged) guard.failure ??= error;
+  if (number !== errno.wrongXaState) {
+    lastErrors.set(guard, error);
+    return error;
+  }
+  if (!error.message.includes("ROLLBACK ONLY")) return guard.rejectControl("BEGIN, COMMIT, ROLLBACK or DDL", error);
+  guard.failure ??= lastErrors.get(guard) ?? error;
+  return guard.failure;
 }
 
 /** A prepared statement refers to the connection itself, and outlives the branch. */

@@ -10,6 +10,7 @@ import Cursor from "pg-cursor";
 import { afterAll, beforeAll, describe, expect, expectTypeOf, onTestFinished, test } from "vitest";
 import { start } from "../../../src/althing.ts";
 import { PostgresServer } from "../../../src/host/postgres/testing/postgres-server.ts";
+import { startMariadb } from "../../../src/saga/participant/testing/mariadb-server.ts";
 import { formatXid } from "../../../src/tm/xid.ts";
 import {
   mysqlResource,
@@ -483,6 +484,25 @@ function mariadbOnly(): void {
     expect(await resource.rollback(victim.xid, call)).toBe("rolled-back");
     await resource.commitOnePhase(winner.xid, call);
     for (const { account } of [first, second]) await expectBalance("mariadb", account, 1);
+  });
+
+  test.each([
+    ["innodb-snapshot-isolation", "commit", 1020],
+    ["innodb-rollback-on-timeout", "do 0", 1205],
+  ])("with %s, the error that rolled back a branch is also that of its next statement", async (flag, last, errno) => {
+    const server = await startMariadb("bank", [`--${flag}`]);
+    onTestFinished(() => server.stop());
+    await using other = link(server.url, { connections: 1 });
+    await other.query("create table accounts (id int primary key, balance int not null) select 1 id, 0 balance");
+    await using resource = await direct(server.url);
+    const xid = newXid();
+    const client = await resource.begin(xid, call);
+    for (const sql of ["set innodb_lock_wait_timeout = 0", "select * from accounts"]) await client.query(sql);
+    for (const sql of ["begin", deposit(1), last]) await other.query(sql);
+    await expect(client.query(deposit(1))).rejects.toMatchObject({ errno });
+    await expect(client.query("select * from accounts")).rejects.toMatchObject({ errno });
+    await expect(resource.prepare(xid, call)).rejects.toMatchObject({ errno });
+    expect(await resource.rollback(xid, call)).toBe("rolled-back");
   });
 }
 

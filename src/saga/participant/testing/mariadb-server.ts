@@ -28,7 +28,7 @@ export interface MariadbServer {
   stop(): void;
 }
 
-export async function startMariadb(database = "saga"): Promise<MariadbServer> {
+export async function startMariadb(database = "saga", flags: readonly string[] = []): Promise<MariadbServer> {
   const [port = 0] = await freePorts(1);
   const directory = mkdtempSync(join(tmpdir(), "althing-mariadb-"));
   // Without grant tables no setup is needed, and any local user may connect.
@@ -38,7 +38,7 @@ export async function startMariadb(database = "saga"): Promise<MariadbServer> {
   const log = ["--innodb-flush-log-at-trx-commit=2", "--innodb-log-file-size=8M"];
   let child: ChildProcess;
   const start = async (): Promise<void> => {
-    child = spawn(program, [...settings, ...listen, ...log], { stdio: "ignore" });
+    child = spawn(program, [...settings, ...listen, ...log, ...flags], { stdio: "ignore" });
     await until("MariaDB", 60_000, async () => {
       try {
         const connection = await createConnection(`mysql://root@127.0.0.1:${port}`);
