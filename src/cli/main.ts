@@ -1,4 +1,4 @@
-#!/usr/bin/env -S node --max-semi-space-size=4 --initial-old-space-size=64 --heap-growing-percent=70
+#!/usr/bin/env node
 /**
  * The first file that runs. It uses only old syntax and loads the rest later, so that an older Node.js prints a clear
  * error instead of a syntax error.
@@ -17,7 +17,7 @@ if (major < 22 || (major === 22 && minor < 18)) {
 } else {
   // libuv's threads for disk I/O. With the default of four, a few large reads would delay the log's fsync.
   process.env["UV_THREADPOOL_SIZE"] ??= "16";
-  // The flags in the shebang line configure the heap, which exists by now. But V8 rejects a code cache that was built
+  // The flags of `v8-flags.ts` configure the heap, which exists by now. But V8 rejects a code cache that was built
   // with other flags, and Node.js recompiles its own modules for each thread. So the flags are reset to their defaults
   // while the program loads.
   process

@@ -1,3 +1,4 @@
+// @slow
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -16,4 +17,19 @@ test("nodeV8Flags: the program loads with the code caches that Node.js brings, w
   const own = tag("--eval", "0");
   expect(own).toMatch(/^\d+$/);
   expect(tag(...nodeV8Flags, main, "--version")).toBe(own);
+});
+
+/** Prints the flags of the process that runs the command. */
+const TELL_FLAGS = `data:text/javascript,process.on("exit",()=>console.log(process.execArgv.join()))`;
+
+test("nodeV8Flags: the command runs a node with them, unless Node.js was given flags", () => {
+  const command = fileURLToPath(new URL("../../bin/althing.js", import.meta.url));
+  const env = { ...process.env, NODE_OPTIONS: `--import=${encodeURI(TELL_FLAGS)}` };
+  const flags = (...given: readonly string[]): string | undefined =>
+    spawnSync(process.execPath, [...given, command, "node", "--help"], { env, encoding: "utf8" })
+      .stdout.trim()
+      .split("\n")
+      .at(-1);
+  expect(flags()).toBe(nodeV8Flags.join());
+  expect(flags("--max-semi-space-size=32")).toBe("--max-semi-space-size=32");
 });

@@ -1,5 +1,5 @@
 /** The V8 flags of a node's process. design/package.md#runtime-flags has their measurements. */
-import { flushCompileCache } from "node:module";
+import nodeModule from "node:module";
 import { setFlagsFromString } from "node:v8";
 
 const HEAP_GROWTH = "--heap-growing-percent=70";
@@ -8,7 +8,7 @@ const HEAP_FLAGS_MS = 10_000;
 /**
  * A server's garbage is small and short-lived. The flags set the young generation to 4 MiB instead of 16, and collect
  * the old generation when it has doubled instead of quadrupled, which halves the memory of a busy node. The old
- * generation may reach 64 MiB before its first collection. The shebang line of `main.ts` has the same flags.
+ * generation may reach 64 MiB before its first collection. `bin/althing.js` has the same flags.
  */
 export const nodeV8Flags: readonly string[] = ["--max-semi-space-size=4", "--initial-old-space-size=64", HEAP_GROWTH];
 
@@ -24,7 +24,7 @@ export function scheduleHeapFlags(): void {
 
 /** `main.ts` has reset the flag, because V8 rejects code cached with other flags. */
 function setHeapFlags(): void {
-  flushCompileCache(); // code cached later is tagged with this flag, so the next start could not use it
+  nodeModule.flushCompileCache?.(); // code cached later is tagged with this flag, so the next start could not use it
   setFlagsFromString(HEAP_GROWTH);
   setFlagsFromString("--no-parallel-scavenge"); // for a small young generation, more threads only cost CPU time
 }

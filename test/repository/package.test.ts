@@ -61,7 +61,7 @@ describe("the tarball", () => {
   });
 
   it("has a command that starts with the line that makes it executable", () => {
-    expect(read(manifest().bin.althing)).toMatch(/^#!\/usr\/bin\/env (?:-S )?node(?: --[a-z0-9=-]+)*\n/);
+    expect(read(manifest().bin.althing)).toMatch(/^#!\/usr\/bin\/env node\n/); // all that BusyBox accepts
   });
 
   it("installs at most 3,000 files and 70 MB, with its dependencies", () => {

@@ -7,6 +7,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { CLI } from "../../../src/cli/testing/run-cli.ts";
+import { nodeV8Flags } from "../../../src/cli/v8-flags.ts";
 import { accessEnvironment } from "./admin-token.ts";
 import type { ClusterSpec, NodePlan } from "./cluster.ts";
 import type { ClusterCertificates } from "./cluster-certificates.ts";
@@ -17,9 +18,9 @@ const root = join(dirname(fileURLToPath(import.meta.url)), "..", "..", "..");
 /** The bundled command of a built checkout. */
 export const builtCommand = (checkout: string): string => join(checkout, "dist", "bundle", "main.js");
 
-/** The V8 flags in a program's shebang line. They may differ between builds. */
+/** The V8 flags of a node. Release 0.1.0 has its own in its shebang line. */
 export const v8FlagsOf = (program: string): readonly string[] =>
-  /^#!.*/.exec(readFileSync(program, "utf8"))?.[0].match(/--\S+/g) ?? [];
+  /^#!.*/.exec(readFileSync(program, "utf8"))?.[0].match(/--\S+/g) ?? nodeV8Flags;
 
 const built = builtCommand(root);
 
