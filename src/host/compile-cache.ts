@@ -7,7 +7,7 @@
  *     another user of the machine could create it first, and run code as the node's user.
  */
 import { lstatSync, mkdirSync, writeFileSync } from "node:fs";
-import { enableCompileCache } from "node:module";
+import nodeModule from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -35,5 +35,5 @@ export function privateCompileCache(parent: string = tmpdir()): string | undefin
 export function enablePrivateCompileCache(): void {
   const configured = process.env["NODE_COMPILE_CACHE"] ?? "";
   const directory = configured === "" ? privateCompileCache() : configured;
-  if (directory !== undefined) enableCompileCache(directory);
+  if (directory !== undefined) nodeModule.enableCompileCache?.(directory); // Deno has none
 }

@@ -4,9 +4,10 @@
  * directory-usage/bounded-cost. At most 200 files are examined each second on average, however often a measurement is
  *     requested, and no caller waits for one longer than `WAIT_MS`.
  */
-import { lstat, readdir, statfs } from "node:fs/promises";
+import { lstat, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
+import { diskSpace } from "./disk-space.ts";
 
 export interface DiskUsage {
   /** Allocated bytes by subdirectory. Files outside of subdirectories count as `other`. */
@@ -44,9 +45,9 @@ export class DirectoryUsage {
         const part = entry.isDirectory() ? entry.name : "other";
         parts[part] = (parts[part] ?? 0) + (await this.#allocated(join(this.#directory, entry.name)));
       }
-      const { blocks, bsize } = await statfs(this.#directory);
+      const { capacityBytes } = await diskSpace(this.#directory);
       const totalBytes = Object.values(parts).reduce((sum, bytes) => sum + bytes, 0);
-      this.#last = { parts, totalBytes, capacityBytes: blocks * bsize };
+      this.#last = { parts, totalBytes, capacityBytes };
     } catch {
       this.#last = undefined; // the node reports a failing disk itself
     }

@@ -15,7 +15,7 @@
  * (`direct-writes.ts`).
  */
 import { close, constants, fdatasync, fstat, ftruncate, open, read, readSync, writev, writevSync } from "node:fs";
-import { copyFile, open as openHandle, readdir, rename, rmdir, stat, statfs, unlink } from "node:fs/promises";
+import { copyFile, open as openHandle, readdir, rename, rmdir, stat, unlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { assert } from "../base/assert.ts";
@@ -25,6 +25,7 @@ import type { DirectoryOrigin, Disk, DiskFile, DiskLock, WriteOptions } from "..
 import { awaitDescriptor } from "./await-descriptor.ts";
 import { DirectWrites } from "./direct-writes.ts";
 import { diskError, errnoOf } from "./disk-error.ts";
+import { diskSpace } from "./disk-space.ts";
 import { lockFile } from "./lock-file.ts";
 import { makeDirectory, tryMakeDirectory } from "./make-directory.ts";
 import { syncDirectory } from "./sync-directory.ts";
@@ -139,8 +140,7 @@ export class NodeDisk implements Disk {
 
   /** The space that an ordinary user may still use. */
   async freeBytes(): Promise<number> {
-    const stats = await attempt("measure the free space", statfs(this.directory));
-    return stats.bavail * stats.bsize;
+    return (await attempt("measure the free space", diskSpace(this.directory))).freeBytes;
   }
 
   async origin(): Promise<DirectoryOrigin> {

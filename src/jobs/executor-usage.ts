@@ -4,8 +4,9 @@
  * executor/bounded-usage. The limits cover every process in an executor's sandbox, and every file that they write.
  *     Buffers do not count toward the heap limit of Node.js, so the resident memory is measured.
  */
-import { readdir, readFile, statfs } from "node:fs/promises";
+import { readdir, readFile } from "node:fs/promises";
 import { totalmem } from "node:os";
+import { diskSpace } from "../host/disk-space.ts";
 
 export interface UsageLimits {
   readonly heapMb: number;
@@ -41,7 +42,7 @@ export async function excessOf({ proc, pid, isSandbox }: Processes, limits: Usag
   );
   if (pages * PAGE_BYTES > limitMb * MIB) return `It needs more than ${limitMb} MiB of memory, with its buffers`;
   if (limits.reserveBytes === 0) return undefined;
-  const { bavail, bsize } = await statfs(limits.directory);
-  if (bavail * bsize >= limits.reserveBytes) return undefined;
+  const { freeBytes } = await diskSpace(limits.directory);
+  if (freeBytes >= limits.reserveBytes) return undefined;
   return `The node's disk has less than ${Math.round(limits.reserveBytes / MIB)} MiB left`;
 }

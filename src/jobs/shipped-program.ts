@@ -13,7 +13,7 @@
  */
 import { createHash } from "node:crypto";
 import { constants, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
-import { createRequire, findPackageJSON, isBuiltin, registerHooks } from "node:module";
+import nodeModule, { createRequire, isBuiltin } from "node:module";
 import { basename, dirname, extname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { AlthingError } from "../base/errors.ts";
@@ -54,7 +54,7 @@ export class ImportRecorder {
   /** `own`: the URL of `althing/mapreduce`. */
   constructor(own: string) {
     this.#own = own;
-    registerHooks({
+    nodeModule.registerHooks?.({
       resolve: (specifier, context, next) => {
         const result = next(specifier, context);
         const from = context.parentURL ?? "";
@@ -73,6 +73,8 @@ export class ImportRecorder {
 
   /** Serializes the module `main` and everything that it has imported. Fails with REQUEST_INVALID. */
   pack(main: string): string {
+    if (nodeModule.registerHooks === undefined || nodeModule.findPackageJSON === undefined)
+      throw new AlthingError("REQUEST_INVALID", "only Node.js can collect the modules of a job for the nodes");
     const numbers = new Map<string, number>();
     const modules: (ShippedModule & { readonly imports: Record<string, number | null> })[] = [];
     let bytes = 0;
@@ -136,7 +138,7 @@ function requiredFile(from: string, specifier: string): string | undefined {
 }
 
 function packageTypeOf(url: string): string | undefined {
-  const path = findPackageJSON(url);
+  const path = nodeModule.findPackageJSON(url);
   // Without a package.json above the file, Node.js returns undefined or the file itself.
   if (path === undefined || basename(path) !== "package.json") return undefined;
   return (JSON.parse(readFileSync(path, "utf8")) as { readonly type?: string }).type; // Node.js has parsed it already
@@ -181,7 +183,7 @@ export function useShipped({ unpackedIn }: ShippedProgram, own: string): string 
   // On Node.js 22, `require.resolve` bypasses the hook, so a package that was not sent can also arrive as a path.
   const isOtherFile = (specifier: string): boolean =>
     specifier.startsWith("/") && !specifier.startsWith(`${unpackedIn}/`) && pathToFileURL(specifier).href !== own;
-  registerHooks({
+  nodeModule.registerHooks({
     resolve: (specifier, context, next) => {
       const targets = byUrl.get(context.parentURL ?? "");
       const target = targets?.[specifier];

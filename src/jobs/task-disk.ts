@@ -6,9 +6,10 @@
  * task-disk/write-errors. A failed open, write or close fails the attempt, even if user code catches the error:
  *     output is missing.
  */
-import { closeSync, openSync, statfsSync, writeSync } from "node:fs";
+import { closeSync, openSync, writeSync } from "node:fs";
 import { AlthingError } from "../base/errors.ts";
 import { diskError } from "../host/disk-error.ts";
+import { diskSpaceSync } from "../host/disk-space.ts";
 
 /** The number of bytes written between two checks of free space. */
 const STEP_BYTES: number = 16 * 1024 * 1024;
@@ -64,10 +65,10 @@ export class TaskDisk {
   #reserve(bytes: number): void {
     this.#left -= bytes;
     if (this.#left >= 0) return;
-    const { bavail, bsize } = statfsSync(this.#directory);
-    const freeBytes = bavail * bsize - this.#reserveBytes;
+    const available = diskSpaceSync(this.#directory).freeBytes;
+    const freeBytes = available - this.#reserveBytes;
     if (freeBytes < bytes) {
-      const [left, reserve] = [bavail * bsize, this.#reserveBytes].map((size) => `${Math.round(size / MIB)} MiB`);
+      const [left, reserve] = [available, this.#reserveBytes].map((size) => `${Math.round(size / MIB)} MiB`);
       const reason = `${this.#directory} has ${left} left, and tasks leave ${reserve} to the node`;
       throw new AlthingError("DISK_FULL", `Cannot store the output of a task: ${reason}`);
     }

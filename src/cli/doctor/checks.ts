@@ -1,13 +1,15 @@
 /** The checks of `althing doctor`. Each one undoes its changes and never throws: an inconclusive check is a warning. */
 
-import { mkdtemp, open, rm, statfs } from "node:fs/promises";
+import { mkdtemp, open, rm } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
 import { defaultLimits, defaultTimings } from "../../config/limits.ts";
 import { errnoOf } from "../../host/disk-error.ts";
+import { diskSpace } from "../../host/disk-space.ts";
 import { probeConfinement } from "../../host/job-sandbox.ts";
+import { openLmdb } from "../../host/lmdb/lmdb-native.ts";
 import { affordableConnections, OPEN_FILES_MIN, openFileLimit } from "../../host/open-file-limit.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -26,17 +28,17 @@ export function checkNode(): Finding {
   return ok(runtime);
 }
 
-/** Loads the storage engine and performs one durable write in a temporary directory. */
+/** Opens the storage engine as a node does, and performs one durable write in a temporary directory. */
 export async function checkEngine(): Promise<Finding> {
   const { ok, fail } = findingsOf("engine");
   const directory = await mkdtemp(path.join(os.tmpdir(), "althing-doctor-"));
   try {
-    const { open: openLmdb } = await import("lmdb");
-    const store = openLmdb({ path: directory });
-    await store.put("probe", "value");
-    const found: unknown = store.get("probe");
+    const store = await openLmdb(directory);
+    const probe = Uint8Array.of(7);
+    store.transactionSync(() => void store.putSync(probe, probe));
+    const found = store.getBinaryFast(probe)?.[0];
     await store.close();
-    return found === "value"
+    return found === probe[0]
       ? ok("LMDB loads, writes and reads")
       : fail("LMDB lost a write", "report this with the platform's name");
   } catch (error) {
@@ -53,8 +55,7 @@ export async function checkEngine(): Promise<Finding> {
 export async function checkDiskSpace(directory: string): Promise<Finding> {
   const { ok, warn, fail } = findingsOf("disk space");
   try {
-    const stats = await statfs(await nearestExisting(directory));
-    const free = stats.bavail * stats.bsize;
+    const { freeBytes: free } = await diskSpace(await nearestExisting(directory));
     const text = `${showBytes(free)} free`;
     if (free < defaultLimits.diskReserveBytes) {
       return fail(

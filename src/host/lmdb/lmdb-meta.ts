@@ -2,11 +2,12 @@
  * Checks the two meta pages of an LMDB file (mdb.c, `MDB_meta`) before LMDB reads them. The binding crashes the process
  * when LMDB fails to open an environment, so this file detects the causes of such a failure first.
  */
-import { accessSync, closeSync, constants, fstatSync, openSync, readSync, rmSync, statfsSync } from "node:fs";
+import { accessSync, closeSync, constants, fstatSync, openSync, readSync, rmSync } from "node:fs";
 import { endianness } from "node:os";
 import { join } from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import { diskError, errnoOf } from "../disk-error.ts";
+import { diskSpaceSync } from "../disk-space.ts";
 
 const META_PAGE_FLAG = 0x08;
 const MAGIC = 0xbeefc0de;
@@ -101,8 +102,7 @@ function corruptError(path: string, reason: string): AlthingError {
 }
 
 function checkFreeSpace(directory: string): void {
-  const stats = statfsSync(directory);
-  if (stats.bavail * stats.bsize >= NEW_BYTES) return;
+  if (diskSpaceSync(directory).freeBytes >= NEW_BYTES) return;
   throw new AlthingError("DISK_FULL", `Cannot open ${directory}: the disk has no space for a new file`, {
     details: { directory },
   });

@@ -8,6 +8,7 @@
  */
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { constants } from "node:os";
 import { AlthingError } from "../../base/errors.ts";
 import { Slab } from "../../base/slab.ts";
 
@@ -15,6 +16,8 @@ import { Slab } from "../../base/slab.ts";
  * Address space, not disk space or memory. It is far larger than any data, so the map never has to move during a read.
  */
 const MAP_BYTES = 2 ** 40;
+/** An eighth of what a process has on an arm64 kernel with 39-bit addresses, as on a Raspberry Pi. */
+const SMALL_MAP_BYTES = 2 ** 36;
 const PAGE_BYTES = 65_536;
 /** Smaller pages limit keys to 1,978 bytes, which is less than an index entry of PostgreSQL. */
 const TREE_PAGE_BYTES = 8_192;
@@ -72,6 +75,16 @@ export interface LmdbStore {
  * crashes the process when LMDB fails to open. Throws the package's own errors; `lmdb-error.ts` maps them.
  */
 export async function openLmdb(directory: string): Promise<LmdbStore> {
+  const mapSize = mapBytes();
+  try {
+    return openWithMap(directory, mapSize);
+  } catch (error) {
+    if (mapSize <= SMALL_MAP_BYTES || Reflect.get(Object(error), "code") !== constants.errno.ENOMEM) throw error;
+    return openWithMap(directory, SMALL_MAP_BYTES);
+  }
+}
+
+function openWithMap(directory: string, mapSize: number): LmdbStore {
   const lmdb = load();
   const options: Parameters<typeof lmdb.open>[0] & { readonly maxFreeSpaceToRetain: number } = {
     path: directory,
@@ -86,7 +99,7 @@ export async function openLmdb(directory: string): Promise<LmdbStore> {
     maxReaders: READERS_MAX,
     maxDbs: 1,
     pageSize: TREE_PAGE_BYTES,
-    mapSize: mapBytes(),
+    mapSize,
   };
   // The package's declarations lack `transaction` on reads, `lastSize` and `maxFreeSpaceToRetain`.
   const store = lmdb.open(options) as unknown as LmdbStore;
@@ -144,7 +157,7 @@ function load(): typeof import("lmdb") {
     return createRequire(import.meta.url)("lmdb") as typeof import("lmdb");
   } catch (error) {
     const platform = `${process.platform}-${process.arch}`;
-    const advice = "install without leaving out optional dependencies, on Linux with glibc, macOS or Windows";
+    const advice = "install without leaving out optional dependencies, on Linux, macOS or Windows";
     const message = `Cannot load the storage engine: lmdb has no binary for ${platform}; ${advice}`;
     throw new AlthingError("CONFIG_INVALID", message, { details: { platform }, cause: error });
   }

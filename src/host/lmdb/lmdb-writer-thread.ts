@@ -3,11 +3,11 @@
  * tree and syncs it. The package's own asynchronous batches would cost the event loop about two microseconds a put, and
  * its asynchronous transactions let other reads see uncommitted data.
  */
-import { statfsSync } from "node:fs";
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
+import { diskSpaceSync } from "../disk-space.ts";
 import { unpackBatch } from "./lmdb-batch.ts";
 import { lmdbError, lmdbWriteError } from "./lmdb-error.ts";
 import { type LmdbStore, openLmdb, prepareLmdb } from "./lmdb-native.ts";
@@ -50,11 +50,6 @@ function deleteRange(store: LmdbStore, from: Uint8Array, to: Uint8Array): void {
   }
 }
 
-function freeBytes(directory: string): number {
-  const stats = statfsSync(directory);
-  return stats.bavail * stats.bsize;
-}
-
 let opened: { readonly directory: string; readonly store: LmdbStore } | undefined;
 const gate = workerData as WriteGate; // passed by `lmdb-writer.ts`
 
@@ -80,7 +75,7 @@ async function execute(request: WriterRequest): Promise<void> {
         duringWrite(gate, () => writeBatch(store, request.batch));
       } catch (error) {
         if (error instanceof AlthingError) throw error;
-        throw lmdbWriteError(`write to ${directory}`, error, freeBytes(directory));
+        throw lmdbWriteError(`write to ${directory}`, error, diskSpaceSync(directory).freeBytes);
       } finally {
         // This thread creates so little garbage that its collector would free a batch only after hundreds more.
         request.batch.buffer.transfer(0);

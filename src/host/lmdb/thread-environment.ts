@@ -1,5 +1,5 @@
 /** The environment variables of the threads that open LMDB. A thread has its own copy of them. */
-import { getCompileCacheDir } from "node:module";
+import nodeModule from "node:module";
 import { dirname } from "node:path";
 
 /**
@@ -7,7 +7,7 @@ import { dirname } from "node:path";
  * `lmdb` package loads a serializer with a native part, which we never use, because all our values are bytes.
  */
 export function threadEnvironment(): NodeJS.ProcessEnv {
-  const cache = getCompileCacheDir(); // undefined in an application that has none
+  const cache = nodeModule.getCompileCacheDir?.(); // undefined in an application that has none, and on Deno
   return {
     ...process.env,
     MSGPACKR_NATIVE_ACCELERATION_DISABLED: "true",

@@ -12,13 +12,14 @@
  */
 
 import { closeSync, openSync, readdirSync, readSync, rmSync, statSync } from "node:fs";
-import { mkdir, open, rm, statfs } from "node:fs/promises";
+import { mkdir, open, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { isError } from "../../base/realm.ts";
 import { awaitDescriptor } from "../await-descriptor.ts";
 import { diskError } from "../disk-error.ts";
+import { diskSpace } from "../disk-space.ts";
 import { syncDirectory } from "../sync-directory.ts";
 
 const DIRECTORY = "segments";
@@ -132,8 +133,7 @@ export class ValueFiles extends ValueFileReader {
 
   async freeBytes(): Promise<number> {
     try {
-      const { bavail, bsize } = await statfs(this.#environment);
-      return bavail * bsize;
+      return (await diskSpace(this.#environment)).freeBytes;
     } catch (error) {
       throw diskError(`measure the free space of ${this.#environment}`, error);
     }

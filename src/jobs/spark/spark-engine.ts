@@ -5,7 +5,7 @@
  * spark/same-output. Tasks get the same commands and run the same code as locally, so the output files are identical.
  */
 import { mkdir, writeFile } from "node:fs/promises";
-import { findPackageJSON } from "node:module";
+import nodeModule from "node:module";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { assert } from "../../base/assert.ts";
@@ -83,7 +83,7 @@ export class SparkEngine {
     await mkdir(this.#directory, { mode: 0o700 });
     await this.#submit.start();
     const [own, task] = [fileURLToPath(mapreduceModule), fileURLToPath(siblingModule(import.meta.url, "spark-task"))];
-    const root = dirname(findPackageJSON(mapreduceModule) ?? own);
+    const root = dirname(nodeModule.findPackageJSON(mapreduceModule) ?? own);
     const files = runtimeFiles(root, [own, task, executorModule]);
     files[PROGRAM_FILE] = join(this.#directory, PROGRAM_FILE);
     await writeFile(files[PROGRAM_FILE], this.#program);
