@@ -193,8 +193,14 @@ export class DevCluster {
 
   /** Suspends or resumes the process. To the other nodes, a suspended node looks like a machine that hangs. */
   pause(id: number, isPaused: boolean): void {
-    const process = this.#runningProcess(isPaused ? "pause" : "resume", id);
-    process.kill(isPaused ? "SIGSTOP" : "SIGCONT");
+    const doing = isPaused ? "pause" : "resume";
+    if (process.platform === "win32") {
+      const next = "cut the node off from the others, or kill it";
+      throw new CliFailure("conflict", `Cannot ${doing} node ${id}: Windows has no signal that suspends a process`, {
+        next,
+      });
+    }
+    this.#runningProcess(doing, id).kill(isPaused ? "SIGSTOP" : "SIGCONT");
     this.#mark(this.#paused, id, isPaused);
   }
 

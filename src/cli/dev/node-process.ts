@@ -87,8 +87,12 @@ export class NodeProcess {
 
   /** Requests a graceful shutdown, and kills the node after `graceMs`. */
   async stop(graceMs: number): Promise<NodeExit> {
-    this.kill("SIGTERM");
-    this.kill("SIGCONT"); // a suspended process would not handle SIGTERM
+    if (process.platform === "win32") {
+      this.#child.stdin?.end(); // every signal would end the process at once
+    } else {
+      this.kill("SIGTERM");
+      this.kill("SIGCONT"); // a suspended process would not handle SIGTERM
+    }
     const timer = setTimeout(() => this.kill("SIGKILL"), graceMs);
     try {
       return await this.exited;
