@@ -1,4 +1,16 @@
-/** Builds the console, as a fresh clone requires. `npm ci` runs it. */
+/**
+ * The script `prepare`. After `npm ci` in a clone it builds the console, because the rest runs from its sources. For
+ * another project that installs the clone, as from a Git URL, it builds the whole package: npm runs no `prepack` then.
+ */
+import { execSync } from "node:child_process";
+import { realpathSync } from "node:fs";
+import { root } from "./lib/repository.ts";
 
-// `npx althing` links the clone into npm's cache, which runs this script before every command.
-if (process.env["npm_command"] !== "exec") await import("./console.ts");
+const { npm_command: command = "", npm_config_local_prefix: project } = process.env;
+
+// `npx althing` links the clone into npm's cache, which runs this script before every command. For the other two
+// commands, `prepack` has built the package.
+if (!["exec", "pack", "publish"].includes(command)) {
+  if (project !== undefined && realpathSync(project) === realpathSync(root)) await import("./console.ts");
+  else execSync("npm run build", { cwd: root, stdio: "inherit" });
+}
