@@ -13,6 +13,9 @@ const tier = tiers.find((name) => name === process.env["ALTHING_TIER"]);
 // The cache also holds each module without its types. Workers, their threads and child processes load three times as fast.
 process.env["NODE_COMPILE_CACHE"] ??= join(import.meta.dirname, "node_modules/.cache/node-compile-cache");
 
+// No test may ask the metadata service of the machine that it runs on for credentials.
+process.env["AWS_EC2_METADATA_DISABLED"] = "true";
+
 /** A time limit detects a test that hangs. It says nothing about speed: under load, a test of one second has taken a minute. */
 const HANGS_AFTER_MS = 300_000;
 

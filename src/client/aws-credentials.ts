@@ -2,35 +2,83 @@
  * Finds the endpoint, the region and the credentials for an S3 server, in the order of the AWS SDKs: the environment,
  * a profile of the shared files, a web identity token, a container's endpoint, and the metadata of an EC2 instance.
  * Source  AWS SDKs and Tools Reference Guide: "Standardized credential providers", "Shared config files".
- * Leaves  profiles that assume a role or use IAM Identity Center to the AWS CLI, which also keeps their sessions.
+ * Owns    the settings and keys that are written down, the choice of one source, and the time of a renewal.
+ * Leaves  all sources that issue credentials to the providers of the AWS SDK, an optional peer dependency. Its default
+ *         chain is not used, because that tries the next identity if a configured source fails.
  */
 
-import { exec, execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { AlthingError, messageOf } from "../base/errors.ts";
-import { redactedUrl } from "../base/redacted-url.ts";
-import { fieldOf, jsonOf } from "./http/response-error.ts";
-import type { S3Access } from "./s3-client.ts";
+import { fieldOf } from "./http/response-error.ts";
+import type { S3Access, S3Source } from "./s3-client.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
-type Key = Pick<S3Access, "accessKey" | "sessionToken">;
 type Settings = ReadonlyMap<string, string>;
+type Providers = typeof import("@aws-sdk/credential-providers");
+type Credentials = Awaited<ReturnType<ReturnType<Providers["fromIni"]>>>;
 
-const METADATA_TIMEOUT_MS = 1_000;
+export interface FoundS3Access {
+  /** Without a key, requests are not signed. */
+  readonly access: S3Access;
+  /** Undefined: the source names no time. */
+  readonly expiresAtMs: number | undefined;
+}
+
 const TIMEOUT_MS = 30_000;
+/** As in the AWS SDK, credentials are renewed this long before they expire. */
+const MARGIN_MS = 5 * 60_000;
+/** The least time between renewals, for a source that fails or still issues the old credentials. */
+const PAUSE_MS = 10_000;
+const METADATA = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
+const INSTALL = "npm install @aws-sdk/credential-providers";
+const ISSUERS = ["credential_process", "sso_session", "sso_start_url", "login_session"];
 
-/** Without credentials, requests are not signed. Fails with CONFIG_INVALID if a configured source fails. */
-export async function findS3Access(given: Environment): Promise<S3Access> {
+/**
+ * Finds the access on first use, and again before it expires or after a server has rejected it. Fails as `findS3Access`
+ * does, and with `needsKey` also if there are no credentials.
+ */
+export function s3SourceOf(env: Environment, { needsKey = false }: { readonly needsKey?: boolean } = {}): S3Source {
+  let found: FoundS3Access | undefined;
+  let renewAtMs = 0;
+  let renewal: Promise<S3Access> | undefined;
+  const renew = async (): Promise<S3Access> => {
+    try {
+      const fresh = await findS3Access(env);
+      if (fresh.access.accessKey === undefined && (needsKey || found?.access.accessKey !== undefined)) {
+        const next = `Give this machine a key, a profile or a role; a role needs \`${INSTALL}\``;
+        throw new AlthingError("CONFIG_INVALID", `Cannot get AWS credentials: no source has any. ${next}`);
+      }
+      found = fresh;
+    } catch (error) {
+      if (found?.expiresAtMs === undefined || found.expiresAtMs <= Date.now()) throw error;
+    }
+    const { access, expiresAtMs } = found;
+    // A key without a time may be replaced in its file.
+    const dueMs = expiresAtMs === undefined ? Date.now() + MARGIN_MS : expiresAtMs - MARGIN_MS;
+    renewAtMs = Math.max(dueMs, Date.now() + PAUSE_MS);
+    return access;
+  };
+  return async (expiredToken) => {
+    const isRejected = expiredToken !== undefined && expiredToken === found?.access.sessionToken;
+    if (found !== undefined && !isRejected && Date.now() < renewAtMs) return found.access;
+    renewal ??= renew().finally(() => {
+      renewal = undefined;
+    });
+    return await renewal;
+  };
+}
+
+/** Fails with CONFIG_INVALID if a configured source fails. The providers read their settings from `process.env`. */
+export async function findS3Access(given: Environment): Promise<FoundS3Access> {
   const env: Environment = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== ""));
   const name = env["AWS_PROFILE"] ?? "default";
   const profile = await profileOf(env, name);
   const region = env["AWS_REGION"] ?? env["AWS_DEFAULT_REGION"] ?? profile.get("region");
   const endpoint = env["AWS_ENDPOINT_URL_S3"] ?? env["AWS_ENDPOINT_URL"] ?? profile.get("endpoint_url");
-  const sources: readonly (readonly [source: string, find: () => Promise<Key | undefined> | Key | undefined])[] = [
-    ["the environment", () => keyOf(env["AWS_ACCESS_KEY_ID"], env["AWS_SECRET_ACCESS_KEY"], env["AWS_SESSION_TOKEN"])],
+  const sources: readonly (readonly [string, () => Promise<Credentials | undefined> | Credentials | undefined])[] = [
+    ["the environment", () => keyIn((setting) => env[setting.toUpperCase()])],
     [`the profile ${name}`, () => ofProfile(env, name, profile)],
     ["AWS_WEB_IDENTITY_TOKEN_FILE", () => ofWebIdentity(env, region)],
     ["the container's endpoint", () => ofContainer(env)],
@@ -39,37 +87,41 @@ export async function findS3Access(given: Environment): Promise<S3Access> {
   ];
   for (const [source, find] of sources) {
     try {
-      const key = await find();
-      if (key !== undefined) return { endpoint, region, ...key };
+      const found = await find();
+      if (found === undefined) continue;
+      const { accessKeyId: id, secretAccessKey: secret, sessionToken, expiration } = found;
+      return {
+        access: { endpoint, region, accessKey: { id, secret }, sessionToken },
+        expiresAtMs: expiration?.getTime(),
+      };
     } catch (cause) {
       const next = "Correct that, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-      const message = `Cannot get AWS credentials from ${source}: ${messageOf(cause).trim()}. ${next}`;
+      const message = `Cannot get AWS credentials from ${source}: ${messageOf(cause).trim().replace(/\.$/, "")}. ${next}`;
       throw new AlthingError("CONFIG_INVALID", message, { cause });
     }
   }
-  return { endpoint, region };
+  return { access: { endpoint, region }, expiresAtMs: undefined };
 }
 
-const keyOf = (id: unknown, secret: unknown, token: unknown): Key | undefined =>
-  typeof id === "string" && typeof secret === "string"
-    ? { accessKey: { id, secret }, sessionToken: typeof token === "string" ? token : undefined }
-    : undefined;
+function keyIn(get: (setting: string) => string | undefined): Credentials | undefined {
+  const [accessKeyId, secretAccessKey] = [get("aws_access_key_id"), get("aws_secret_access_key")];
+  const sessionToken = get("aws_session_token");
+  if (accessKeyId === undefined || secretAccessKey === undefined) return undefined;
+  return { accessKeyId, secretAccessKey, ...(sessionToken !== undefined && { sessionToken }) };
+}
 
-/** The text may contain secrets, so no error quotes it. */
-function keyIn(text: string): Key {
-  const json = jsonOf(Buffer.from(text));
-  const token = fieldOf(json, "SessionToken") ?? fieldOf(json, "Token");
-  const key = keyOf(fieldOf(json, "AccessKeyId"), fieldOf(json, "SecretAccessKey"), token);
-  if (key === undefined) throw new Error("its response has no AccessKeyId and SecretAccessKey");
-  return key;
+function sharedFiles(env: Environment): { readonly configFilepath: string; readonly filepath: string } {
+  const directory = join(env["HOME"] ?? homedir(), ".aws");
+  return {
+    configFilepath: env["AWS_CONFIG_FILE"] ?? join(directory, "config"),
+    filepath: env["AWS_SHARED_CREDENTIALS_FILE"] ?? join(directory, "credentials"),
+  };
 }
 
 async function profileOf(env: Environment, name: string): Promise<Settings> {
-  const directory = join(env["HOME"] ?? homedir(), ".aws");
-  const config = env["AWS_CONFIG_FILE"] ?? join(directory, "config");
-  const credentials = env["AWS_SHARED_CREDENTIALS_FILE"] ?? join(directory, "credentials");
+  const { configFilepath, filepath } = sharedFiles(env);
   const sections = name === "default" ? [name, `profile ${name}`] : [`profile ${name}`];
-  return new Map([...(await settingsIn(config, sections)), ...(await settingsIn(credentials, [name]))]);
+  return new Map([...(await settingsIn(configFilepath, sections)), ...(await settingsIn(filepath, [name]))]);
 }
 
 /** Omits nested settings, which are more indented than the setting that they belong to. */
@@ -92,71 +144,45 @@ async function settingsIn(file: string, sections: readonly string[]): Promise<Se
   return settings;
 }
 
-async function ofProfile(env: Environment, name: string, profile: Settings): Promise<Key | undefined> {
-  if (profile.size === 0 && "AWS_PROFILE" in env) throw new Error("it does not exist");
-  const options = { env, timeout: TIMEOUT_MS };
-  if (["role_arn", "sso_session", "sso_start_url", "login_session"].some((setting) => profile.has(setting))) {
-    const args = ["configure", "export-credentials", "--profile", name, "--format", "process"];
-    const { stdout } = await promisify(execFile)("aws", args, options).catch((error: unknown) => {
-      throw fieldOf(error, "code") === "ENOENT"
-        ? new Error("it needs version 2 of the AWS CLI, which is not installed")
-        : error;
-    });
-    return keyIn(stdout);
+async function providers(): Promise<Providers> {
+  try {
+    return await import("@aws-sdk/credential-providers");
+  } catch (cause) {
+    if (fieldOf(cause, "code") !== "ERR_MODULE_NOT_FOUND") throw cause;
+    throw new Error(`it needs a package that is not installed; run \`${INSTALL}\``, { cause });
   }
-  const key = keyOf(
-    profile.get("aws_access_key_id"),
-    profile.get("aws_secret_access_key"),
-    profile.get("aws_session_token"),
-  );
-  const command = profile.get("credential_process");
-  return key ?? (command === undefined ? undefined : keyIn((await promisify(exec)(command, options)).stdout));
 }
 
-async function ofWebIdentity(env: Environment, region = "us-east-1"): Promise<Key | undefined> {
-  const { AWS_WEB_IDENTITY_TOKEN_FILE: file, AWS_ROLE_ARN: role, AWS_ROLE_SESSION_NAME: session = "althing-job" } = env;
-  if (file === undefined || role === undefined) return undefined;
-  const url = env["AWS_ENDPOINT_URL_STS"] ?? env["AWS_ENDPOINT_URL"] ?? `https://sts.${region}.amazonaws.com`;
-  const body = new URLSearchParams({
-    ...{ Action: "AssumeRoleWithWebIdentity", Version: "2011-06-15", RoleArn: role, RoleSessionName: session },
-    WebIdentityToken: (await readFile(file, "utf8")).trim(),
-  });
-  const xml = await textAt(url, { method: "POST", body });
-  const element = (tag: string): string | undefined => new RegExp(`<${tag}>([^<]*)`).exec(xml)?.[1]?.trim();
-  const key = keyOf(element("AccessKeyId"), element("SecretAccessKey"), element("SessionToken"));
-  if (key === undefined) throw new Error(`the response of ${url} has no credentials`);
-  return key;
+/** By default, the SDK waits for STS forever. */
+const requestHandler = { connectionTimeout: TIMEOUT_MS, socketTimeout: TIMEOUT_MS };
+
+async function ofProfile(env: Environment, name: string, profile: Settings): Promise<Credentials | undefined> {
+  if (profile.size === 0 && "AWS_PROFILE" in env) throw new Error("it does not exist");
+  if (!profile.has("role_arn")) {
+    const key = keyIn((setting) => profile.get(setting));
+    if (key !== undefined || !ISSUERS.some((setting) => profile.has(setting))) return key;
+  }
+  const options = { profile: name, ...sharedFiles(env), ignoreCache: true, clientConfig: { requestHandler } };
+  return await (await providers()).fromIni(options)();
 }
 
-async function ofContainer(env: Environment): Promise<Key | undefined> {
-  const { AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: path, AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: file } = env;
-  const url = path === undefined ? env["AWS_CONTAINER_CREDENTIALS_FULL_URI"] : `http://169.254.170.2${path}`;
-  if (url === undefined) return undefined;
-  const { protocol, hostname } = new URL(url);
-  const isLocal = /^(localhost|127(\.\d+){3}|\[::1\]|169\.254\.170\.23?|\[fd00:ec2::23\])$/.test(hostname);
-  if (protocol !== "https:" && !isLocal) throw new Error(`${redactedUrl(url)} is neither local nor HTTPS`);
-  const token = file === undefined ? env["AWS_CONTAINER_AUTHORIZATION_TOKEN"] : (await readFile(file, "utf8")).trim();
-  return keyIn(await textAt(url, { headers: token === undefined ? {} : { authorization: token } }));
+async function ofWebIdentity(env: Environment, region = "us-east-1"): Promise<Credentials | undefined> {
+  if (!("AWS_WEB_IDENTITY_TOKEN_FILE" in env && "AWS_ROLE_ARN" in env)) return undefined;
+  return await (await providers()).fromTokenFile({ clientConfig: { region, requestHandler } })();
 }
 
-const METADATA = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
+async function ofContainer(env: Environment): Promise<Credentials | undefined> {
+  const isNamed = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI" in env || "AWS_CONTAINER_CREDENTIALS_FULL_URI" in env;
+  return isNamed ? await (await providers()).fromHttp({})() : undefined;
+}
 
-/** IMDSv2. Undefined: this is no EC2 instance, or it has no role. */
-async function ofInstance(env: Environment): Promise<Key | undefined> {
+/** Undefined: this is no EC2 instance, it has no role, or the providers are not installed. */
+async function ofInstance(env: Environment): Promise<Credentials | undefined> {
   if (env["AWS_EC2_METADATA_DISABLED"]?.toLowerCase() === "true") return undefined;
-  const base = `${(env[METADATA] ?? "http://169.254.169.254").replace(/\/$/, "")}/latest`;
-  const request = { method: "PUT", headers: { "x-aws-ec2-metadata-token-ttl-seconds": "60" } };
-  const timeoutMs = METADATA in env ? TIMEOUT_MS : METADATA_TIMEOUT_MS;
-  const token = await textAt(`${base}/api/token`, request, timeoutMs).catch(() => undefined);
-  if (token === undefined) return undefined;
-  const roles = `${base}/meta-data/iam/security-credentials/`;
-  const headers = { "x-aws-ec2-metadata-token": token };
-  const role = await textAt(roles, { headers }).catch(() => undefined);
-  return role === undefined ? undefined : keyIn(await textAt(roles + role.trim(), { headers }));
-}
-
-async function textAt(url: string, request: RequestInit, timeoutMs = TIMEOUT_MS): Promise<string> {
-  const response = await fetch(url, { ...request, signal: AbortSignal.timeout(timeoutMs) });
-  if (!response.ok) throw new Error(`${url} responded with ${response.status}`);
-  return await response.text();
+  try {
+    return await (await providers()).fromInstanceMetadata()();
+  } catch (error) {
+    if (METADATA in env) throw error;
+    return undefined;
+  }
 }

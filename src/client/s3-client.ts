@@ -1,6 +1,7 @@
 /**
  * Requests to any S3 server, for jobs and for backups.
- * Source  Amazon S3 API Reference: ListObjectsV2; "Best practices design patterns" (timeouts and retries).
+ * Source  Amazon S3 API Reference: ListObjectsV2; "Best practices design patterns" (timeouts and retries); "Error
+ *         responses" (redirects and expired tokens).
  */
 
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
@@ -10,7 +11,7 @@ import { Retries } from "../ports/retry.ts";
 import { encode } from "../protocols/aws/signature.ts";
 import { childOf, childrenOf, readXml, textOf } from "../protocols/aws/xml-reader.ts";
 import { type HttpResponse, HttpTransport } from "./http/transport.ts";
-import type { AccessKey } from "./request-signer.ts";
+import { type AccessKey, RequestSigner } from "./request-signer.ts";
 
 export interface S3Access {
   /** As in `https://s3.example.com`. Default: Amazon's for the region. */
@@ -22,6 +23,9 @@ export interface S3Access {
   /** The session token of temporary credentials. */
   readonly sessionToken?: string | undefined;
 }
+
+/** Returns the access for the next request. `expiredToken`: a session token that the server has rejected. */
+export type S3Source = (expiredToken?: string) => Promise<S3Access>;
 
 export interface S3Call {
   /** Completes "Cannot …" in error messages. */
@@ -52,6 +56,10 @@ export interface S3Object {
 export const S3_ATTEMPTS = 5;
 const RETRY_POLICY = { maxAttempts: S3_ATTEMPTS, initialDelayMs: 50, maxDelayMs: 3_000, factor: 5 } as const;
 const IDLE_TIMEOUT_MS = 30_000;
+const DEFAULT_REGION = "us-east-1";
+const EXPIRED: readonly unknown[] = ["ExpiredToken", "TokenRefreshRequired"];
+const NOT_SIGNED =
+  "the request was not signed, because no AWS credentials were found (a role needs @aws-sdk/credential-providers)";
 const NOT_IMPLEMENTED = 501;
 const INSUFFICIENT_STORAGE = 507;
 const ports = { clock: new NodeClock({ keepsAlive: true }) };
@@ -61,15 +69,21 @@ const RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
 export const objectTarget = (key: string): string => `/${key.split("/").map(encode).join("/")}`;
 
 export class S3Client {
-  readonly #access: S3Access;
+  readonly #source: S3Source;
   readonly #transport: HttpTransport;
+  /** The regions of the buckets for which the server has named another one than the access does. */
+  readonly #regions = new Map<string, string>();
+  /** A signer caches its derived key. */
+  #signing: { readonly key: AccessKey; readonly region: string; readonly signer: RequestSigner } | undefined;
 
   /** `ca`: the certificates that verify the server, in PEM. Default: those of Node.js. */
-  constructor(access: S3Access, options: { readonly ca?: string | undefined; readonly idleTimeoutMs?: number } = {}) {
-    const { accessKey, region } = access;
+  constructor(
+    access: S3Access | S3Source,
+    options: { readonly ca?: string | undefined; readonly idleTimeoutMs?: number } = {},
+  ) {
     const { ca, idleTimeoutMs = IDLE_TIMEOUT_MS } = options;
-    this.#access = access;
-    this.#transport = new HttpTransport({ credentials: { accessKey, ca }, region, idleTimeoutMs });
+    this.#source = typeof access === "function" ? access : () => Promise.resolve(access);
+    this.#transport = new HttpTransport({ credentials: { ca }, idleTimeoutMs });
   }
 
   /** Resolves with a successful response. Fails with the error of `rejected`, ABORTED, or TIMEOUT after retries. */
@@ -86,12 +100,17 @@ export class S3Client {
   async #request<T>(request: S3Request, read: (response: HttpResponse) => T | Promise<T>): Promise<T> {
     const { action, bucket, method = "GET", target, headers = {}, body, timeoutMs } = request;
     const signal = request.signal ?? (timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs));
-    const { sessionToken } = this.#access;
-    const { url, front } = addressOf(this.#access, bucket);
-    const all = sessionToken === undefined ? headers : { ...headers, "x-amz-security-token": sessionToken };
-    const sent = { method, path: `${front}${target}`, headers: all, body, signal, readOnly: true };
     const retries = new Retries(ports, { ...RETRY_POLICY, signal });
+    let expiredToken: string | undefined;
+    let isRedirected = false;
     for (;;) {
+      const access = await this.#source(expiredToken);
+      const { accessKey, sessionToken } = access;
+      const region = this.#regions.get(bucket) ?? access.region ?? DEFAULT_REGION;
+      const { url, front } = addressOf({ ...access, region }, bucket);
+      const all = sessionToken === undefined ? headers : { ...headers, "x-amz-security-token": sessionToken };
+      const signer = accessKey && this.#signerFor(accessKey, region);
+      const sent = { method, path: `${front}${target}`, headers: all, body, signal, signer, readOnly: true };
       let reason: string;
       let rejectedWith: number | undefined;
       try {
@@ -103,6 +122,18 @@ export class S3Client {
           (name) => new RegExp(`<${name}>([^<]{0,300}[^<.])`).exec(text)?.[1] ?? [],
         );
         reason = `${url} responded with ${[status, ...details].join(", ")}`;
+        const actual = redirectedRegion(response, text) ?? region;
+        if (actual !== region && !isRedirected) {
+          this.#regions.set(bucket, actual);
+          isRedirected = true;
+          continue;
+        }
+        if (actual !== region) reason += `; it names the region ${actual}`;
+        if (status === 403 && accessKey === undefined) reason += `; ${NOT_SIGNED}`;
+        if (EXPIRED.includes(details[0]) && sessionToken !== undefined && expiredToken === undefined) {
+          expiredToken = sessionToken;
+          continue;
+        }
         // S3 reports an upload that stalled as an error of the client, with the status 400.
         const isTransient = status >= 500 || status === 429 || details[0] === "RequestTimeout";
         if (!isTransient || status === NOT_IMPLEMENTED || status === INSUFFICIENT_STORAGE) rejectedWith = status;
@@ -114,6 +145,13 @@ export class S3Client {
       if (!(await retries.wait()))
         throw new AlthingError("TIMEOUT", `Cannot ${action}: ${reason}, ${retries.attempt} times`);
     }
+  }
+
+  #signerFor(key: AccessKey, region: string): RequestSigner {
+    const last = this.#signing;
+    if (last?.key.id === key.id && last.key.secret === key.secret && last.region === region) return last.signer;
+    this.#signing = { key, region, signer: new RequestSigner(key, region) };
+    return this.#signing.signer;
   }
 
   /** The objects whose keys begin with `prefix`, in key order. Fails as `send` does, and with REQUEST_INVALID. */
@@ -153,6 +191,13 @@ export class S3Client {
   }
 }
 
+/** The region that a redirect, or the rejection of a signature, names. It becomes part of a hostname. */
+function redirectedRegion({ status, headers }: HttpResponse, text: string): string | undefined {
+  if (status !== 301 && status !== 307 && status !== 400) return undefined;
+  const region = headers["x-amz-bucket-region"] ?? /<Region>([^<]*)/.exec(text)?.[1];
+  return typeof region === "string" && /^[\w-]{1,63}$/.test(region) ? region : undefined;
+}
+
 export async function textIn(response: HttpResponse): Promise<string> {
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -166,12 +211,13 @@ export async function textIn(response: HttpResponse): Promise<string> {
 
 /** Amazon has the bucket in the hostname, unless a dot in it would break the certificate; others in the path. */
 export function addressOf(
-  { endpoint, region = "us-east-1" }: S3Access,
+  { endpoint, region = DEFAULT_REGION }: S3Access,
   bucket: string,
 ): { readonly url: string; readonly front: string } {
+  const domain = `amazonaws.${region.startsWith("cn-") ? "com.cn" : region.startsWith("eusc-") ? "eu" : "com"}`;
   if (endpoint === undefined && !bucket.includes("."))
-    return { url: `https://${bucket}.s3.${region}.amazonaws.com`, front: "" };
-  const url = URL.parse(endpoint ?? `https://s3.${region}.amazonaws.com`);
+    return { url: `https://${bucket}.s3.${region}.${domain}`, front: "" };
+  const url = URL.parse(endpoint ?? `https://s3.${region}.${domain}`);
   if (url === null || !/^https?:$/.test(url.protocol))
     throw new AlthingError(
       "REQUEST_INVALID",

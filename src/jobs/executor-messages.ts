@@ -1,5 +1,6 @@
 /** The messages of an executor process: its initial command, then those of `mapreduce/master/task-messages.ts`. */
 
+import type { S3Access } from "../client/s3-client.ts";
 import type { StageDescription, TaskCommand, TaskReport } from "../mapreduce/master/task-messages.ts";
 import type { PackedProgram, StreamingCommands } from "./shipped-commands.ts";
 import type { ShippedProgram } from "./shipped-program.ts";
@@ -37,3 +38,17 @@ export interface ReadyReport {
 }
 
 export type ExecutorReport = ReadyReport | TaskReport;
+
+/** An executor that was loaded without `access.s3` asks before each request to S3, because its master renews the key. */
+export interface S3AccessRequest {
+  readonly type: "s3-access";
+  readonly id: number;
+  readonly expiredToken: string | undefined;
+}
+
+export interface S3AccessResponse {
+  readonly type: "s3-access";
+  readonly id: number;
+  /** A string says why there is none. */
+  readonly access: S3Access | string;
+}

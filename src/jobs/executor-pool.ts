@@ -1,6 +1,6 @@
 /** The executors of a job: starts as many as there is work for, and replaces those that exit. */
 import { join } from "node:path";
-import type { S3Access } from "../client/s3-client.ts";
+import type { S3Source } from "../client/s3-client.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import type { ExecutorListener, Executors, StageDescription, TaskCommand } from "../mapreduce/master/task-messages.ts";
 import type { Timer } from "../ports/clock.ts";
@@ -34,13 +34,14 @@ const clock = new NodeClock();
 export const loadTimeoutFor = (taskTimeoutMs: number): number => Math.max(LOAD_TIMEOUT_MS_MIN, taskTimeoutMs);
 
 export class ExecutorPool implements Executors {
-  #options: PoolOptions;
+  readonly #options: PoolOptions;
   readonly #executors = new Map<string, ExecutorProcess>();
   readonly #ready = new Set<string>();
   /** One for each process that has not exited, including those that were stopped. */
   readonly #exits = new Set<Promise<void>>();
   readonly #watch: NodeJS.Timeout;
   #listener: ExecutorListener | undefined;
+  #s3: S3Source | undefined;
   #size = 0;
   #count = 0;
   #earlyExits = 0;
@@ -88,10 +89,9 @@ export class ExecutorPool implements Executors {
     this.resize(this.#size);
   }
 
-  /** Replaces the executors by ones with this access to `s3://`. */
-  useS3(s3: S3Access): void {
-    this.#options = { ...this.#options, access: { ...this.#options.access, s3 } };
-    for (const name of [...this.#executors.keys()]) this.stop(name);
+  /** Gives the executors access to `s3://`, unless the options have one. */
+  useS3(source: S3Source): void {
+    this.#s3 = source;
   }
 
   close(): void {
@@ -117,6 +117,7 @@ export class ExecutorPool implements Executors {
       { directory, heapMb, sandbox, compileCache, reserveBytes: (runStorage?.reserveBytes ?? 0) / 2 },
       {
         onLine,
+        s3Access: async (expiredToken) => (await this.#s3?.(expiredToken)) ?? {},
         onReport: (report) => this.#onReport(name, report),
         onExit: (reason) => {
           loading?.cancel();

@@ -9,15 +9,18 @@ import { mkdirSync } from "node:fs";
 import type { Readable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { messageOf } from "../base/errors.ts";
+import type { S3Source } from "../client/s3-client.ts";
 import { withPipes } from "../host/child-pipes.ts";
 import { siblingModule } from "../host/sibling-module.ts";
 import { childEnvironment } from "./child-environment.ts";
 import { ConfinedChild, type ExecutorSandbox } from "./confined-child.ts";
-import type { ExecutorCommand, ExecutorReport } from "./executor-messages.ts";
+import type { ExecutorCommand, ExecutorReport, S3AccessRequest, S3AccessResponse } from "./executor-messages.ts";
 import { excessOf } from "./executor-usage.ts";
 
 export interface ExecutorHandlers {
   readonly onReport: (report: ExecutorReport) => void;
+  /** Only a process that is not confined can ask. */
+  readonly s3Access?: S3Source;
   /** Called for each line that the functions print. */
   readonly onLine: (line: string) => void;
   readonly onExit: (reason: string) => void;
@@ -66,7 +69,7 @@ export class ExecutorProcess {
     }
   }
 
-  #start(options: ExecutorOptions, { onReport, onLine, onExit }: ExecutorHandlers): void {
+  #start(options: ExecutorOptions, { onReport, s3Access, onLine, onExit }: ExecutorHandlers): void {
     const { directory, heapMb, sandbox, compileCache } = options;
     mkdirSync(directory, { recursive: true });
     const env = { ...childEnvironment(compileCache), TMPDIR: directory };
@@ -85,7 +88,11 @@ export class ExecutorProcess {
         // Its own process group: for executor/kills-descendants, and so that Ctrl-C does not end it before its master
         detached: true,
       });
-      withPipes(child).on("message", (report) => onReport(report as ExecutorReport)); // our own program sends them
+      withPipes(child).on("message", (received) => {
+        const message = received as ExecutorReport | S3AccessRequest; // our own program sends them
+        if (message.type === "s3-access") void this.#respond(message, s3Access);
+        else onReport(message);
+      });
     } else {
       const onViolation = (reason: string): void => this.kill(reason);
       const args = [...execArgv, executorModule];
@@ -126,6 +133,11 @@ export class ExecutorProcess {
       setTimeout(closePipes, LAST_LINES_MS).unref();
     });
     if (child.pid === undefined) setImmediate(end, null, null);
+  }
+
+  async #respond({ type, id, expiredToken }: S3AccessRequest, source: S3Source | undefined): Promise<void> {
+    const response: S3AccessResponse = { type, id, access: (await source?.(expiredToken).catch(messageOf)) ?? {} };
+    if (this.#child?.connected === true) this.#child.send(response, () => undefined);
   }
 
   send(command: ExecutorCommand): void {

@@ -8,7 +8,7 @@
  */
 
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { flushCompileCache, registerHooks } from "node:module";
+import nodeModule from "node:module";
 import { Socket } from "node:net";
 import { getPriority, setPriority } from "node:os";
 import { join } from "node:path";
@@ -52,11 +52,13 @@ import {
   type ExecutorReport,
   type LoadCommand,
   type ReadyReport,
+  type S3AccessResponse,
   WORK,
 } from "./executor-messages.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { pagesOf } from "./input-pages.ts";
 import { mapreduceModule } from "./mapreduce-module.ts";
+import { MasterS3Access } from "./master-s3-access.ts";
 import { readSplit } from "./read-split.ts";
 import { recordStarts } from "./record-starts.ts";
 import type { StreamingCommands } from "./shipped-commands.ts";
@@ -81,6 +83,7 @@ const ownDirectory = process.cwd();
 const channel = process.argv.includes(CONFINED_FLAG) ? new Socket({ fd: CHANNEL_FD }) : undefined;
 /** Under CPU contention, this gives a third of the share of other processes. */
 const NICENESS = 5;
+const masterS3 = new MasterS3Access();
 
 class Executor {
   #stages: readonly AnyJob[] = [];
@@ -134,7 +137,8 @@ class Executor {
     if (isNice === true) setPriority(Math.max(NICENESS, getPriority()));
     this.#directory = directory;
     this.#runStorage = runStorage;
-    this.#storages = new Storages(tokenFile === undefined ? access : { ...access, credentials: tokenIn(tokenFile) });
+    const own = tokenFile === undefined ? access : { ...access, credentials: tokenIn(tokenFile) };
+    this.#storages = new Storages(own, false, masterS3.source);
     this.#sides = new SideFiles(this.#storages, join(directory, "side"));
     let packed: ReadyReport["packed"];
     let fileHash: string | undefined;
@@ -143,16 +147,16 @@ class Executor {
       this.#stages = await loadStages(program);
       fileHash = hashOf(readFileSync(program, "utf8"));
       packed = imports && packedBy(imports, program);
-      flushCompileCache(); // Node.js does it when a process exits, but executors are killed
+      nodeModule.flushCompileCache?.(); // Node.js does it when a process exits, but executors are killed
     } else if ("unpackedIn" in program) {
       await import(mapreduceModule);
       // Before the job's modules load: each job has its own directory, so their entries would never be used or removed.
-      flushCompileCache();
+      nodeModule.flushCompileCache?.();
       this.#stages = await loadStages(useShipped(program, mapreduceModule));
     } else {
       this.#commands = program;
       this.#stages = [streamingJob(program)];
-      flushCompileCache();
+      nodeModule.flushCompileCache?.();
     }
     // Fails now, and not in each task
     for (const stage of this.#stages) if (stage.reduce !== undefined) shufflePlan(stage);
@@ -482,7 +486,7 @@ const tokenIn = (file: string): ClusterAccess["credentials"] => ({ token: () => 
 
 /** Resolves `althing/mapreduce` to this program's copy, so the package need not be installed next to the job. */
 function registerOwnModule(): void {
-  registerHooks({
+  nodeModule.registerHooks?.({
     resolve: (specifier, context, next) =>
       specifier === "althing/mapreduce" ? { url: mapreduceModule, shortCircuit: true } : next(specifier, context),
   });
@@ -516,7 +520,9 @@ if (channel !== undefined) {
 } else if (process.send !== undefined) {
   registerOwnModule();
   const executor = new Executor();
-  process.on("message", (command: ExecutorCommand) => void executor.do(command));
+  process.on("message", (message: ExecutorCommand | S3AccessResponse) =>
+    message.type === "s3-access" ? masterS3.receive(message) : void executor.do(message),
+  );
   process.on("disconnect", exitWithGroup);
   exitWithParent();
 }

@@ -1,10 +1,24 @@
 /** Local files. Reads are synchronous: a task has nothing else to do, and a cached page costs less than a promise. */
 
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
-import { chmod, chown, copyFile, mkdir, open, readdir, realpath, rename, rm, stat, unlink } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import {
+  chmod,
+  chown,
+  copyFile,
+  mkdir,
+  open,
+  readdir,
+  realpath,
+  rename,
+  rm,
+  rmdir,
+  stat,
+  unlink,
+} from "node:fs/promises";
+import { dirname, join, sep } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import { errnoOf } from "../host/disk-error.ts";
+import { syncDirectory } from "../host/sync-directory.ts";
 import {
   fixedPart,
   inputChanged,
@@ -15,6 +29,10 @@ import {
 } from "../mapreduce/job-storage.ts";
 
 const PAGE_BYTES = 1024 * 1024;
+const isWindows = process.platform === "win32";
+
+/** Patterns, partition directories and staging split a path at `/`, which Windows accepts too. */
+export const withSlashes = (path: string): string => path.replaceAll(sep, "/");
 
 export class LocalStorage implements JobStorage {
   async list(path: string): Promise<readonly StoredFile[]> {
@@ -27,7 +45,7 @@ export class LocalStorage implements JobStorage {
     const found = await statOf(path);
     if (found === undefined) return [];
     if (!found.isDirectory()) return await infos([path]);
-    return await infos((await below(path)).map((name) => join(path, name)));
+    return await infos((await below(path)).map((name) => withSlashes(join(path, name))));
   }
 
   async *read(
@@ -65,7 +83,8 @@ export class LocalStorage implements JobStorage {
       await copyFile(localFile, path); // the task's directory is on another disk
       await unlink(localFile);
     }
-    await sync(path);
+    await using file = await open(path, isWindows ? "r+" : "r"); // Windows syncs only a file that is open for writing
+    await file.sync();
   }
 
   async renameFile(from: string, to: string): Promise<void> {
@@ -82,15 +101,16 @@ export class LocalStorage implements JobStorage {
       // The rename needs write permission for the directory itself.
       if (replaced.mode !== made.mode) await chmod(from, (Number(replaced.mode) & 0o7777) | 0o700);
     }
-    await sync(from);
+    await syncDirectory(from);
     try {
+      if (isWindows && replaced !== undefined) await removeEmpty(to);
       await rename(from, to); // replaces only an empty directory
     } catch (error) {
       const exists = ["ENOTEMPTY", "EEXIST", "ENOTDIR"].includes(errnoOf(error));
       if (exists) throw new AlthingError("ALREADY_EXISTS", `Cannot write ${to}: it exists`, { cause: error });
       throw error;
     }
-    await sync(dirname(to));
+    await syncDirectory(dirname(to));
   }
 
   async removeFolder(path: string): Promise<void> {
@@ -111,7 +131,7 @@ async function below(directory: string, ancestors: readonly string[] = []): Prom
     if (isHidden(entry.name)) continue;
     const path = join(directory, entry.name);
     if (!(entry.isSymbolicLink() ? await stat(path) : entry).isDirectory()) names.push(entry.name);
-    else for (const name of await below(path, [...ancestors, real])) names.push(join(entry.name, name));
+    else for (const name of await below(path, [...ancestors, real])) names.push(`${entry.name}/${name}`);
   }
   return names;
 }
@@ -146,7 +166,8 @@ async function statOf(path: string): Promise<Awaited<ReturnType<typeof stat>> | 
   }
 }
 
-async function sync(path: string): Promise<void> {
-  await using file = await open(path, "r");
-  await file.sync();
+/** Windows renames no directory onto another one, and reports ENOENT if `rmdir` meets a file. */
+async function removeEmpty(directory: string): Promise<void> {
+  if (!(await stat(directory)).isDirectory()) throw Object.assign(new Error("it is a file"), { code: "ENOTDIR" });
+  await rmdir(directory);
 }

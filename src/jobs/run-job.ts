@@ -7,7 +7,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { mkdtemp, rm, statfs, writeFile } from "node:fs/promises";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { availableParallelism, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { assert } from "../base/assert.ts";
@@ -15,7 +15,8 @@ import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { notify } from "../base/notify.ts";
 import type { Credentials } from "../client/credentials.ts";
 import { endpointList } from "../client/endpoint-url.ts";
-import type { S3Access } from "../client/s3-client.ts";
+import type { S3Access, S3Source } from "../client/s3-client.ts";
+import { diskSpace } from "../host/disk-space.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { settingRanges } from "../mapreduce/cluster/row-schemas.ts";
 import type { Counters } from "../mapreduce/engine/task.ts";
@@ -52,6 +53,7 @@ import {
 } from "./job-locations.ts";
 import type { JobResult, RunJobOptions, SubmitOptions } from "./job-options.ts";
 import { deliverHere } from "./local-delivery.ts";
+import { withSlashes } from "./local-storage.ts";
 import { type PackedProgram, packCommands, type StreamingCommands } from "./shipped-commands.ts";
 import { hashOf } from "./shipped-program.ts";
 import { withSideFiles } from "./side-files.ts";
@@ -120,8 +122,11 @@ async function runWithPool(
   const directory = await mkdtemp(join(tmpdir(), TEMPORARY));
   await claimDirectory(directory, TEMPORARY);
   const access = { ...cluster, s3: options.s3 };
-  const findS3 = async () =>
-    await (await import("../client/aws-credentials.ts")).findS3Access(options.env ?? process.env);
+  let source: Promise<S3Source> | undefined;
+  const findS3: S3Source = async (expiredToken) => {
+    source ??= import("../client/aws-credentials.ts").then(({ s3SourceOf }) => s3SourceOf(options.env ?? process.env));
+    return await (await source)(expiredToken);
+  };
   const storages = new Storages(access, options.clusterOptional, findS3, cwd);
   const stuck = new AbortController();
   const signal = AbortSignal.any([stuck.signal, options.signal]);
@@ -251,7 +256,7 @@ class JobRun {
     const sides = stages.flatMap(({ sideFiles }) => Object.values(sideFiles));
     const readsS3 = [...inputs.flat(2), ...sides].some((location) => location?.type === "s3");
     const s3 = readsS3 || output.type === "s3" ? await this.#storages.s3Access() : undefined;
-    if (readsS3 && s3 !== undefined && s3 !== this.#options.s3) this.#pool.useS3(s3);
+    if (readsS3) this.#pool.useS3(this.#storages.s3Access);
     return { stages: lastAsRows(stages, asRows ?? false), output, sink, s3, packed, inputs };
   }
 
@@ -261,7 +266,7 @@ class JobRun {
     id: string,
   ): { readonly target: StorageLocation; readonly staging: StorageLocation } {
     const target: StorageLocation = isStaged(output)
-      ? { type: "local", path: join(this.#directory, WORK, "rows") }
+      ? { type: "local", path: withSlashes(join(this.#directory, WORK, "rows")) }
       : output;
     // Next to the output, so that it can be renamed. The leading dot hides it from jobs that list the parent.
     return { target, staging: { ...target, path: target.path.replace(/[^/]*$/, `${STAGING}${id}`) } };
@@ -487,14 +492,14 @@ class JobRun {
     const { stage, description, output, splits, inputBytes } = plan;
     const { onEvent = () => undefined, signal } = this.#options;
     const { executorCount, params, maxAttempts, taskTimeoutMs } = this.#planning;
-    const { bavail, bsize } = await statfs(this.#directory);
+    const { freeBytes } = await diskSpace(this.#directory);
     const run = new StageRun(
       plan,
       {
         params,
         signal,
         runsAt: "here",
-        compress: this.#options.compress === true || bavail * bsize < DISK_FACTOR * inputBytes,
+        compress: this.#options.compress === true || freeBytes < DISK_FACTOR * inputBytes,
         log: journal.logOf(stage),
         rules: { ...defaultJobRules, maxAttempts, taskTimeoutMs, badRecordsMax: description.badRecordsMax },
         onRetry: (task, reason) => onEvent({ type: "retry", task, reason }),

@@ -4,7 +4,8 @@
  * Source  Amazon S3 API Reference: multipart uploads, conditional writes.
  *
  * s3-output/claimed. A job writes and deletes only in a folder whose object `_STARTED` has its id. It creates that
- *     object conditionally, and only in an empty folder.
+ *     object conditionally, and only in an empty folder. On a server without conditional writes, a job that began at
+ *     the same time may replace the object, so it is read again before any file is published.
  * s3-output/success-last. `_SUCCESS` exists only if all files do. Jobs reject a folder with `_STARTED` but without it.
  *     It is a multipart upload too, begun before the others. A withdrawal aborts it before it deletes a file, so a
  *     master that was suspended cannot complete it afterwards.
@@ -14,7 +15,15 @@ import { createHash } from "node:crypto";
 import { allFinished } from "../base/all-finished.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { redactedUrl } from "../base/redacted-url.ts";
-import { objectTarget, type S3Access, type S3Call, S3Client, type S3Request, textIn } from "../client/s3-client.ts";
+import {
+  objectTarget,
+  type S3Access,
+  type S3Call,
+  S3Client,
+  type S3Request,
+  type S3Source,
+  textIn,
+} from "../client/s3-client.ts";
 import { PARTS_MAX } from "../fs/objects/object-store.ts";
 import type { OutputSink, StagedOutput } from "../mapreduce/output-sink.ts";
 import { encode } from "../protocols/aws/signature.ts";
@@ -42,8 +51,11 @@ export class S3Sink implements OutputSink {
   readonly #path: string;
   readonly #prefix: string;
   readonly #call: S3Call;
+  /** The names of the files that this sink delivers. */
+  #names: readonly string[] = [];
+  #hasConditionalWrites = true;
 
-  constructor(access: S3Access, path: string) {
+  constructor(access: S3Access | S3Source, path: string) {
     const [, bucket, key] = /^s3:\/\/([\w.-]+)\/(.+)$/s.exec(path) ?? [];
     if (bucket === undefined || key === undefined || key.includes("*"))
       throw new AlthingError(
@@ -71,15 +83,19 @@ export class S3Sink implements OutputSink {
     const call = { ...this.#call, signal };
     if ((await this.#read(call, SUCCESS)) === job) return await this.#delete(call, STARTED);
     await this.#claim(call, job);
-    await this.#abortUploads(call); // those of earlier attempts
     const files = [...(await storage.list(folder)), ...(await storage.list(`${folder}/_bad`))];
+    const nameOf = ({ path }: { readonly path: string }): string => path.slice(folder.length + 1);
+    this.#names = files.map(nameOf);
+    await this.#abortUploads(call); // those of earlier attempts
     if (files.length === 0) throw new AlthingError("JOB_FAILED", `Cannot write ${this.#path}: ${folder} was removed`);
     const id = Buffer.from(job);
     const success = await this.#upload(call, SUCCESS, id.length, [id]);
     const uploads: Upload[] = [];
     await inGroups(files, async (file) => {
-      uploads.push(await this.#upload(call, file.path.slice(folder.length + 1), file.size, storage.read(file, 0)));
+      uploads.push(await this.#upload(call, nameOf(file), file.size, storage.read(file, 0)));
     });
+    // s3-output/claimed
+    if (!this.#hasConditionalWrites && (await this.#read(call, STARTED)) !== job) throw this.#exists();
     await inGroups(uploads, (upload) => withGrace(call, (late) => this.#complete(late, upload)));
     await withGrace(call, async (late) => {
       await this.#complete(late, success); // s3-output/success-last
@@ -130,8 +146,11 @@ export class S3Sink implements OutputSink {
     // The grace covers the checks too: a withdrawal trusts `_STARTED`, and would delete the files of the other job.
     await withGrace(call, async (late) => {
       const request = { method: "PUT", target: this.#targetOf(STARTED), body: Buffer.from(job) };
-      await this.#send(late, { ...request, headers: { "if-none-match": "*" } }).catch((error: unknown) => {
-        if (!hasCode(error, "ALREADY_EXISTS")) throw error; // it may be ours, after a lost response
+      await this.#send(late, { ...request, headers: { "if-none-match": "*" } }).catch(async (error: unknown) => {
+        if (hasCode(error, "ALREADY_EXISTS")) return; // it may be ours, after a lost response
+        if (statusOf(error) !== 400 && statusOf(error) !== 501) throw error;
+        this.#hasConditionalWrites = false;
+        await this.#send(late, request);
       });
       if ((await this.#read(late, STARTED)) !== job) throw this.#exists();
       // Another job may have begun and finished since the check.
@@ -186,9 +205,17 @@ export class S3Sink implements OutputSink {
       );
   }
 
+  /** MinIO lists uploads only for a whole key. That of `_SUCCESS` is the first to begin and the last to complete. */
   async #abortUploads(call: S3Call): Promise<void> {
+    if ((await this.#abortListed(call, "")) || !(await this.#abortListed(call, SUCCESS))) return;
+    await inGroups(this.#names, async (name) => void (await this.#abortListed(call, name)));
+  }
+
+  /** Aborts the uploads whose names begin with `name`. Returns whether there were any. */
+  async #abortListed(call: S3Call, name: string): Promise<boolean> {
+    let hasFound = false;
     for (let isTruncated = true; isTruncated; ) {
-      const { text } = await this.#send(call, { target: `/?uploads=&prefix=${encode(this.#prefix)}` });
+      const { text } = await this.#send(call, { target: `/?uploads=&prefix=${encode(this.#prefix + name)}` });
       const page = await readXml(text, "ListMultipartUploadsResult");
       const uploads = childrenOf(page, "Upload");
       for (const upload of uploads) {
@@ -198,8 +225,10 @@ export class S3Sink implements OutputSink {
           target: `${objectTarget(childOf(upload, "Key")?.text ?? "")}?uploadId=${id}`,
         });
       }
+      hasFound ||= uploads.length > 0;
       isTruncated = uploads.length > 0 && textOf(page, "IsTruncated") === "true";
     }
+    return hasFound;
   }
 
   async #read(call: S3Call, name: string): Promise<string | undefined> {
@@ -212,7 +241,7 @@ export class S3Sink implements OutputSink {
 
   #sendIfExists(call: S3Call, request: Request): Promise<Reply | undefined> {
     return this.#send(call, request).catch((error: unknown) => {
-      if (error instanceof AlthingError && error.details["status"] === 404) return undefined;
+      if (statusOf(error) === 404) return undefined;
       throw error;
     });
   }
@@ -236,6 +265,8 @@ export class S3Sink implements OutputSink {
 }
 
 type Request = Omit<S3Request, keyof S3Call>;
+
+const statusOf = (error: unknown): unknown => (error instanceof AlthingError ? error.details["status"] : undefined);
 
 interface Reply {
   readonly etag: string;

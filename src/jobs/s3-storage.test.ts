@@ -7,9 +7,10 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { openHttpFiles } from "../client/http-files.ts";
 import { addressOf, type S3Access, S3Client, textIn } from "../client/s3-client.ts";
+import { MockS3, s3Error } from "../client/testing/mock-s3.ts";
 import type { Files } from "../fs/files/files.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../protocols/testing/memory-keyspace.ts";
 import { S3Rig } from "../protocols/testing/s3-rig.ts";
@@ -236,4 +237,33 @@ test("addressOf() puts the bucket where the server looks for it", () => {
   expect(addressOf({}, "a.b")).toEqual({ url: "https://s3.us-east-1.amazonaws.com", front: "/a.b" });
   expect(addressOf({ endpoint: "http://host:9000/s3/" }, "b")).toEqual({ url: "http://host:9000", front: "/s3/b" });
   expect(() => addressOf({ endpoint: "host:9000" }, "b")).toThrow("write it as http://");
+});
+
+test("a local job continues with new credentials when its first ones expire during a task", async () => {
+  await using server = await MockS3.start();
+  const folder = await mkdtemp(join(tmpdir(), "althing-s3-renewal-"));
+  onTestFinished(() => rm(folder, { recursive: true }).finally(() => vi.unstubAllEnvs()));
+  const program = `import { job, lines, sum } from "althing/mapreduce";
+    export default job({ input: lines(), map: (line, emit) => emit(line, 1), reduce: sum() });`;
+  await writeFile(join(folder, "count.mjs"), program);
+  for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) vi.stubEnv(name, undefined);
+  vi.stubEnv("HOME", folder).stubEnv("AWS_EC2_METADATA_DISABLED", "true").stubEnv("AWS_ENDPOINT_URL", server.endpoint);
+  vi.stubEnv("AWS_CONTAINER_CREDENTIALS_FULL_URI", `${server.endpoint}/role/credentials`);
+  for (const name of "abcd") server.objects.set(`in/${name}`, Buffer.from("oak\n"));
+  let Token = "first";
+  server.intercept = ({ key, headers }) => {
+    const Expiration = new Date(Date.now() + 3_600_000);
+    if (key === "credentials")
+      return [200, JSON.stringify({ AccessKeyId: "k", SecretAccessKey: "s", Token, Expiration })];
+    if (key === "in/c") Token = "second";
+    return headers["x-amz-security-token"] === Token ? undefined : [400, s3Error("ExpiredToken")];
+  };
+  await runJobFile(join(folder, "count.mjs"), {
+    input: "s3://b/in",
+    output: "s3://b/out",
+    executors: 1,
+    maxAttempts: 1,
+  });
+  expect(server.objects.get("out/part-00000")?.toString()).toBe("oak\t4\n");
+  expect(server.requests.filter(({ key }) => key === "credentials")).toHaveLength(2);
 });

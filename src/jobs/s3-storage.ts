@@ -8,7 +8,7 @@
 
 import { AlthingError } from "../base/errors.ts";
 import { redactedUrl } from "../base/redacted-url.ts";
-import { objectTarget, S3_ATTEMPTS, type S3Access, type S3Call, S3Client } from "../client/s3-client.ts";
+import { objectTarget, S3_ATTEMPTS, type S3Access, type S3Call, S3Client, type S3Source } from "../client/s3-client.ts";
 import {
   fixedPart,
   inputChanged,
@@ -25,7 +25,7 @@ const SCHEME = "s3://";
 export class S3Storage implements JobStorage {
   readonly #client: S3Client;
 
-  constructor(access: S3Access) {
+  constructor(access: S3Access | S3Source) {
     this.#client = new S3Client(access);
   }
 

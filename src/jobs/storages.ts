@@ -8,12 +8,12 @@
 import { resolve } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import type { Credentials } from "../client/credentials.ts";
-import type { S3Access } from "../client/s3-client.ts";
+import type { S3Access, S3Source } from "../client/s3-client.ts";
 import type { Files } from "../fs/files/files.ts";
 import type { JobStorage, StorageLocation } from "../mapreduce/job-storage.ts";
 import type { OutputSink, SinkLocation } from "../mapreduce/output-sink.ts";
 import { isSqlPath } from "../mapreduce/sql-locations.ts";
-import { LocalStorage } from "./local-storage.ts";
+import { LocalStorage, withSlashes } from "./local-storage.ts";
 
 /** How to reach the cluster. Without URLs there is only this machine. */
 export interface ClusterAccess {
@@ -30,7 +30,7 @@ export class Storages {
   readonly #access: ClusterAccess;
   readonly #local = new LocalStorage();
   readonly #mayBeDown: boolean;
-  readonly #findS3: (() => Promise<S3Access>) | undefined;
+  readonly #findS3: S3Source | undefined;
   readonly #cwd: string;
   readonly #remote = new Map<StorageLocation["type"], Promise<JobStorage>>();
   #buckets: Promise<ReadonlySet<string>> | undefined;
@@ -39,7 +39,7 @@ export class Storages {
    * `mayBeDown`: the user did not name the cluster, so it is not an error if it is down. `cwd`: the base of relative
    * local paths.
    */
-  constructor(access: ClusterAccess, mayBeDown = false, findS3?: () => Promise<S3Access>, cwd = ".") {
+  constructor(access: ClusterAccess, mayBeDown = false, findS3?: S3Source, cwd = ".") {
     this.#cwd = cwd;
     this.#access = access;
     this.#findS3 = findS3;
@@ -61,7 +61,7 @@ export class Storages {
     if (path.startsWith(KEYSPACE)) return { type: "keyspace", path: path.slice(KEYSPACE.length) };
     if (isSqlPath(path)) return { type: "keyspace", path };
     if (path.startsWith("s3://")) return { type: "s3", path };
-    const local: StorageLocation = { type: "local", path: resolve(this.#cwd, path) };
+    const local: StorageLocation = { type: "local", path: withSlashes(resolve(this.#cwd, path)) };
     if (this.#access.urls.length === 0 || /^(\.{0,2}\/|\.{1,2}$)/.test(path)) return local;
     this.#buckets ??= this.#names();
     return (await this.#buckets).has(path.split("/")[0] ?? "") ? { type: "cluster", path } : local;
@@ -77,17 +77,14 @@ export class Storages {
     });
   }
 
-  /** Unless it was given, it is found again for each call, because temporary credentials expire. */
-  async s3Access(): Promise<S3Access> {
-    return this.#access.s3 ?? (await this.#findS3?.()) ?? {};
-  }
+  readonly s3Access: S3Source = async (expiredToken) => this.#access.s3 ?? (await this.#findS3?.(expiredToken)) ?? {};
 
   async sink(location: SinkLocation): Promise<OutputSink> {
     if (location.type === "keyspace") {
       this.#requireCluster();
       return new (await import("./table-sink.ts")).TableSink(this.#access, location.path, location.mode);
     }
-    return new (await import("./s3-sink.ts")).S3Sink(await this.s3Access(), location.path);
+    return new (await import("./s3-sink.ts")).S3Sink(this.s3Access, location.path);
   }
 
   #requireCluster(): void {
@@ -103,7 +100,7 @@ export class Storages {
   async #open(type: Exclude<StorageLocation["type"], "local">): Promise<JobStorage> {
     if (type === "s3") {
       const { S3Storage } = await import("./s3-storage.ts");
-      return new S3Storage(await this.s3Access());
+      return new S3Storage(this.s3Access);
     }
     if (type === "keyspace") {
       this.#requireCluster();

@@ -24,8 +24,6 @@ import { responseError } from "./response-error.ts";
 export interface TransportOptions {
   /** Default: requests are anonymous, and HTTPS uses the CAs of Node.js. */
   readonly credentials?: Credentials | undefined;
-  /** The region in the signature. Althing nodes accept any region. */
-  readonly region?: string | undefined;
   /** Fails a request when no data moves for this long. Default: no limit. */
   readonly idleTimeoutMs?: number;
   /** The largest response body that `bytes()` buffers. Default 64 MiB. */
@@ -42,6 +40,8 @@ export interface HttpRequest {
   readonly body?: Uint8Array | AsyncIterable<Uint8Array> | undefined;
   /** Sent before a `body` of bytes, which then need not be copied to join them. */
   readonly bodyPrefix?: Uint8Array | undefined;
+  /** Replaces the access key of the transport, for one that is renewed or needs a region. */
+  readonly signer?: RequestSigner | undefined;
   /** True if the request changes nothing. Affects only error messages. Default: true for GET. */
   readonly readOnly?: boolean | undefined;
   /** The time limit for establishing a new connection. Default: no limit of its own. */
@@ -101,7 +101,7 @@ export class HttpTransport {
   constructor(options: TransportOptions = {}) {
     this.#options = options;
     const { token, accessKey } = options.credentials ?? {};
-    this.#signer = token === undefined ? accessKey && new RequestSigner(accessKey, options.region) : undefined;
+    this.#signer = token === undefined ? accessKey && new RequestSigner(accessKey) : undefined;
   }
 
   /**
@@ -110,7 +110,7 @@ export class HttpTransport {
    */
   open(endpoint: string, request: HttpRequest): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
-      const { method, path, body, bodyPrefix, signal } = request;
+      const { method, path, body, bodyPrefix, signal, signer = this.#signer } = request;
       const authorization = bearerOf(this.#options.credentials);
       const headers = authorization === undefined ? request.headers : { ...request.headers, authorization };
       const origin = this.#originOf(endpoint);
@@ -122,8 +122,7 @@ export class HttpTransport {
         socketPath: origin.socketPath,
         agent: origin.agent,
         headers:
-          this.#signer?.signed({ method, path, headers: { ...headers, ...digestOf(request), host: origin.host } }) ??
-          headers,
+          signer?.signed({ method, path, headers: { ...headers, ...digestOf(request), host: origin.host } }) ?? headers,
         signal,
       });
       new Exchange(endpoint, request, outgoing, this.#options).start(resolve, reject);
