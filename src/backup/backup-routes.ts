@@ -4,10 +4,13 @@
  * backup-routes/no-secrets. No response and no audit record contains credentials or an encryption key.
  * backup-routes/directory-needs-operate. A directory is a path on the nodes' machines, so naming one also needs the
  *     permission `operate`.
+ * backup-routes/node-credentials. The credentials of the nodes reach buckets that the caller's own may not, so using
+ *     them also needs `operate`. They go only to the server that the node's environment names, never to the caller's.
  */
 import * as v from "valibot";
 import type { Authorizer } from "../access/authorizer.ts";
 import { AlthingError } from "../base/errors.ts";
+import { featureVersions } from "../config/cluster-version.ts";
 import { fields, flag, integer, none, parseRequest, type Schema, text } from "../protocols/api/fields.ts";
 import type { ApiCall, ApiRoute } from "../protocols/api/route.ts";
 import { BACKUP, MONITOR, OPERATE } from "../protocols/http/http-access.ts";
@@ -36,6 +39,7 @@ export const targetField: Schema<TargetInput> = fields({
       accessKey: v.exactOptional(fields({ id: header, secret: text })),
       sessionToken: v.exactOptional(header),
       ca: v.exactOptional(v.pipe(text, v.maxLength(CA_LENGTH_MAX, "must have at most 512 KiB"))),
+      nodeCredentials: v.exactOptional(flag),
     }),
   ),
   key: v.exactOptional(v.pipe(text, v.regex(/^[A-Za-z0-9+/]{43}=$/, "must be 32 bytes in base64"))),
@@ -53,14 +57,27 @@ const scheduleFields = fields({
   replace: v.exactOptional(flag),
 });
 
-/** Applies backup-routes/directory-needs-operate, and separates the secrets. Fails with REQUEST_INVALID too. */
+/** Applies the invariants of the header, and separates the secrets. Fails with REQUEST_INVALID too. */
 export function targetOf(
+  { env }: NodeBackups,
   access: Authorizer,
   { principal }: ApiCall,
   { url, ...secrets }: TargetInput,
 ): { readonly target: string; readonly secrets: JobSecrets } {
   const target = canonicalUrl(url);
   if (!target.startsWith("s3://")) access.require(principal, ...OPERATE, "use a directory of the nodes for backups");
+  if (secrets.s3?.nodeCredentials === true) {
+    const action = "use the AWS credentials of the nodes";
+    access.require(principal, ...OPERATE, action); // backup-routes/node-credentials
+    if (!target.startsWith("s3://") || Object.keys(secrets.s3).length > 1)
+      throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: it needs an S3 target without other S3 settings`);
+    const needed = featureVersions["safe-defaults"];
+    if (env.clusterVersion() < needed)
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot ${action}: it needs cluster version ${needed}; finalize the upgrade`,
+      );
+  }
   return { target, secrets };
 }
 
@@ -84,7 +101,7 @@ export function backupRoutes(backups: NodeBackups, access: Authorizer): readonly
     get("schedules", async () => ({ schedules: await jobs.schedules() })),
     post("jobs", async (call) => {
       const input = parseRequest(createFields, call.input, "create the backup");
-      const { target, secrets } = targetOf(access, call, input.target);
+      const { target, secrets } = targetOf(backups, access, call, input.target);
       const { incremental = false, keepHistoryMs = incremental ? DAY_MS : 0 } = input;
       const request: BackupRequest = { mode: incremental ? "incremental" : "full", keepHistoryMs };
       return await audited(call, "create", target, async () => {
@@ -98,11 +115,11 @@ export function backupRoutes(backups: NodeBackups, access: Authorizer): readonly
     }),
     post("schedules", async (call) => {
       const { replace = false, ...input } = parseRequest(scheduleFields, call.input, "create the schedule");
-      const { target, secrets } = targetOf(access, call, input.target);
+      const { target, secrets } = targetOf(backups, access, call, input.target);
       return await audited(call, "schedule.create", input.name, async () => {
         await jobs.checkCron(input.cron);
         await backups.prepareTarget(target, secrets);
-        const owner = scheduleOwner(access, call.principal);
+        const owner = scheduleOwner(access, call.principal, secrets.s3?.nodeCredentials === true);
         return await jobs.putSchedule({ ...input, target, ...(owner && { owner }) }, secrets, replace);
       });
     }),

@@ -67,6 +67,24 @@ export const jobSqlMutants: readonly Mutant[] = [
     why: "a job that finds its folder taken removes what is in it",
   },
   {
+    name: "replaced-claim-still-publishes",
+    engine: "unit",
+    invariant: "s3-output/claimed",
+    test: "src/jobs/s3-sink.test.ts",
+    edits: [{ file: "src/jobs/s3-sink.ts", find: "this.#hasConditionalWrites = false;", replace: "" }],
+    why: "two jobs mix their files on a server without conditional writes",
+  },
+  {
+    name: "node-credentials-without-operate",
+    engine: "unit",
+    invariant: "backup-routes/node-credentials",
+    test: "src/server/backup-credentials.test.ts",
+    edits: [
+      { file: "src/backup/backup-routes.ts", find: "access.require(principal, ...OPERATE, action);", replace: "" },
+    ],
+    why: "a user who may only take backups reaches every bucket of the nodes' role",
+  },
+  {
     ...buckets,
     name: "listed-files-read-without-a-check",
     invariant: "bucket-sql/as-caller",

@@ -72,6 +72,8 @@ resources:
 # Must exceed config.shutdownDelayMs plus twice config.shutdownGraceMs.
 terminationGracePeriodSeconds: 60
 priorityClassName: ""
+# An existing service account, such as one with an AWS role for backups. Empty: that of the namespace.
+serviceAccountName: ""
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}

@@ -1,10 +1,13 @@
 /** The targets and the codec of backups on Node.js. The other files of the format also run in the simulator. */
 
 import { randomBytes } from "node:crypto";
+import { readFileSync } from "node:fs";
 import path from "node:path";
 import { promisify } from "node:util";
 import { constants, zstdCompress, zstdDecompress } from "node:zlib";
 import { redactedUrl } from "../../base/redacted-url.ts";
+import { s3SourceOf } from "../../client/aws-credentials.ts";
+import type { S3Source } from "../../client/s3-client.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { DirectoryTarget } from "./directory-target.ts";
 import type { BackupCodec } from "./frames.ts";
@@ -41,11 +44,23 @@ export function canonicalUrl(url: string): string {
   throw backupError("REQUEST_INVALID", message, "give an absolute path, or s3://BUCKET/PREFIX");
 }
 
+/** The credentials of this process. A job opens its target for each file, and must not fetch them each time. */
+let ownSource: S3Source | undefined;
+
 /** Sends no request. Fails with REQUEST_INVALID. */
 export const openTarget: OpenTarget = (spec, signal) => {
   const url = canonicalUrl(spec.url);
-  return url.startsWith("s3://") ? new S3Target({ ...spec, url }, signal) : new DirectoryTarget(url, signal);
+  if (!url.startsWith("s3://")) return new DirectoryTarget(url, signal);
+  if (spec.s3?.nodeCredentials !== true) return new S3Target({ ...spec, url }, signal);
+  ownSource ??= s3SourceOf(process.env, { needsKey: true });
+  return new S3Target({ url, s3: { ca: caBundleOf(process.env) }, source: ownSource }, signal);
 };
+
+/** The certificates in the file that `AWS_CA_BUNDLE` names. Fails with system errors. */
+export function caBundleOf(env: NodeJS.ProcessEnv): string | undefined {
+  const file = env["AWS_CA_BUNDLE"] ?? "";
+  return file === "" ? undefined : readFileSync(file, "utf8");
+}
 
 /** Whether two results of `canonicalUrl` name one directory. False if that is not known within `IDENTITY_MS`. */
 export async function isSameDirectory(...urls: readonly [string, string]): Promise<boolean> {

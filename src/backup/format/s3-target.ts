@@ -16,12 +16,12 @@ export class S3Target implements BackupTarget {
   readonly #signal: AbortSignal | undefined;
 
   /** `url` is from `canonicalUrl`. */
-  constructor({ url, s3 = {} }: TargetSpec, signal?: AbortSignal) {
+  constructor({ url, s3 = {}, source }: TargetSpec, signal?: AbortSignal) {
     const [bucket = "", ...folders] = url.slice("s3://".length).split("/");
     this.url = url;
     this.#bucket = bucket;
     this.#prefix = folders.map((folder) => `${folder}/`).join("");
-    this.#client = new S3Client(s3, { ca: s3.ca });
+    this.#client = new S3Client(source ?? s3, { ca: s3.ca });
     this.#signal = signal;
   }
 

@@ -9,7 +9,7 @@
  *     files and of frames have limits too, so that they fit into the heap.
  */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
-import type { S3Access } from "../../client/s3-client.ts";
+import type { S3Access, S3Source } from "../../client/s3-client.ts";
 
 /** backup-target/bounded-reads. A longer JSON document would not fit into a string, and frames are much smaller. */
 export const READ_BYTES_MAX: number = 512 * 1024 * 1024;
@@ -17,8 +17,16 @@ export const READ_BYTES_MAX: number = 512 * 1024 * 1024;
 export interface TargetSpec {
   /** An absolute directory, or `s3://BUCKET/PREFIX`. */
   readonly url: string;
-  /** `ca`: the certificates that verify the server, in PEM. */
-  readonly s3?: (S3Access & { readonly ca?: string | undefined }) | undefined;
+  readonly s3?: TargetS3 | undefined;
+  /** Replaces the endpoint, the region and the credentials of `s3`, and renews them. */
+  readonly source?: S3Source | undefined;
+}
+
+export interface TargetS3 extends S3Access {
+  /** The certificates that verify the server, in PEM. */
+  readonly ca?: string | undefined;
+  /** Each node finds the endpoint, the region and the credentials in its own environment. Excludes the other fields. */
+  readonly nodeCredentials?: boolean | undefined;
 }
 
 export interface TargetFile {

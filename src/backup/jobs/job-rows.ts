@@ -82,7 +82,8 @@ export const scheduleSchema: Schema<ScheduleRow> = v.intersect([
   scheduleViewSchema,
   v.object({
     ...{ startedAtMs: v.nullable(v.number()), sealed: v.string() },
-    ...{ owner: v.optional(v.object({ user: v.string(), id: v.string() })), isParked: v.optional(v.boolean()) },
+    owner: v.optional(v.object({ user: v.string(), id: v.string(), usesNodeCredentials: v.optional(v.boolean()) })),
+    isParked: v.optional(v.boolean()),
   }),
 ]);
 const holdSchema: Schema<HoldRow> = v.object({

@@ -12,20 +12,32 @@ export interface ScheduleOwner {
   readonly user: string;
   /** From `Authorizer.ownerOf`, so a later user of the same name is another owner. */
   readonly id: string;
+  /** The schedule uses the AWS credentials of the nodes. */
+  readonly usesNodeCredentials?: boolean | undefined;
 }
 
 type Access = Pick<Authorizer, "ownerOf" | "principalOf" | "allow">;
 
 /** Undefined for a principal that is not a user, such as the administrator's token. */
-export function scheduleOwner(access: Access, principal: Principal): ScheduleOwner | undefined {
-  return isUser(principal) ? { user: principal.user, id: access.ownerOf(principal) } : undefined;
+export function scheduleOwner(
+  access: Access,
+  principal: Principal,
+  usesNodeCredentials: boolean,
+): ScheduleOwner | undefined {
+  if (!isUser(principal)) return undefined;
+  return { user: principal.user, id: access.ownerOf(principal), ...(usesNodeCredentials && { usesNodeCredentials }) };
 }
 
 /** backup-schedule/owner-permitted. Undefined: the schedule may run. */
-export function ownerProblem(access: Access, { user, id }: ScheduleOwner, target: string): JobError | undefined {
+export function ownerProblem(
+  access: Access,
+  { user, id, usesNodeCredentials = false }: ScheduleOwner,
+  target: string,
+): JobError | undefined {
   const principal = access.principalOf(user);
-  // backup-routes/directory-needs-operate
-  const needed = target.startsWith("s3://") ? (["backup"] as const) : (["backup", "operate"] as const);
+  // backup-routes/directory-needs-operate, backup-routes/node-credentials
+  const needed =
+    target.startsWith("s3://") && !usesNodeCredentials ? (["backup"] as const) : (["backup", "operate"] as const);
   const missing = needed.find((action) => !access.allow(principal, action, CLUSTER));
   const exists = access.ownerOf(principal) === id;
   if (exists && missing === undefined) return undefined;

@@ -39,14 +39,15 @@ function objectIn(input: v.InferOutput<typeof restoreFields>): RestoredObject {
   throw new AlthingError("REQUEST_INVALID", "Cannot restore: name a database, a database and a table, or a bucket");
 }
 
-export function restoreRoute({ jobs, env }: NodeBackups, access: Authorizer): ApiRoute {
+export function restoreRoute(backups: NodeBackups, access: Authorizer): ApiRoute {
+  const { jobs, env } = backups;
   return {
     ...{ method: "POST", path: "backups/restores", rule: BACKUP, carriesData: true },
     handle: async (call) => {
       access.require(call.principal, "users", CLUSTER, "restore a backup"); // restore-routes/needs-users
       const input = parseRequest(restoreFields, call.input, "restore the backup");
       const object = objectIn(input);
-      const source = targetOf(access, call, input.target);
+      const source = targetOf(backups, access, call, input.target);
       const at = input.atMs === undefined ? undefined : timestamp(input.atMs * 1_000);
       const record = { category: "admin", action: "backup.restore", target: source.target } as const;
       return await access.audited(call.principal, record, async () => {

@@ -1,28 +1,48 @@
-/** The target of a backup command, from its argument, its flags and the environment variables of the AWS tools. */
+/** The target of a backup command, from its argument, its flags and the settings of the AWS tools. */
 
-import { readFile } from "node:fs/promises";
 import path from "node:path";
 import type { TargetInput } from "../../backup/backup-routes.ts";
 import { BackupCollection } from "../../backup/format/backup-collection.ts";
 import { KEY_BYTES } from "../../backup/format/frames.ts";
-import { nodeCodec, openTarget } from "../../backup/format/node-backends.ts";
+import { caBundleOf, canonicalUrl, nodeCodec, openTarget } from "../../backup/format/node-backends.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { redactedUrl } from "../../base/redacted-url.ts";
+import { findS3Access, s3SourceOf } from "../../client/aws-credentials.ts";
 import { readPrivateFile } from "../../host/private-file.ts";
 import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { s3AccessOf } from "../s3-access.ts";
 
 export interface TargetOptions {
   readonly encryptionKeyFile?: string;
+  readonly nodeCredentials?: boolean;
 }
 
-/** In the form of the JSON API. */
+/** For a job of the cluster, in the form of the JSON API. */
 export async function targetFrom(
   { env }: CommandContext,
   location: string,
   options: TargetOptions,
+  { isSchedule = false }: { readonly isSchedule?: boolean } = {},
 ): Promise<TargetInput> {
+  const target = locationOf(location, options);
+  if (options.nodeCredentials === true) return { ...target, s3: { nodeCredentials: true } };
+  if (!isS3(target)) return target;
+  const { access, expiresAtMs } = await findS3Access(env);
+  if (isSchedule && expiresAtMs !== undefined) {
+    throw new CliFailure(
+      "usage",
+      "Cannot create the schedule: your AWS credentials expire, and the nodes cannot renew them",
+      {
+        next: "give the nodes a role and pass --node-credentials, or use a permanent key",
+      },
+    );
+  }
+  return { ...target, s3: { ...access, ca: caBundleOf(env) } };
+}
+
+const isS3 = ({ url }: TargetInput): boolean => url.startsWith("s3://");
+
+function locationOf(location: string, options: TargetOptions): TargetInput {
   const key = options.encryptionKeyFile === undefined ? undefined : keyIn(options.encryptionKeyFile);
   // An unset shell variable must not name the working directory.
   if (location === "") throw new CliFailure("usage", "Cannot use an empty backup target: name a directory or a URL");
@@ -30,13 +50,7 @@ export async function targetFrom(
     const reason = "an S3 location is s3://BUCKET/PREFIX";
     throw new CliFailure("usage", `Cannot use the backup target ${redactedUrl(location)}: ${reason}`);
   }
-  if (!/^\w+:\/\//.test(location)) return { url: path.resolve(location), key };
-  const bundle = env["AWS_CA_BUNDLE"] ?? "";
-  return {
-    url: location,
-    key,
-    s3: { ...s3AccessOf(env), ca: bundle === "" ? undefined : await readFile(bundle, "utf8") },
-  };
+  return { url: /^\w+:\/\//.test(location) ? canonicalUrl(location) : path.resolve(location), key };
 }
 
 /** Opens the backups of a target from this process, without a cluster. Fails as `BackupCollection.open` does. */
@@ -46,8 +60,9 @@ export async function withCollection<T>(
   options: TargetOptions,
   work: (collection: BackupCollection) => Promise<T>,
 ): Promise<T> {
-  const { key, ...spec } = await targetFrom(context, location, options);
-  const target = openTarget(spec, context.signal);
+  const { url, key } = locationOf(location, options);
+  const s3 = isS3({ url }) && { s3: { ca: caBundleOf(context.env) }, source: s3SourceOf(context.env) };
+  const target = openTarget({ url, ...s3 }, context.signal);
   try {
     const access = { target, codec: nodeCodec, key: key === undefined ? undefined : fromBase64(key) };
     return await work(await BackupCollection.open(access));

@@ -158,7 +158,7 @@ export async function createSchedule(
 ): Promise<void> {
   const { output } = context;
   const { cron, fullEvery: fullEveryMs, retain: retainMs, keepHistory: keepHistoryMs, replace } = options;
-  const target = await targetFrom(context, location, options);
+  const target = await targetFrom(context, location, options, { isSchedule: true });
   const api = await apiClient(context, options, TIMEOUT_MS);
   const request = { name, target, cron, fullEveryMs, retainMs, keepHistoryMs, replace };
   const schedule = await api.post("backups/schedules", request, scheduleViewSchema);

@@ -10,12 +10,18 @@ const TARGET =
 const targetFlags = (command: Command): Command =>
   command.option("--encryption-key-file <file>", "a file with the key of the backups: 64 hexadecimal digits");
 
+const NODE_CREDENTIALS = [
+  "--node-credentials",
+  "for S3: the nodes use their own AWS role, endpoint and region instead of yours",
+] as const;
+
 export function defineBackup(program: Command): void {
   const load = () => import("../commands/backup-jobs.ts");
   const backup = group(program, "backup", "back up a cluster to a directory or to S3, once or on a schedule");
   targetFlags(clientCommand(backup.command("create")))
     .description("start a backup job in the cluster, and wait for it")
     .argument("<target>", TARGET)
+    .option(...NODE_CREDENTIALS)
     .option("--incremental", "save only the changes since the previous backup in the target")
     .option(
       "--keep-history <duration>",
@@ -48,6 +54,7 @@ export function defineBackup(program: Command): void {
     .argument("<name>", "the name of the schedule")
     .argument("<target>", TARGET)
     .requiredOption("--cron <pattern>", 'when to back up, in UTC, for example "*/15 * * * *" or @hourly')
+    .option(...NODE_CREDENTIALS)
     .option("--full-every <duration>", "the time between full backups; others are incremental (default: 24h)", period)
     .option("--retain <duration>", "how far back a restore must be possible (default: 7d)", period)
     .option(
@@ -80,6 +87,7 @@ export function defineRestore(program: Command): void {
       .description(`restore one ${kind} into the running cluster, as a job`)
       .argument("<target>", TARGET)
       .argument("<name>", name)
+      .option(...NODE_CREDENTIALS)
       .option("--new-name <name>", `the name of the new ${kind} (default: the old one, which must not be in use)`)
       .option("--detach", "print the id of the job, and do not wait")
       .action(oneShot(async () => (await import("../commands/restore-job.ts"))[kind]));
