@@ -15,8 +15,10 @@ RUN apt-get update \
   && groupadd --gid 10001 althing \
   && useradd --uid 10001 --gid 10001 --home-dir /var/lib/althing --shell /usr/sbin/nologin althing \
   && install -d -o althing -g althing -m 0700 /var/lib/althing
+# The providers of AWS credentials let backups use the role of the pod or the instance.
 RUN --mount=from=build,source=/package,target=/package --mount=type=cache,target=/var/cache/npm \
-  npm install --global --ignore-scripts --cache /var/cache/npm /package/althing-*.tgz
+  npm install --global --ignore-scripts --cache /var/cache/npm /package/althing-*.tgz \
+    @aws-sdk/credential-providers@3.1194.0
 
 ENV ALTHING_DIR=/var/lib/althing/data
 # Numeric, so that Kubernetes can verify runAsNonRoot.
