@@ -87,6 +87,11 @@ const FAILURE_LIMITS: AggregatorLimits = { windowMs: 60_000, eventsMax: 200, sou
 /** Clients of HTTP authenticate every request, so their window is longer. */
 const LOGIN_LIMITS: AggregatorLimits = { windowMs: 600_000, eventsMax: 10_000, sourceEventsMax: 1_000 };
 
+/** A successful login, with its key in the aggregator and its counter. */
+type LoginNames = LoginAttempt & { readonly user: string; readonly key: string; readonly counter: string };
+
+const counterOf = ({ protocol, method }: LoginAttempt, outcome: string): string => `${protocol} ${method} ${outcome}`;
+
 /** Touches the disk only when it has something to record, or is read. */
 export class NodeAudit implements Audit {
   readonly counts: AuditCounts = { events: new Map(), logins: new Map(), denials: new Map(), dropped: 0 };
@@ -101,6 +106,7 @@ export class NodeAudit implements Audit {
   readonly #aggregators: Readonly<Record<"logins" | "denials" | "failures", EventAggregator>>;
   readonly #limiter: LoginLimiter;
   readonly #task: BackgroundTask;
+  #lastLogin: LoginNames | undefined;
   #isClosed = false;
 
   constructor(ports: AuditPorts, limits: AuditLimits) {
@@ -187,11 +193,20 @@ export class NodeAudit implements Audit {
     this.#limiter.succeeded(attempt);
     if (this.#isClosed) return;
     increment(this.counts.events, "login success");
-    this.#countLogin(attempt, "success");
-    const { protocol, method, name, address } = attempt;
-    const key = `${protocol} ${method} ${address} ${user} ${name ?? ""}`;
+    const { key, counter } = this.#namesOf(attempt, user);
+    increment(this.counts.logins, counter);
     if (this.#aggregators.logins.repeat(key)) return;
     this.#aggregators.logins.add(key, user, { ...loginEvent(attempt, "success"), user });
+  }
+
+  /** Each signed request is a login, and hashing a new string costs more than comparing its parts. */
+  #namesOf(attempt: LoginAttempt, user: string): LoginNames {
+    const { protocol, method, name, address } = attempt;
+    const last = this.#lastLogin;
+    const isSameClient = last?.user === user && last.name === name && last.address === address;
+    if (isSameClient && last.protocol === protocol && last.method === method) return last;
+    const key = `${protocol} ${method} ${address} ${user} ${name ?? ""}`;
+    return (this.#lastLogin = { protocol, method, name, address, user, key, counter: counterOf(attempt, "success") });
   }
 
   #loginFailed(attempt: LoginAttempt, reason: string): void {
@@ -213,8 +228,8 @@ export class NodeAudit implements Audit {
     });
   }
 
-  #countLogin({ protocol, method }: LoginAttempt, outcome: "success" | "failure" | "throttled"): void {
-    increment(this.counts.logins, `${protocol} ${method} ${outcome}`);
+  #countLogin(attempt: LoginAttempt, outcome: "failure" | "throttled"): void {
+    increment(this.counts.logins, counterOf(attempt, outcome));
   }
 
   #enqueue(name: ChainName, event: AuditEvent, count: number): void {

@@ -210,9 +210,14 @@ function canonicalRequest(
   return `${method}\n${canonicalPath(path)}\n${canonicalQuery(query)}\n${lines}\n${namesOf(signedHeaders).text}\n${payload}`;
 }
 
-/** Most paths need no encoding. */
+/** Upper-case escapes: of the ASCII characters that need one, and of most UTF-8 sequences of two or three bytes. */
+const ASCII_ESCAPE = /%(?:2[\dA-C]|3[A-F]|[46]0|5[B-E]|7[B-D])/;
+const UTF8_ESCAPE = /%(?:C[2-9A-F]|D[\dA-F]|E[1-9A-CEF]%[89AB][\dA-F])%[89AB][\dA-F]/;
+const CANONICAL_PATH = new RegExp(`^(?:[\\w.~/-]|${ASCII_ESCAPE.source}|${UTF8_ESCAPE.source})*$`);
+
+/** Most clients send the canonical form. */
 function canonicalPath(path: string): string {
-  return /^[\w.~/-]*$/.test(path) ? path : encode(decode(path)).replaceAll("%2F", "/");
+  return CANONICAL_PATH.test(path) ? path : encode(decode(path)).replaceAll("%2F", "/");
 }
 
 function canonicalQuery(query: string): string {
