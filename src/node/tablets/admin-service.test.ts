@@ -2,7 +2,7 @@
  * Requests of operators that are rejected: the error says why, and the directory does not change. The leaders of
  * tablets are functions here. `test/sim/keyspace.test.ts` tests requests that succeed, with complete nodes.
  */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { ByteWriter, equalBytes, utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import { type GroupId, groupId, type NodeId, nodeId } from "../../base/ids.ts";
@@ -24,6 +24,7 @@ import {
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import { AdminService } from "./admin-service.ts";
+import { nodeRecord } from "./node-records.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import {
   BUSY_TABLETS_CALL,
@@ -57,6 +58,8 @@ class Cluster {
   readonly directory = new MapDirectory();
   /** The members of each tablet's group, as its leader reports them. No entry: the tablet has no leader. */
   readonly groups = new Map<GroupId, readonly number[]>([LEFT, RIGHT].map((tablet) => [tablet, [1, 2, 3]]));
+  /** What a replaced leader reports, as long as it need not prove its leadership. */
+  readonly outdatedGroups = new Map<GroupId, readonly number[]>();
   /** The key that halves each tablet. */
   middle: Uint8Array = new Uint8Array();
   /** What each node says of its busy tablets. No entry: it does not respond. */
@@ -91,6 +94,7 @@ class Cluster {
       nodes: () => this.members,
       calls: new TabletCallClient({ calls, clock, leaderOf: () => undefined }),
       clock,
+      features: { isActive: () => true },
     });
   }
 
@@ -114,7 +118,7 @@ class Cluster {
       this.surveyed.push(tablet);
       return Uint8Array.of(SERVED, ...encodeSummaries([]));
     }
-    const group = this.groups.get(tablet);
+    const group = (type === "info" ? this.outdatedGroups.get(tablet) : undefined) ?? this.groups.get(tablet);
     if (group === undefined) throw new AlthingError("UNREACHABLE", "Cannot ask: not connected");
     const members = group.map((id) => ({ id: nodeId(id), role: "voter" as const }));
     const loads = { sizeBytes: 0, requestsPerSecond: 0, locks: 0, waiting: 0, intents: 0 };
@@ -409,6 +413,31 @@ describe("AdminService.checkRemovable() rejects a member", () => {
     for (const tablet of [LEFT, RIGHT]) cluster.groups.set(tablet, [1, 2]);
     await expect(cluster.admin.checkRemovable(nodeId(3))).resolves.toBeUndefined();
   });
+
+  test("tablet-admin/removal-fenced: although a replaced leader does not know of its replica", async () => {
+    const cluster = await Cluster.found();
+    const [{ admin }, node] = [cluster, nodeId(3)];
+    await leave(cluster, LEFT, RIGHT);
+    cluster.groups.set(LEFT, [1, 2]);
+    cluster.outdatedGroups.set(RIGHT, [1, 2]);
+    await admin.checkRemovable(node);
+    await expect(admin.whileFenced(node, () => admin.checkRemovable(node))).rejects.toThrow(`for example ${RIGHT}`);
+  });
+});
+
+test("tablet-admin/removal-fenced: a rejected removal does not lift a fence on which another one relies", async () => {
+  const { admin, directory } = await Cluster.found();
+  const node = nodeId(3);
+  const update = directory.update.bind(directory);
+  // The second removal fences the node before the first one learns that its own update is applied.
+  vi.spyOn(directory, "update").mockImplementationOnce(async (change) => {
+    const isApplied = await update(change);
+    await admin.whileFenced(node, () => Promise.resolve());
+    return isApplied;
+  });
+  const rejection = new AlthingError("MEMBERSHIP_REJECTED", "Cannot remove node 3");
+  await expect(admin.whileFenced(node, () => Promise.reject(rejection))).rejects.toBe(rejection);
+  expect(nodeRecord(directory, node).fenced).toBe(true);
 });
 
 describe("AdminService.merge()", () => {

@@ -12,7 +12,8 @@
  *     then delete the copies on the drained node without a replacement.
  * tablet-admin/removal-fenced. A node whose record is fenced gets no new replica. A removal fences its node, and only
  *     then makes the check on which it relies. Otherwise the only replica of a tablet could move to the node between
- *     the check and the change of the members.
+ *     the check and the change of the members. In that check each leader proves its leadership, because a replaced one
+ *     may not know the node as a member. A rejected removal lifts only a fence on which no other removal relies.
  *
  * Example for tablet-admin/records-unchanged: nodes 1 and 2 are the last ones that may hold tablets. One operator
  * drains node 1 and another one node 2 at the same time. Each request relies on the other node, so each update expects
@@ -22,6 +23,7 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { ZONE_PATTERN, ZONE_RULE } from "../../config/node-config.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { storedSetting } from "../../coordination/replicated-settings.ts";
@@ -56,6 +58,7 @@ export interface AdminServiceOptions {
   readonly nodes: () => readonly Member[];
   readonly calls: TabletCallClient;
   readonly clock: Clock;
+  readonly features?: FeatureGates | undefined;
   /** Another reason against draining or removing a node: the erasure coding of files. */
   readonly whyNeeded?: ((node: NodeId) => Promise<string | undefined>) | undefined;
 }
@@ -91,10 +94,13 @@ export class AdminService implements KeyspaceAdmin {
     return { tablets: await this.#describe(descriptors.slice(offset, offset + limit)), total: descriptors.length };
   }
 
-  async #describe(descriptors: readonly TabletDescriptor[]): Promise<readonly TabletInfo[]> {
+  async #describe(
+    descriptors: readonly TabletDescriptor[],
+    type: "info" | "proved-info" = "info",
+  ): Promise<readonly TabletInfo[]> {
     const describe = async (descriptor: TabletDescriptor): Promise<TabletInfo> => {
       const { tablet, range, epoch, replicas, pinned, change } = descriptor;
-      const bytes = await this.#callLeader(descriptor, { type: "info", tablet }, CALL_MS);
+      const bytes = await this.#callLeader(descriptor, { type, tablet }, type === "info" ? CALL_MS : SETTLE_MS);
       const leading = bytes === undefined ? undefined : decodeTabletLeaderInfo(bytes);
       return { tablet, range, epoch, replicas, pinned, change, leading };
     };
@@ -237,9 +243,13 @@ export class AdminService implements KeyspaceAdmin {
    * this node has would be lost, and a node that was removed from the cluster cannot lead a group.
    */
   async checkRemovable(node: NodeId): Promise<void> {
-    await this.#options.directory.refresh(); // an old map may lack tablets that the node has
+    const { directory, map, features } = this.#options;
+    await directory.refresh(); // an old map may lack tablets that the node has
+    // tablet-admin/removal-fenced. A proof wakes the tablet, so the check before the fence goes without.
+    const needsProof = nodeRecord(directory, node).fenced && features?.isActive("safe-defaults") === true;
+    const tablets = await this.#describe(map().descriptors, needsProof ? "proved-info" : "info");
     // The directory may already list other nodes while replicas still move. The leaders have the current state.
-    const held = (await this.tablets()).filter(({ replicas, leading }) => {
+    const held = tablets.filter(({ replicas, leading }) => {
       return replicas.includes(node) || leading === undefined || leading.members.some(({ id }) => id === node);
     });
     const [first] = held;
@@ -248,7 +258,7 @@ export class AdminService implements KeyspaceAdmin {
     const reason = isLost
       ? `tablet ${first.tablet} has no leader now, so it is unknown whether the node has a replica of it`
       : `it has replicas of ${held.length} tablet${held.length === 1 ? "" : "s"}, for example ${first.tablet}`;
-    const { drained } = nodeRecord(this.#options.directory, node);
+    const { drained } = nodeRecord(directory, node);
     const drain = drained ? "the node is still draining" : `\`althing member drain ${node}\` moves them`;
     const next = `${drain}, and \`althing tablet list\` shows when they have moved`;
     throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reason}; ${next}`);
@@ -263,13 +273,15 @@ export class AdminService implements KeyspaceAdmin {
     // Even if the node is fenced: the new version rejects the undo of an earlier removal.
     const before = await this.#changeRecord("remove", node, async (record) => {
       await this.#checkSpare(node); // a drained node passes this check, so it cannot be made later
-      return { ...record, drained: true, fenced: true };
+      return { ...record, drained: true, fenced: true, isFenceShared: record.fenced };
     });
-    const undo = nodeRecordUpdate(directory, node, before); // rejected if another removal has fenced the node since
+    // This node may have applied the fence of another removal together with its own. A later one rejects the update.
+    const isOwnFence = nodeRecord(directory, node).isFenceShared !== true;
+    const undo = nodeRecordUpdate(directory, node, before);
     try {
       await remove();
     } catch (error) {
-      if (!before.fenced && hasCode(error, "MEMBERSHIP_REJECTED"))
+      if (!before.fenced && isOwnFence && hasCode(error, "MEMBERSHIP_REJECTED"))
         await directory.update(undo).catch(ignoreOperatingError);
       throw error;
     }

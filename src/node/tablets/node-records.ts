@@ -21,6 +21,8 @@ export interface NodeRecord {
    * update that gives a node a replica must expect the node's record to be unchanged.
    */
   readonly fenced: boolean;
+  /** A second removal relies on the fence, so the first must not lift it. Earlier releases ignore this flag. */
+  readonly isFenceShared?: boolean;
 }
 
 export const defaultNodeRecord: NodeRecord = { zone: "", weight: 1_000, drained: false, fenced: false };
@@ -28,6 +30,7 @@ export const defaultNodeRecord: NodeRecord = { zone: "", weight: 1_000, drained:
 const VERSION = 1;
 const DRAINED = 1;
 const FENCED = 2;
+const FENCE_SHARED = 4;
 const NODE_PREFIX = "node/";
 const nameOf = (node: NodeId): string => `${NODE_PREFIX}${node}`;
 
@@ -44,7 +47,8 @@ export function expectNodeRecord(directory: Directory, node: NodeId): DirectoryU
 
 /** An update that replaces a node's record. It is rejected if the record has changed concurrently. */
 export function nodeRecordUpdate(directory: Directory, node: NodeId, record: NodeRecord): DirectoryUpdate {
-  const bytes = new ByteWriter(32).u8(VERSION).u8((record.drained ? DRAINED : 0) | (record.fenced ? FENCED : 0));
+  const fence = record.fenced ? FENCED | (record.isFenceShared === true ? FENCE_SHARED : 0) : 0;
+  const bytes = new ByteWriter(32).u8(VERSION).u8((record.drained ? DRAINED : 0) | fence);
   bytes.varint(record.weight).text(record.zone);
   return { expect: [expectNodeRecord(directory, node)], changes: [{ name: nameOf(node), bytes: bytes.finish() }] };
 }
@@ -63,5 +67,6 @@ function decode(bytes: Uint8Array): NodeRecord {
   if (input.u8() !== VERSION) throw new BytesError("a node's record of another version");
   const flags = input.u8();
   const weight = input.varint();
-  return { drained: (flags & DRAINED) !== 0, fenced: (flags & FENCED) !== 0, weight, zone: input.text() };
+  const record = { drained: (flags & DRAINED) !== 0, fenced: (flags & FENCED) !== 0, weight, zone: input.text() };
+  return (flags & FENCE_SHARED) === 0 ? record : { ...record, isFenceShared: true };
 }

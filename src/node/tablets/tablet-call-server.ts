@@ -68,6 +68,12 @@ async function bodyOf(call: TabletCall, service: TabletService, self: NodeId): P
     case "info":
       if (!replica.group.isReadyLeader) return undefined; // tablet-control/split-complete
       return encodeTabletLeaderInfo(service.leaderInfo(self));
+    case "proved-info": {
+      const { group } = replica;
+      const error = await new Promise((resolve) => group.whenReadable("linearizable", resolve));
+      // A follower can read too, so the replica must still lead.
+      return error === undefined && group.isReadyLeader ? encodeTabletLeaderInfo(service.leaderInfo(self)) : undefined;
+    }
     case "close-locks":
       return Uint8Array.of(service.closeLocksIfFree() ? 1 : 0);
     case "middle":

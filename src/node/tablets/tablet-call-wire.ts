@@ -31,6 +31,8 @@ export type TabletCall =
   /** The progress of a merge. */
   | { readonly type: "merge"; readonly tablet: GroupId }
   | { readonly type: "info"; readonly tablet: GroupId }
+  /** As `info`, after a round of messages has proved the leadership. Needs the feature `safe-defaults`. */
+  | { readonly type: "proved-info"; readonly tablet: GroupId }
   /** Before a planned merge. One byte, 1: the tablet has no locks, and briefly grants none. */
   | { readonly type: "close-locks"; readonly tablet: GroupId }
   /** The key at which a split would halve the tablet. Empty: it has fewer than two keys. */
@@ -61,6 +63,7 @@ const callTags = [
   "close-locks",
   "admit",
   "may-lead",
+  "proved-info",
 ] as const;
 const states = ["waiting", "prepared", "staging", "committed", "aborted", "flushed", "sealed"] as const;
 const roles = ["voter", "learner"] as const;
@@ -85,6 +88,7 @@ export function encodeTabletCall(call: TabletCall): Uint8Array {
   const out = new ByteWriter(64).u8(VERSION).u8(callTags.indexOf(call.type)).varint(call.tablet);
   switch (call.type) {
     case "info":
+    case "proved-info":
     case "close-locks":
     case "may-lead":
     case "middle":
@@ -119,6 +123,7 @@ export function decodeTabletCall(bytes: Uint8Array): TabletCall {
   if (type === undefined) throw new BytesError("an unknown call");
   switch (type) {
     case "info":
+    case "proved-info":
     case "close-locks":
     case "may-lead":
     case "middle":
