@@ -3,8 +3,10 @@ import { AssertionError } from "../base/assert.ts";
 import { EMPTY_BYTES, fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { timeBounds } from "../coordination/timestamps/clock-quorum.ts";
-import type { BlobExport } from "../fs/upkeep/holds.ts";
+import { SNAPSHOT_HOLDS } from "../database/held-snapshot.ts";
+import { BLOB_HOLDS, type BlobExport } from "../fs/upkeep/holds.ts";
 import { CallService } from "../group/peers/node-calls.ts";
+import { encodeTuple } from "../keyspace/tuple.ts";
 import type { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import type { Ports } from "../ports/ports.ts";
@@ -16,7 +18,7 @@ import type { JobCode } from "./job-code.ts";
 import { BackupJobs } from "./jobs/backup-jobs.ts";
 import { ClusterTime } from "./jobs/cluster-time.ts";
 import { HistoryHolds } from "./jobs/history-holds.ts";
-import { BackupRows, type JobSecrets } from "./jobs/job-rows.ts";
+import { BACKUP_ROWS, BackupRows, type JobSecrets } from "./jobs/job-rows.ts";
 import { isTransient, type JobKind, jobErrorOf } from "./jobs/job-run.ts";
 import { JobRunner } from "./jobs/job-runner.ts";
 import { ownerProblem } from "./jobs/schedule-owners.ts";
@@ -40,6 +42,9 @@ const LIMITS: BackupLimits = {
 };
 
 const loadJobCode = async (): Promise<JobCode> => (await import("./job-code.ts")).jobCode;
+
+/** Where every job writes. The other tablets are only read by a backup, and reject the rows of a restore themselves. */
+const JOB_SPACES = [BACKUP_ROWS.from, encodeTuple(SNAPSHOT_HOLDS), encodeTuple(BLOB_HOLDS)];
 
 export class NodeBackups {
   readonly jobs: BackupJobs;
@@ -90,7 +95,7 @@ export class NodeBackups {
     const hasKeyspace = (): boolean => keyspace.tabletCount > 0;
     this.jobs = new BackupJobs({
       ...{ ports, time, rows, hasKeyspace },
-      isDiskFull: () => keyspace.service.isFull?.() === true,
+      isDiskFull: () => JOB_SPACES.some((key) => keyspace.service.isFull?.(key) === true),
       ownerProblem: (owner, target) => ownerProblem(node.access, owner, target),
       calendar: async () => (await load()).calendar,
       isSameDirectory: async (a, b) => await (await load()).isSameDirectory(a, b),

@@ -10,6 +10,7 @@ import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import { hasCode } from "../../src/base/errors.ts";
+import { nodeId } from "../../src/base/ids.ts";
 import { type KvSimNode, kvRun } from "../../src/cli/simulation/kv-scenario.ts";
 import { EtcdError } from "../../src/coordination/etcd-error.ts";
 import { CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest } from "../../src/coordination/messages.ts";
@@ -17,11 +18,14 @@ import type { Database } from "../../src/database/database.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import { HOLD_TTL_MS, holdRows, newSnapshot } from "../../src/database/held-snapshot.ts";
 import { newSessionId } from "../../src/database/liveness.ts";
+import { FIRST_TABLET } from "../../src/keyspace/tablet-map.ts";
 import type { Keyspace } from "../../src/node/tablets/keyspace.ts";
 import type { Fault } from "../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
+import { simKernels } from "../../src/sim/sim-kernels.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { upperLayerEngines } from "../../src/sim/testing/engines.ts";
+import { IngestWriter, rowRule } from "../../src/txn/ingest-writer.ts";
 
 /** A node that was paused for a moment needs no snapshot, which would need as much space again as the state has. */
 const limits = { dirtyBytesMax: 32 * 1024, logRetentionBytes: 128 * 1024 };
@@ -331,6 +335,25 @@ describe.each(["raft", "paxos"] as const)("disks that other programs fill, on %s
         expect(await writeAll(client, 3, startMs + 18_000)).toEqual(["done"]);
       },
     ));
+
+  test("a tablet without space fails only the bulk loads that write to it", () =>
+    run([fill(3, 8_000, 30_000)], async (client, startMs) => {
+      const moved = await outcome(client, 1, async ({ keyspace }) => {
+        const split = await keyspace?.admin.split(FIRST_TABLET, encodeKey("split", "m", 100));
+        if (split !== undefined) await keyspace?.admin.move(split.right, [nodeId(3)]);
+      });
+      expect(moved).toBe("done");
+      await writeAll(client, 1, startMs + 12_000);
+      const load = (name: string) =>
+        outcome(client, 1, async ({ keyspace }) => {
+          const [key, writer] = [encodeKey("load", name, 100), new IngestWriter(simKernels)];
+          writer.put(key, 0, key.length, utf8("1"), 0, 1, rowRule({ strength: "update" }));
+          const transaction = keyspace?.service.begin({ level: "read-committed" });
+          await transaction?.run([], { type: "ingest", batch: writer.finish() });
+          expect(await transaction?.commit([])).toMatchObject({ type: "committed" });
+        });
+      expect([await load("a"), await load("z")]).toEqual(["done", "full"]);
+    }));
 
   test.each([
     ["is full too", fill(2, 6_000, 10_000)],

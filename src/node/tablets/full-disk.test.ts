@@ -23,7 +23,7 @@ test("refusingWrites() lets reads pass, deletions while the reserve lasts, and w
   };
   let full: readonly number[] = [2, 3];
   let exhausted: readonly number[] = [3];
-  const transaction = rejectingWrites(inner, { full: () => full, exhausted: () => exhausted });
+  const transaction = rejectingWrites(inner, { full: () => full, exhausted: () => exhausted, keysOf: () => [] });
   const key = utf8("k");
   const refusal = {
     code: "DISK_FULL",

@@ -22,6 +22,8 @@ import { majority } from "../../consensus/quorum/quorum.ts";
 import { RowAlarm } from "../../coordination/member-alarms.ts";
 import { listed } from "../../group/members/majority.ts";
 import { freesSpace } from "../../keyspace/full-disk-writes.ts";
+import { containsKey } from "../../keyspace/key-range.ts";
+import { openSegment } from "../../keyspace/runs/segment.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { WriteAheadLog } from "../../storage/wal/write-ahead-log.ts";
 import type { PlainTransaction, PlainWrite, TransactionStep } from "../../txn/transaction-service.ts";
@@ -129,6 +131,20 @@ export class FullNodes {
     return this.#blocking(this.#alarmed(RowAlarm.exhausted, "isExhausted"), key);
   }
 
+  /** One key of each tablet that may get rows of this segment. */
+  keysOf(segment: Uint8Array): readonly Uint8Array[] {
+    const { map, runtime } = this.#options;
+    if (!map().isBootstrapped) return [];
+    return openSegment(segment, runtime.ports.kernels).summary.spans.flatMap((span) => {
+      const keys: Uint8Array[] = [];
+      for (let key: Uint8Array | undefined = span.from; key !== undefined && containsKey(span, key); ) {
+        keys.push(key);
+        key = map().at(key).range.to;
+      }
+      return keys;
+    });
+  }
+
   isReachable(node: number): boolean {
     const { nodeId, peers } = this.#options.runtime;
     return node === nodeId || peers.isConnected(node as NodeId); // only a key
@@ -170,13 +186,13 @@ export class FullNodes {
 /** `nodes` are checked before each call, so a transaction can continue when there is free space again. */
 export function rejectingWrites(
   inner: PlainTransaction,
-  nodes: Pick<FullNodes, "full" | "exhausted">,
+  nodes: Pick<FullNodes, "full" | "exhausted" | "keysOf">,
 ): PlainTransaction {
   const rejectionOf = (earlier: readonly PlainWrite[], step?: TransactionStep): AlthingError | undefined => {
     const writes = step?.type === "write" ? [...earlier, ...step.writes] : earlier;
     const batch = step?.type === "ingest" ? step.batch : undefined;
     if (writes.length === 0 && batch === undefined) return undefined;
-    const keys = [...writes.map(({ key }) => key), ...(batch === undefined ? [] : [undefined])];
+    const keys = [...writes.map(({ key }) => key), ...(batch === undefined ? [] : nodes.keysOf(batch.segment))];
     const added = keys.filter((_, i) => (writes[i] === undefined ? batch?.addsData : !freesSpace(writes[i])));
     const next = "earlier deletions free space within half a minute; if there were none, free space on that disk";
     return (
@@ -214,7 +230,7 @@ export function rejectingWrites(
 
 function fullError(
   action: string,
-  keys: readonly (Uint8Array | undefined)[],
+  keys: readonly Uint8Array[],
   blocking: (key?: Uint8Array) => readonly number[],
   next: string,
 ): AlthingError | undefined {
