@@ -7,8 +7,8 @@
  *     it has caught up. Before it denies a user's request, a node catches up too, if it can.
  * access/current-before-changing. A node catches up before it allows a request that can grant lasting access: a change
  *     of users, roles, credentials, a bucket's policy or ACLs, or a SQL catalog; a backup or restore; a job, a
- *     subscription or a replication slot; or a new member. Otherwise a removed administrator could undo the removal
- *     through a node that has been paused.
+ *     subscription, a replication slot or the start of a saga; or a new member. Otherwise a removed administrator could
+ *     undo the removal through a node that has been paused.
  * access/revocation-notifies. When this node applies a change that takes a permission from a principal, it notifies the
  *     principal's sessions and streams before it applies the next one.
  */
@@ -80,6 +80,10 @@ const NOTHING = new Grants([]);
 const TIMER_MS_MAX = 3_600_000;
 
 const compiledRestrictions = new WeakMap<readonly Permission[], Grants>();
+
+/** A signed token of a node is valid only until its key is rotated (token/current-key). */
+const isIrrevocable = ({ credential: { type }, tokenKey }: Principal): boolean =>
+  type === "none" || (type === "node" && tokenKey === undefined);
 
 export class Authorizer implements AccessControl {
   readonly counts: AccessCounts = { checks: 0, revocations: 0 };
@@ -190,15 +194,17 @@ export class Authorizer implements AccessControl {
    */
   whenCurrent(principal: Principal, isAllowed: boolean): Promise<void> | undefined {
     const users = this.#users;
-    const { type } = principal.credential;
-    // A signed token of a node is valid only until its key is rotated (token/current-key).
-    if (users === undefined || (type === "node" && principal.tokenKey === undefined) || type === "none")
-      return undefined;
+    if (users === undefined || isIrrevocable(principal)) return undefined;
     if (!users.isCurrent) return users.refresh();
-    if (isAllowed || type === "guest") return undefined;
+    if (isAllowed || principal.credential.type === "guest") return undefined;
     return users.refresh().catch((error: unknown) => {
       if (!isCoreError(error)) throw error; // without a leader, the denial stands
     });
+  }
+
+  /** access/current-before-changing. Undefined: there is nothing to wait for. Fails as `Users.refresh` does. */
+  refreshFor(principal: Principal): Promise<void> | undefined {
+    return isIrrevocable(principal) ? undefined : this.#users?.refresh();
   }
 
   watch(principal: Principal, isAllowed: () => boolean, onRevoked: () => void): () => void {

@@ -29,6 +29,7 @@ test.each([
   ["backups/jobs", {}],
   ["backups/restores", {}],
   ["events/subscribe", { namespace: "default", saga: "copy", version: 1, source: { bucket: "secrets" } }],
+  ["saga-runs", { saga: "transfer" }],
   ["/v3/cluster/member/add", { peerURLs: ["http://127.0.0.1:1"] }],
   ["/v3/cluster/member/update", { ID: "1", peerURLs: ["http://127.0.0.1:1"] }],
   ["/v3/auth/user/add", { name: "heir", password: "secret" }],
@@ -137,4 +138,13 @@ test.each([
   missDemotion(account);
   await expect(client.query(statement)).rejects.toMatchObject({ code: "57P01" });
   expect((await root.query(effect)).rowCount).toBe(0);
+});
+
+test("saga-access/current-at-start: a start in a SQL transaction does not commit", async () => {
+  const [root, account] = [await node.connectSql("root"), await administrator()];
+  const client = await node.connectSql(account);
+  client.on("error", () => undefined);
+  missDemotion(account);
+  await expect(client.query("select althing.start('transfer', '{}')")).rejects.toThrow(/permission|terminat/i);
+  expect((await root.query("select from althing.runs")).rowCount).toBe(0);
 });

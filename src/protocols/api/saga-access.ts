@@ -14,6 +14,8 @@
  * saga-access/recorded-user. The node, and not the client, supplies the user who has started a run or sent a message.
  * saga-access/own-seed. A starter cannot choose or foresee the seed of its run. Otherwise it could predict the run's
  *     random numbers, or repeat the UUIDs and idempotency keys of another run.
+ * saga-access/current-at-start. A start is decided on the permissions as of its arrival, even on a node that was
+ *     paused. The node catches up while the start reads, so that costs no round trip.
  * saga-access/own-namespace. A client writes journal rows only with `work` on their namespace.
  */
 import type { Authorizer } from "../../access/authorizer.ts";
@@ -106,9 +108,21 @@ export class PermittedRuns implements RunStore {
 
   /** Resolves with false if another run has the id. */
   async start(header: RunHeader): Promise<boolean> {
-    await this.requireStart(header);
+    const confirm = await this.beginStart(header);
     // saga-access/recorded-user
-    return await this.#journal.create({ ...header, startedBy: this.#options.principal.user });
+    return await this.#journal.create({ ...header, startedBy: this.#options.principal.user }, confirm);
+  }
+
+  /** saga-access/current-at-start. Checks the permissions. The caller awaits the result before it commits. */
+  async beginStart(header: Pick<RunHeader, "saga" | "queue">): Promise<() => Promise<void>> {
+    await this.#requireStart(header);
+    const { access, principal } = this.#options;
+    const caughtUp = access.refreshFor(principal);
+    caughtUp?.catch(() => undefined); // the start may end without the check
+    return async () => {
+      await caughtUp;
+      await this.#requireStart(header);
+    };
   }
 
   /**
@@ -136,7 +150,7 @@ export class PermittedRuns implements RunStore {
     return false;
   }
 
-  async requireStart({ saga, queue }: Pick<RunHeader, "saga" | "queue">): Promise<void> {
+  async #requireStart({ saga, queue }: Pick<RunHeader, "saga" | "queue">): Promise<void> {
     await this.#require("start", saga, `start the saga ${saga}`);
     if (queue !== undefined) await this.#requireQueue(queue);
   }

@@ -81,7 +81,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     const header = this.#headerOf(call, request);
     const { id } = header;
     const permitted = this.#permitted(call, namespace);
-    for (const runs of permitted) await runs.requireStart(header);
+    const confirmations = await Promise.all(permitted.map((runs) => runs.beginStart(header)));
     const other = request.id === undefined ? undefined : await reserved(call, namespace, id);
     if (other !== undefined) {
       if (other.saga === saga && isSamePayload(other.input, header.input)) return id;
@@ -95,7 +95,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
       order: `1 ${namespace} ${header.key ?? ""}\0${header.queue ?? saga}`,
       bytes: WRITE_BYTES + 2 * (header.input?.length ?? 0),
       apply: async (rows) => {
-        for (const runs of permitted) await runs.requireStart(header); // sql-sagas/permitted-at-commit
+        for (const confirm of confirmations) await confirm(); // sql-sagas/permitted-at-commit
         const journal = committingJournal(rows, namespace, false, (worker) => permitted[0].notify(worker));
         await startIn(journal, header, true); // sql-sagas/reserved-id
       },

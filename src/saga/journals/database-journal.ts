@@ -491,8 +491,13 @@ export class DatabaseJournal implements Journal {
     this.#notifier.notify(worker);
   }
 
-  async create(header: RunHeader): Promise<boolean> {
-    const other = await retryIdempotent(() => this.#db.transaction((tx) => startIn(this.within(tx), header)));
+  /** An error of `beforeCommit` fails the start. */
+  async create(header: RunHeader, beforeCommit?: () => Promise<void>): Promise<boolean> {
+    const start = (tx: DatabaseTransaction<unknown>): Promise<RunHeader | undefined> => {
+      const started = startIn(this.within(tx), header);
+      return beforeCommit === undefined ? started : started.then((found) => beforeCommit().then(() => found));
+    };
+    const other = await retryIdempotent(() => this.#db.transaction(start));
     if (other?.seed === header.seed) this.notify(ALL_WORKERS); // an earlier attempt has committed
     return other === undefined || other.seed === header.seed;
   }
