@@ -17,6 +17,7 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { findCollation } from "../catalog/collations.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import type { CatalogObject, Column, Oid, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
+import type { Trigger } from "../catalog/trigger.ts";
 import { uniqueName } from "../ddl/object-names.ts";
 import { followRelations } from "../ddl/stored-names.ts";
 import { expressionsOf, mapExpressions, storedSqlOf } from "../ddl/stored-sql.ts";
@@ -64,6 +65,25 @@ export function partsOfTable(old: CatalogVersion, table: Table): TableParts {
     (it): it is Sequence => it.kind === "sequence" && oids.has(it.ownedBy?.table ?? 0),
   );
   return { objects: [...tables.map(finished), ...sequences], warnings };
+}
+
+/**
+ * sql-copy/no-side-effects, for a table beside its original: its triggers would change the tables, files and sagas
+ * that belong to the rows of the original. Built-in trigger functions change only their own row.
+ */
+export function withDisabledTriggers(old: CatalogVersion, { objects, warnings }: TableParts): TableParts {
+  const names = new Set<string>();
+  const disabled = (trigger: Trigger): Trigger => {
+    if (trigger.enabled === "disabled" || old.objectOf(trigger.routine)?.kind !== "routine") return trigger;
+    names.add(`"${trigger.name}"`);
+    return { ...trigger, enabled: "disabled" };
+  };
+  const copies = objects.map((it) =>
+    it.kind === "table" && it.triggers !== undefined ? { ...it, triggers: it.triggers.map(disabled) } : it,
+  );
+  const next = "If the copy replaces the original, run ALTER TABLE … ENABLE TRIGGER";
+  const note = `Its triggers are disabled: ${[...names].join(", ")}. ${next}`;
+  return { objects: copies, warnings: names.size === 0 ? warnings : [...warnings, note] };
 }
 
 export interface TableTarget {

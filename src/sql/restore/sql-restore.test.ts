@@ -95,13 +95,18 @@ test("a table under a new name has its rows, and its own indexes, sequences, con
   expect(await restore(server, sourceOf(backup), { ...table("orders"), newName: "früher" })).toEqual({
     name: "public.früher",
     rows: 2,
-    warnings: ['The foreign key "orders_customer_fkey" to table "customers" was not restored'],
+    warnings: [
+      'The foreign key "orders_customer_fkey" to table "customers" was not restored',
+      'Its triggers are disabled: "stamp". If the copy replaces the original, run ALTER TABLE … ENABLE TRIGGER',
+    ],
   });
   await sql.run("drop table orders");
   server.cluster.link.collectGarbage();
   await server.until(new StorageCleaner(server.cluster.gateway, server.cluster.link.clock).cleanAll());
   expect(await sql.run(`${ORDERS} früher`)).toEqual(before);
   expect(await sql.run("select id from früher where code = 'b'")).toEqual(["2"]);
+  expect(await sql.run("insert into früher (code) values ('d') returning note = 'stamped' is true")).toEqual(["f"]);
+  await sql.run("alter table früher enable trigger stamp");
   expect(await sql.run("insert into früher (code) values ('c') returning id > 2, n > 2, note")).toEqual([
     "t|t|stamped",
   ]);

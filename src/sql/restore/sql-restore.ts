@@ -40,7 +40,7 @@ import { NAME_BYTES_MAX } from "../name-limit.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
-import { nameTaken, partsOfTable, restoredTable, type TableTarget } from "./restored-table.ts";
+import { nameTaken, partsOfTable, restoredTable, type TableTarget, withDisabledTriggers } from "./restored-table.ts";
 import { type RestoreState, StagedRows, stateIn, stateKey, storagesIn, superseded } from "./staged-rows.ts";
 
 interface RestorePlan extends Omit<SqlRestoreResult, "rows"> {
@@ -151,7 +151,7 @@ export class SqlRestore implements SqlRestorer {
     const old = new CatalogVersion(0, await objectsIn(source.pages(databaseRange(database.oid))));
     return table === undefined
       ? await this.#databasePlan(database, old, newName, source)
-      : this.#tablePlan(old, table, { database: intoDatabase, name: newName });
+      : this.#tablePlan(old, table, { database: intoDatabase, name: newName }, intoDatabase !== name);
   }
 
   async #databasePlan(
@@ -192,6 +192,7 @@ export class SqlRestore implements SqlRestorer {
     old: CatalogVersion,
     { schema, name }: NonNullable<SqlRestoreRequest["table"]>,
     into: { readonly database: string; readonly name: string },
+    isOtherDatabase: boolean,
   ): RestorePlan {
     const { store } = this.#services;
     const table = old.relation(name, [schema]);
@@ -201,7 +202,8 @@ export class SqlRestore implements SqlRestorer {
       const next = "restore its database under another name, with `althing restore database`";
       throw new AlthingError("REQUEST_INVALID", message, { details: { next } });
     }
-    const parts = partsOfTable(old, table);
+    const saved = partsOfTable(old, table);
+    const parts = isOtherDatabase || into.name !== name ? withDisabledTriggers(old, saved) : saved;
     const target = (current: CatalogVersion, newOid: () => number): TableTarget => ({
       old,
       current,
