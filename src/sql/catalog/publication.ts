@@ -44,6 +44,8 @@ export interface Subscriber extends Named {
   readonly former?: readonly FormerTable[];
   /** The slot ends with its session. */
   readonly isTemporarySlot?: boolean;
+  /** The user whose share the slot counts toward. Slots of earlier releases have none, and they ignore it. */
+  readonly creator?: string;
 }
 
 /** A table whose changes may still be in a subscriber's log. If it was dropped, it had these privileges then. */

@@ -107,6 +107,22 @@ const STATEMENTS = [
 ];
 
 describe("the change feed", () => {
+  it("one user cannot take all slots of a database", async () => {
+    const server = new MemoryServer();
+    const owner = await server.connect();
+    await owner.run("create role ann login replication; create role bo login replication");
+    const created = async (user: string): Promise<number> => {
+      const session = await server.connect(server.server, "althing", user);
+      for (let count = 0; ; count++) {
+        const [result = ""] = await session.run(createSlot(`${user}${count}`));
+        if (result.includes("/")) continue;
+        expect(result).toBe("53400 all replication slots are in use");
+        return count;
+      }
+    };
+    expect([await created("ann"), await created("bo")]).toEqual([32, 4]);
+  });
+
   it.each([
     ["small statements", eagerLeases],
     ["large statements and values", withBatchesOf(16, 1_000)],

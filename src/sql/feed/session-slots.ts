@@ -8,6 +8,7 @@
  * feed/replication-role. Only a role with REPLICATION, or an administrator of the database, uses its slots.
  * feed/consistent-point. A new slot has exactly the transactions that its snapshot does not include.
  */
+import { isWithinShare } from "../../base/ledger.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { endOfCommit } from "../../database/changes/log-rows.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
@@ -90,8 +91,12 @@ export class SessionSlots {
       const slots = slotsOf(change.catalog);
       if (slots.some((it) => it.name === name))
         throw new SqlError("42710", `replication slot "${name}" already exists`);
-      if (slots.length >= session.settings.number("max_replication_slots"))
+      const creator = session.budget.account;
+      const held = slots.filter((it) => it.creator === creator).length;
+      const max = session.settings.number("max_replication_slots");
+      if (!isWithinShare(held + 1, slots.length + 1, max))
         throw new SqlError("53400", "all replication slots are in use", {
+          detail: `User ${creator} holds ${held} slots, and more would exceed its share of the database's ${max}.`,
           hint: "Drop one with pg_drop_replication_slot.",
         });
       const { log, rows } = changeLogs.creationRows(
@@ -99,7 +104,7 @@ export class SessionSlots {
         bytesMax,
       );
       for (const [key, value] of rows) change.statement.add(encodeTuple(key), value);
-      return addSubscriber(change, { name, log, isTemporarySlot });
+      return addSubscriber(change, { name, log, isTemporarySlot, creator });
     });
     if (isTemporarySlot) {
       this.#temporary = [...this.#temporary, slot];

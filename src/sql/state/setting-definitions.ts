@@ -148,7 +148,7 @@ export const settingDefinitions: readonly Definition[] = [
   define("max_identifier_length", integer(0, INT_MAX), "63", "Longer names are truncated.", fixed),
   define("max_index_keys", integer(32, 32), "32", "Columns of an index.", fixed),
   define(PREPARED_MAX, integer(0, 1_000), "100", "Prepared transactions of the cluster.", fixed),
-  define("max_replication_slots", integer(32, 32), "32", "Replication slots of one database.", fixed),
+  define("max_replication_slots", integer(36, 36), "36", "Replication slots of one database.", fixed),
   define("max_slot_wal_keep_size", integer(1, INT_MAX, "kB"), "1048576", "The size limit of new replication slots."),
   define("password_encryption", text, "scram-sha-256", "Always scram-sha-256."),
   define("role", text, "none", "The current user, if it is not the session user."),
