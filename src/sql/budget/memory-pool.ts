@@ -1,5 +1,6 @@
 /** The memory that the SQL sessions of a node share, as resources of its ledger, and the counters for its metrics. */
 import { type Ledger, Resource, type ResourceSpec } from "../../base/ledger.ts";
+import { ChargedCache } from "./charged-cache.ts";
 import type { JoinedString } from "./joined-strings.ts";
 
 export type BudgetLimit = "statement-memory" | "node-memory" | "step-time";
@@ -12,6 +13,8 @@ export class MemoryPool {
   readonly statements: Resource;
   /** Memory that sessions retain between transactions (`session-memory.ts`). It may also reach `bytesMax`. */
   readonly sessions: Resource;
+  /** Compiled routines. They may also reach `bytesMax`. */
+  readonly routines: ChargedCache;
   /** Not charged, but limited by `joined-strings.ts`. */
   readonly joinedStrings: JoinedString[] = [];
   /** The number of failed statements, by the limit that they reached. */
@@ -34,6 +37,8 @@ export class MemoryPool {
       unit: "bytes in prepared statements and settings",
       next: "deallocate prepared statements, or close idle connections",
     });
+    const compiled = { name: "sql_routine_bytes", unit: "bytes in compiled routines", next: "they are evicted" };
+    this.routines = new ChargedCache(resource(compiled));
   }
 
   get heldBytes(): number {

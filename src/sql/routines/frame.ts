@@ -1,4 +1,5 @@
 /** The state of one running routine, and the stack of these in a session. */
+import type { CacheSlot } from "../budget/charged-cache.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Routine } from "../catalog/routine.ts";
 import { beforeNestedStatement } from "../execution/nested-effects.ts";
@@ -17,7 +18,7 @@ import { Subtransactions } from "./subtransactions.ts";
 export interface PlanScope {
   readonly catalog: CatalogVersion;
   /** Compiled routines by their call or their trigger's relation, and then by a further key. */
-  readonly programs: WeakMap<object, Map<string, Program>>;
+  readonly programs: WeakMap<object, Map<string, CacheSlot<Program>>>;
 }
 
 /** A compiled body. It holds no state of a call. */

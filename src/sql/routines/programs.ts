@@ -1,9 +1,11 @@
 /**
- * Finds or compiles the program of a call. A routine is compiled once per `PlanScope` and argument types.
+ * Finds or compiles the program of a call. A routine is compiled once per `PlanScope` and argument types, and again
+ * after an eviction (charged-cache/largest-holder-pays).
  *
  * routines/compiled-in-slices. A long body is parsed and typed in time slices, and its long statements are parsed off
  *     the main thread. A short one is compiled synchronously.
  */
+import type { CacheSlot } from "../budget/charged-cache.ts";
 import { runSteps, type Steps, withoutPauses } from "../budget/steps.ts";
 import type { Table, View } from "../catalog/relation.ts";
 import { isInput, isOutput, type Routine } from "../catalog/routine.ts";
@@ -12,7 +14,7 @@ import type { SessionContext } from "../execution/session-context.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
-import { bodyOf, variableTypes } from "../query/bind/declared-types.ts";
+import { bodyOf, forgetBody, variableTypes } from "../query/bind/declared-types.ts";
 import { hasLongBody, parseLongBody } from "../query/bind/routine-variables.ts";
 import type { RoutineCall, TriggerCall } from "../query/routine-call.ts";
 import { SqlError } from "../sql-error.ts";
@@ -31,13 +33,38 @@ const INLINE_NAME = "inline_code_block";
 /** The parsing of one character of SQL. */
 const CHARACTER_WORK = 1_000;
 
-function cached(frame: Frame, owner: object, key: string, compile: () => MaybePromise<Program>): MaybePromise<Program> {
-  const { programs } = frame.scope;
-  return andThen(programs.get(owner)?.get(key) ?? compile(), (program) => {
-    programs.set(owner, (programs.get(owner) ?? new Map<string, Program>()).set(key, program));
+/** The estimated memory of a program with its parse tree and its plans: fixed, and for each character of its source. */
+const PROGRAM_BYTES = 8_192;
+const CHARACTER_BYTES = 512;
+
+/** Where a program is cached: by an object of its scope, and a further key. */
+type Place = readonly [owner: object, key: string];
+
+/** Stores the program in all `places`. Only the last one can have it already. */
+function cached(
+  { scope: { programs }, stack: { session } }: Frame,
+  routine: Routine,
+  places: readonly Place[],
+  compile: () => MaybePromise<Program>,
+): MaybePromise<Program> {
+  const store = (slot: CacheSlot<Program>): void => {
+    for (const [owner, key] of places) programs.set(owner, (programs.get(owner) ?? new Map()).set(key, slot));
+  };
+  const shared = places.map(([owner, key]) => programs.get(owner)?.get(key)).at(-1);
+  if (shared?.value !== undefined) {
+    store(shared);
+    return shared.value;
+  }
+  return andThen(compile(), (program) => {
+    const { pool, account } = session.budget;
+    const bytes = PROGRAM_BYTES + CHARACTER_BYTES * routine.source.length;
+    store(pool.routines.add(account, program, bytes, forgetting(routine)));
     return program;
   });
 }
+
+/** Separate from `cached`, whose closures would keep the session alive. */
+const forgetting = (routine: Routine) => (): void => forgetBody(routine);
 
 const inSlices = <T>(session: SessionContext, steps: Steps<T>): Promise<T> =>
   runSteps(steps, { environment: session, check: () => session.check() });
@@ -52,7 +79,7 @@ async function checkTexts(session: SessionContext, source: string, texts: readon
 }
 
 export function programOf(frame: Frame, call: RoutineCall, compileCall: CompileCall): MaybePromise<Program> {
-  const known = frame.scope.programs.get(call)?.get("");
+  const known = frame.scope.programs.get(call)?.get("")?.value;
   if (known !== undefined) return known;
   const { routine, parameterTypes, resultType } = call;
   const compile = (): MaybePromise<Program> =>
@@ -60,7 +87,8 @@ export function programOf(frame: Frame, call: RoutineCall, compileCall: CompileC
   // Each call has its own column definition list.
   const isShared = builtinNameOf(resultType) !== "record" || routine.parameters.some(isOutput);
   const key = parameterTypes.map(({ oid, collationUse }) => `${oid} ${collationUse?.collation.id ?? ""}`).join();
-  return cached(frame, call, "", () => (isShared ? cached(frame, routine, key, compile) : compile()));
+  const own: Place = [call, ""];
+  return cached(frame, routine, isShared ? [own, [routine, key]] : [own], compile);
 }
 
 export function triggerProgramOf(
@@ -73,8 +101,8 @@ export function triggerProgramOf(
   const names = transitionTables.map(({ name }) => name);
   const key = names.length === 0 ? String(routine.oid) : `${routine.oid}\0${names.join("\0")}`;
   return (
-    frame.scope.programs.get(relation)?.get(key) ??
-    cached(frame, relation, key, () =>
+    frame.scope.programs.get(relation)?.get(key)?.value ??
+    cached(frame, routine, [[relation, key]], () =>
       plpgsqlProgram(
         frame,
         { routine, parameterTypes: [], resultType: rowTypeOfRelation(frame, relation) },

@@ -10,7 +10,7 @@ import { changesInWith, isChange, planChange } from "../../dml/plan-change.ts";
 import { isPolymorphic } from "../../functions/common-type.ts";
 import { binders } from "../../query/bind/binders.ts";
 import { Binding } from "../../query/bind/binding.ts";
-import { bodyOf, variableTypes } from "../../query/bind/declared-types.ts";
+import { bodyOf, forgetBody, variableTypes } from "../../query/bind/declared-types.ts";
 import { checkNames } from "../../query/bind/qualified-names.ts";
 import { withOutputs } from "../../query/bind/routine-resolution.ts";
 import { declaredVariables, hasLongBody, parseLongBody, statementsOf } from "../../query/bind/routine-variables.ts";
@@ -86,6 +86,7 @@ async function validatePlpgsql(ddl: DdlContext, routine: Routine, context: PlanC
   const twice = names.find((each, i) => each !== "" && names.indexOf(each) < i);
   if (twice !== undefined) throw invalidDefinition(`parameter name "${twice}" used more than once`);
   const body = await runSteps(bodyOf(routine), ddl.execution);
+  forgetBody(routine);
   const { types } = ddl.change.catalog;
   const parameterTypes = parameters.map(({ type }) => requireType(types, type));
   const typing = variableTypes(new Binding(context, ddl.text, binders), body, {

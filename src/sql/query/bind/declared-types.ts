@@ -107,6 +107,9 @@ export function* variableTypes(
 
 const bodies = new WeakMap<Routine, Body>();
 
+/** The compiled programs of a routine account for its parsed body. Without one, the caller must forget it. */
+export const forgetBody = (routine: Routine): void => void bodies.delete(routine);
+
 /** The parsed body of a PL/pgSQL routine. */
 export function* bodyOf(routine: Routine): Steps<Body> {
   let body = bodies.get(routine);
