@@ -106,6 +106,7 @@ testSeeds(
             at.failSyncs();
             await at.node.failed;
             const failedMs = at.ports.clock.monotonicMs();
+            await expect(at.node.coordination.directory.refresh()).rejects.toMatchObject({ code: "CLOSED" });
             await at.close().catch(ignoreUnlessBug);
             return at.ports.clock.monotonicMs() - failedMs;
           });

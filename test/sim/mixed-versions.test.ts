@@ -83,6 +83,33 @@ test("sequence/in-order begins with the finalized upgrade, and repeats no value 
   });
 });
 
+test("catalog/object-locks: unrelated DDL waits until the upgrade is finalized, and no change is lost", async () => {
+  await MixedCluster.run({ builds: ["old", "new", "new"] }, async (cluster) => {
+    /** Returns whether the second table was created while the transaction of the first one was open. */
+    const overlaps = async (name: string, first: number, second: number): Promise<boolean> => {
+      const open = await cluster.at(first, ({ sql }) => openSession(sql));
+      for (const text of ["begin", `create table ${name}1 (n int)`]) await cluster.at(first, () => rowsOf(open, text));
+      let isCreated = false;
+      const other = query(cluster, second, `create table ${name}2 (n int)`).then(() => (isCreated = true));
+      await cluster.client.sleep(2_000);
+      const wasCreated = isCreated;
+      await cluster.at(first, () => rowsOf(open, "commit").then(() => open.close()));
+      await other;
+      for (const node of [1, 2, 3])
+        expect(Number(await query(cluster, node, `select count(*) from ${name}1, ${name}2`))).toBe(0);
+      return wasCreated;
+    };
+    expect([await overlaps("a", 1, 2), await overlaps("b", 2, 1), await overlaps("c", 2, 3)]).not.toContain(true);
+    await cluster.restart(1, "new");
+    await cluster.until("all members respond", async () => {
+      return (await cluster.at(1, ({ node }) => node.version.status())).blockers.length === 0;
+    });
+    await finalize(cluster, 1);
+    for (const node of [1, 2]) await reaches(cluster, node, NEWEST);
+    expect(await overlaps("d", 1, 2)).toBe(true);
+  });
+});
+
 test("a full disk raises no alarm that an old node does not know", async () => {
   using isFull = vi.spyOn(StoreSpace.prototype, "isFull", "get");
   await MixedCluster.run({ builds: ["old", "new", "new"] }, async (cluster) => {
