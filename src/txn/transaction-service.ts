@@ -72,8 +72,8 @@ export interface TransactionService {
    * readable, or a tablet did not respond. Fails with an error of the timestamp oracle. Absent in remote clients.
    */
   clearRange?(range: KeyRange, marker: Uint8Array): Promise<boolean>;
-  /** True while new rows are rejected because a disk is full. Absent: this service cannot determine it. */
-  isFull?(): boolean;
+  /** True while new rows are rejected for lack of space, in the tablet of `key` or in any. Absent: it is unknown. */
+  isFull?(key?: Uint8Array): boolean;
   /**
    * Takes `count` consecutive timestamps from the oracle, at most 1,000,000, and resolves with the first. Fails with
    * AlthingError. Absent in clients of a remote gateway.

@@ -292,7 +292,8 @@ export class Keyspace {
     const flushBytes = Math.min(defaultTransactionOptions.flushBytes, bufferBytesMax);
     const buffer = { bufferRowsMax: writeBufferRowsMax, bufferBytesMax, flushBytes, kernels: ports.kernels };
     const transaction = { limits, commit, pageRowsMax, features: options.features, ...buffer };
-    const isDiskFull = (addsData: boolean): boolean => this.#fullNodes[addsData ? "full" : "exhausted"]().length > 0;
+    const isDiskFull = (addsData: boolean, key: Uint8Array): boolean =>
+      this.#fullNodes[addsData ? "full" : "exhausted"](key).length > 0;
     this.#gateway = new Gateway({ process, link, timestamps, clock, transaction, isDiskFull });
     scope.own(this.#gateway);
     void runtime.failed.then(() => {
@@ -307,8 +308,7 @@ export class Keyspace {
       }),
     );
     scope.defer(directory.onChange(() => this.#refreshMap()));
-    const { whyNeeded } = options;
-    const admin = new AdminService({ directory, map, nodes: shared.nodes, calls: tabletCalls, clock, whyNeeded });
+    const admin = new AdminService({ ...shared, clock, whyNeeded: options.whyNeeded });
     this.admin = admin;
     this.checkRemovable = (member) => admin.checkRemovable(member);
     this.whileFenced = (member, remove) => admin.whileFenced(member, remove);
@@ -387,7 +387,7 @@ export class Keyspace {
         newest: () => gateway.newestTimestamp,
       },
       clearRange: async (range, marker) => this.#map.isBootstrapped && (await gateway.clearRange(range, marker)),
-      isFull: () => this.#fullNodes.full().length > 0,
+      isFull: (key) => this.#fullNodes.full(key).length > 0,
       takeTimestamps: (count) => gateway.takeTimestamps(count),
       drawTickets: (request) => gateway.drawTickets(request),
       prepared: {

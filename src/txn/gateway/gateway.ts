@@ -80,7 +80,7 @@ export interface GatewayOptions {
   /** How long `close` waits for commits in progress. */
   readonly closeMs?: number;
   /** True if a node has no space for new rows or, without `addsData`, not even for deletions and locks. */
-  readonly isDiskFull?: (addsData: boolean) => boolean;
+  readonly isDiskFull?: (addsData: boolean, key: Uint8Array) => boolean;
 }
 
 const TICK_MS = 10;
@@ -174,7 +174,8 @@ export class Gateway implements TransactionService {
           return link.lockNow?.(key, request);
         if (request.type === "scan") return this.#scanNow(key, request);
         // gateway/no-flush-on-full-disk
-        if (request.type === "flush") return options.isDiskFull?.(request.addsData) === true ? NO_SPACE : undefined;
+        if (request.type === "flush")
+          return options.isDiskFull?.(request.addsData, key) === true ? NO_SPACE : undefined;
         return request.type === "read" && request.keys.length <= KEYS_NOW_MAX
           ? link.readNow?.(key, request)
           : undefined;
