@@ -53,6 +53,6 @@ export class TabletLogs {
 function textOf({ kind, body }: LogRecord): string {
   if (kind !== RecordKind.command) return "";
   const commands = [...decodeParts(body)].flatMap((part) => (part.type === "commands" ? part.commands : []));
-  const types = commands.map((bytes) => decodeCommand(bytes).type.replace("one-phase-commit", "write"));
+  const types = commands.map((bytes) => decodeCommand(bytes).type.replace(/^(?:one-phase-)?commit$/, "write"));
   return [...new Set(types)].join(", ");
 }

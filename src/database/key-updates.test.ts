@@ -5,7 +5,7 @@ import { byteValues } from "./value-codec.ts";
 
 const plusOne = (count = 0): number => count + 1;
 const commitsOf = ({ link }: MemoryCluster): number =>
-  link.sent.filter(({ type }) => type === "one-phase-commit").length;
+  link.localCommits + link.sent.filter(({ type }) => type === "one-phase-commit").length;
 
 function takeTicket(left = 0): number {
   if (left === 0) throw new Error("sold out");

@@ -219,7 +219,7 @@ export interface ReadBefore {
 }
 
 export interface PlainTransaction {
-  /** Synchronous calls, while the transaction lives at a leader in this process. Not during a call of `run`. */
+  /** Synchronous calls to leaders in this process. They may alternate with steps. Absent in remote clients. */
   readonly local?: LocalCalls | undefined;
   /**
    * Steps run one after the other, in the order of the calls. Fails with AlthingError, and has then done nothing:

@@ -21,6 +21,7 @@ import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { DeadlockMessage } from "../../txn/deadlock.ts";
 import { firstKeyOf } from "../../txn/gateway/first-reads.ts";
+import type { LocalTablet } from "../../txn/local/local-tablet.ts";
 import type { FreshRead, Routing, TabletLink } from "../../txn/tablet-link.ts";
 import type {
   DrawRequest,
@@ -41,7 +42,7 @@ import type { FreshReadClient } from "./fresh-read-client.ts";
 import { isProcess, nodeOfProcess } from "./gateway-process.ts";
 
 /** The part of a tablet's replica on this node that serves requests. */
-export interface LocalTablet {
+export interface LocalReplica {
   /** The leader, as far as this replica knows. */
   readonly leader: NodeId | undefined;
   /** This replica's term if it follows `leader`, otherwise 0 (tablet-server/follower-confirms). */
@@ -49,6 +50,7 @@ export interface LocalTablet {
   handle(request: TabletRequest, timeoutMs: number, done: Done, confirmation?: TermConfirmation): () => void;
   /** Follower reads. Undefined: nothing was done. */
   handleClosed(request: TabletRequest, timeoutMs: number, done: Done): (() => void) | undefined;
+  readonly server: { readonly local: LocalTablet | undefined };
   readNow(request: ReadRequest): TabletResponse | undefined;
   lockNow(request: LockingRequest): TabletResponse | undefined;
   drawNow(request: DrawRequest): TabletResponse | undefined;
@@ -59,7 +61,7 @@ export interface TabletRouterOptions {
   readonly clock: Clock;
   readonly calls: NodeCalls;
   readonly map: () => TabletMap;
-  readonly local: (tablet: GroupId) => LocalTablet | undefined;
+  readonly local: (tablet: GroupId) => LocalReplica | undefined;
   readonly freshReads: Pick<FreshReadClient, "oracleNode" | "read">;
   /** Receives the deadlock messages for gateways of this node. */
   readonly deliver: (process: number, message: DeadlockMessage) => void;
@@ -136,6 +138,10 @@ export class TabletRouter implements TabletLink {
     return true;
   }
 
+  localTablet(key: Uint8Array): LocalTablet | undefined {
+    return this.#localAt(key)?.server.local;
+  }
+
   lockNow(key: Uint8Array, request: LockingRequest): TabletResponse | undefined {
     const replica = this.#localAt(key);
     return replica?.leader === this.#options.nodeId ? replica.lockNow(request) : undefined;
@@ -146,7 +152,7 @@ export class TabletRouter implements TabletLink {
     return replica?.leader === this.#options.nodeId ? replica.drawNow(request) : undefined;
   }
 
-  #localAt(key: Uint8Array): LocalTablet | undefined {
+  #localAt(key: Uint8Array): LocalReplica | undefined {
     const known = this.#options.map();
     return known.isBootstrapped ? this.#options.local(known.at(key).descriptor.tablet) : undefined;
   }

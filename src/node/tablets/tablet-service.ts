@@ -90,7 +90,8 @@ export class TabletService {
     const { tablet, group } = replica;
     this.proofs = new TabletProofs(tablet, group, shared.proofs, (isCommit) => this.#servedLocally(isCommit));
     this.#stopListening = group.onChange(() => shared.delegations.tabletChanged(tablet));
-    this.server = new TabletServer({ ...ports, ...replica, timestamps, link, recoveries, features, limits: txn });
+    const services = { timestamps, link, recoveries, features, local: this };
+    this.server = new TabletServer({ ...ports, ...replica, ...services, limits: txn });
     this.#closedTimestamp = new ClosedTimestamp({ ...replica, link, kernels: ports.kernels, limits: txn });
     const { load, server } = this;
     this.#controller = new TabletController({ ...shared, replica, server, load });

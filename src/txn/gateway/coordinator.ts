@@ -113,8 +113,16 @@ export const defaultCoordinatorOptions: CoordinatorOptions = {
   retryMsMax: 500,
 };
 
+/** A one-phase commit at `at` whose outcome is unknown. `key` is one of its written keys. */
+export interface SentCommit {
+  readonly at: Timestamp;
+  readonly key: Uint8Array;
+  /** False: local-commit/no-second-attempt. */
+  readonly mayRetry: boolean;
+}
+
 export type CoordinatorEvent =
-  | { readonly type: "start"; readonly nowMs: number }
+  | { readonly type: "start"; readonly nowMs: number; readonly sent?: SentCommit }
   /** Result of a `timestamp` effect, taken from the oracle after the effect was emitted. */
   | { readonly type: "timestamp"; readonly at: Timestamp; readonly nowMs: number }
   | { readonly type: "response"; readonly id: number; readonly response: TabletResponse; readonly nowMs: number }
@@ -193,6 +201,7 @@ export class Coordinator {
   #hasRetriedPrepare = false;
   #isReported = false;
   #hasProposed = false;
+  #mayRetry = true;
 
   constructor(work: CommitWork, routing: Routing, options: CoordinatorOptions, ids: RequestIds) {
     this.#work = work;
@@ -209,7 +218,7 @@ export class Coordinator {
   step(event: CoordinatorEvent): readonly CoordinatorEffect[] {
     switch (event.type) {
       case "start":
-        return this.#start(event.nowMs);
+        return this.#start(event.nowMs, event.sent);
       case "timestamp":
         return this.#startRound(event.at, event.nowMs);
       case "response":
@@ -221,10 +230,14 @@ export class Coordinator {
     }
   }
 
-  #start(nowMs: number): readonly CoordinatorEffect[] {
+  #start(nowMs: number, sent: SentCommit | undefined): readonly CoordinatorEffect[] {
     assert(this.#phase.type === "idle", "a commit starts once");
     this.#deadlineMs = nowMs + this.#options.commitMs;
     this.#heartbeatAtMs = nowMs + this.#options.heartbeatMs;
+    if (sent !== undefined) {
+      this.#mayRetry = sent.mayRetry;
+      return this.#probe(sent.at, sent.key);
+    }
     const { writes, locks, snapshot, anchor } = this.#work;
     // A read-only transaction commits at its snapshot, unless it has to check that it held its row locks continuously.
     const reliesOnLocks = this.#work.lease !== undefined || locks.some(({ grant }) => grant !== undefined);
@@ -449,7 +462,7 @@ export class Coordinator {
     const final = call.onResponse(id, response, nowMs);
     if (final === undefined) return NOTHING;
     // The commit was not applied, and never will be at this timestamp.
-    if (final.type === "yes") return this.#pause(nowMs);
+    if (final.type === "yes") return this.#mayRetry ? this.#pause(nowMs) : this.#end(UNAVAILABLE);
     const isApplied = final.type === "no" && final.rejection.type === "changed";
     return this.#end(isApplied ? { type: "committed", at } : { type: "unknown" });
   }

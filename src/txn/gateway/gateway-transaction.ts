@@ -20,6 +20,8 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
+import type { LocalCalls } from "../local/local-calls.ts";
+import { type LocalGateway, type LocalOwner, LocalTransaction } from "../local/local-transaction.ts";
 import type { SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { ReadRequest, TabletRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
@@ -42,9 +44,8 @@ import type { Transaction, TransactionEffect, TransactionEvent, TransactionOptio
 import type { Savepoint } from "./transaction-state.ts";
 
 /** The gateway services that a transaction uses. */
-export interface GatewayContext extends LocalAccess {
+export interface GatewayContext extends LocalAccess, LocalGateway {
   readonly routing: Routing;
-  nowMs(): number;
   /** Takes consecutive timestamps, and passes `request` and the result to `timestampTaken` or `timestampFailed`. */
   takeTimestamps(transaction: GatewayTransaction, count: number, request: number): void;
   /** A timestamp recently received from the oracle, if any. Valid for an id, but not for a snapshot. */
@@ -66,6 +67,8 @@ interface StepCall {
   readonly type: "step";
   readonly writes: readonly PlainWrite[];
   readonly step: TransactionStep;
+  /** local-commit/follows-predecessors: a lock request that need not wait for them. */
+  readonly follows?: boolean;
   resolve: (result: StepResult) => void;
   reject: (error: AlthingError) => void;
 }
@@ -84,14 +87,16 @@ type Failure = Extract<StatementResult, { readonly type: "failed" }>;
 const ROLLED_BACK: TransactionOutcome = { type: "aborted", why: { type: "rollback" } };
 const FORBIDDEN: TabletResponse = { type: "no", rejection: { type: "forbidden" } };
 const DONE: StepResult = { type: "done" };
+const NO_WRITES: readonly PlainWrite[] = [];
 /** Delay before an oracle request is retried for a commit in progress. */
 const ORACLE_PAUSE_MS = 100;
 
-export class GatewayTransaction implements PlainTransaction {
+export class GatewayTransaction implements PlainTransaction, LocalOwner {
   readonly #gateway: GatewayContext;
   readonly #options: TransactionOptions;
   /** undefined until the first call has its timestamp. */
   #machine: Transaction | undefined;
+  #local: LocalTransaction | undefined;
   readonly #waiting: Call[] = [];
   #call: Call | undefined;
   /** The writes that came with the call are being buffered; the call itself comes next. */
@@ -129,6 +134,23 @@ export class GatewayTransaction implements PlainTransaction {
     return this.#machine !== undefined;
   }
 
+  get local(): LocalCalls {
+    return this.#localSide();
+  }
+
+  #localSide(): LocalTransaction {
+    return (this.#local ??= new LocalTransaction(this, this.#gateway, this.#options.level));
+  }
+
+  get machine(): Transaction | undefined {
+    return this.#machine;
+  }
+
+  get isIdle(): boolean {
+    const isOpen = this.#closedBecause === undefined && this.#machine?.isOpen !== false;
+    return isOpen && this.#call === undefined && this.#waiting.length === 0;
+  }
+
   lockStatus(): LockStatus | undefined {
     const id = this.#machine?.id;
     return id === undefined ? undefined : { id, waits: this.#gateway.waitsOf(id) };
@@ -144,7 +166,7 @@ export class GatewayTransaction implements PlainTransaction {
 
   /** True while the client waits for a call to finish. */
   get isCalled(): boolean {
-    return this.#call !== undefined;
+    return this.#call !== undefined || this.#local?.isWaiting === true;
   }
 
   /** True once `commit` was called, even if earlier calls are still in progress. */
@@ -177,6 +199,33 @@ export class GatewayTransaction implements PlainTransaction {
     });
   }
 
+  waitFor(step: Statement, follows: boolean, done: (result: StepResult | AlthingError) => void): void {
+    this.#enqueue({ type: "step", writes: NO_WRITES, step, follows, resolve: done, reject: done });
+  }
+
+  commitThen(done: (outcome: TransactionOutcome | AlthingError) => void): void {
+    let isCalling = true;
+    const ended = (end: TransactionOutcome | AlthingError): void =>
+      isCalling ? queueMicrotask(() => done(end)) : done(end);
+    this.#enqueue({ type: "commit", writes: NO_WRITES, resolve: ended, reject: ended });
+    this.#closedBecause ??= "ended";
+    isCalling = false;
+  }
+
+  commitAgain(): void {
+    const [call, machine] = [this.#call, this.#machine];
+    assert(call?.type === "commit" && machine !== undefined, "a local commit belongs to a call");
+    this.#runStep(call, machine);
+  }
+
+  fail(outcome: TransactionOutcome): void {
+    if (this.#outcome !== undefined) return;
+    const failure: Failure = { type: "failed", outcome, isRecoverable: false };
+    this.#failure = failure;
+    this.runEffects(this.#machine?.fail(outcome) ?? []);
+    if (this.#call?.type === "step") this.#stepDone(failure);
+  }
+
   prepare(writes: readonly PlainWrite[], preparation: Preparation): Promise<TransactionOutcome> {
     assert(this.hasId || this.#closedBecause !== undefined, "a transaction locks its name before it prepares");
     return new Promise((resolve, reject) => {
@@ -195,7 +244,7 @@ export class GatewayTransaction implements PlainTransaction {
 
   cancel(): void {
     // Before its first timestamp a transaction has done nothing.
-    if (this.#machine !== undefined) this.#runEffects(this.#machine.step({ type: "cancel" }));
+    if (this.#machine !== undefined) this.runEffects(this.#machine.step({ type: "cancel" }));
     else if (this.#call !== undefined && !this.isCommitting) this.end(undefined);
   }
 
@@ -208,7 +257,7 @@ export class GatewayTransaction implements PlainTransaction {
   }
 
   releaseSpareLocks(): void {
-    if (this.#machine !== undefined) this.#runEffects(this.#machine.releaseSpareLocks());
+    if (this.#machine !== undefined) this.runEffects(this.#machine.releaseSpareLocks());
   }
 
   transferLocks(): Promise<boolean> {
@@ -217,23 +266,25 @@ export class GatewayTransaction implements PlainTransaction {
     if (machine === undefined) return Promise.resolve(true);
     return new Promise((resolve) => {
       this.#transferred = resolve;
-      this.#runEffects(machine.step({ type: "transfer" }));
+      this.runEffects(machine.step({ type: "transfer" }));
     });
   }
 
   /** Like `abort`. With `error`, calls that were not committing yet fail with it. */
   end(error: AlthingError | undefined): void {
     this.#closedBecause ??= error ?? "ended";
+    if (error !== undefined && this.#local?.isWaiting === true) this.#local.ended(error);
     // A commit that is still flushing fails with the error too. Its outcome would say that the client has rolled back.
     if (error !== undefined && this.#call?.type === "commit" && this.#machine?.isCommitting === false) {
       this.#waiting.unshift(this.#call);
       this.#call = undefined;
     }
     if (this.#machine !== undefined && !this.#machine.isEnded) {
-      this.#runEffects(this.#machine.step({ type: "abort", nowMs: this.#gateway.nowMs() }));
+      this.runEffects(this.#machine.step({ type: "abort", nowMs: this.#gateway.nowMs() }));
     }
     const outcome = this.#outcome ?? ROLLED_BACK;
     this.#outcome = outcome;
+    this.#local?.ended(outcome);
     const calls = this.#call === undefined ? this.#waiting.splice(0) : [this.#call, ...this.#waiting.splice(0)];
     this.#call = undefined;
     for (const call of calls) {
@@ -284,11 +335,22 @@ export class GatewayTransaction implements PlainTransaction {
   }
 
   #startFirst(call: Call, start: Timestamp): void {
-    this.#machine = this.#gateway.register(this, start, this.#options);
-    this.#start(call, this.#machine);
+    this.#start(call, this.register(start));
+  }
+
+  register(start: Timestamp): Transaction {
+    return (this.#machine = this.#gateway.register(this, start, this.#options));
+  }
+
+  /** False: `start` is called later, if the call has not ended by then. */
+  #mayStart(call: Call, machine: Transaction, start: () => void): boolean {
+    if (this.#local === undefined || !machine.isOpen) return true;
+    return this.#local.admitsGeneral(machine.state, () => (this.#call === call ? start() : undefined));
   }
 
   #start(call: Call, machine: Transaction): void {
+    const mayBeLocal = call.type === "commit" ? call.writes.length === 0 : call.follows === true;
+    if (!mayBeLocal && !this.#mayStart(call, machine, () => this.#start(call, machine))) return;
     // The rollback would undo these writes, and may follow a failure, after which nothing can be written.
     const isUndone = call.type === "step" && call.step.type === "roll-back-to";
     if (call.writes.length === 0 || isUndone) return this.#runStep(call, machine);
@@ -300,7 +362,9 @@ export class GatewayTransaction implements PlainTransaction {
     if (call.type === "commit") {
       if (this.#outcome !== undefined) return this.#commitDone(this.#outcome); // a statement failed before
       const { preparation } = call;
-      return this.#runEffects(machine.step({ type: "commit", preparation, nowMs: this.#gateway.nowMs() }));
+      if (preparation === undefined && machine.state.buffer.size > 0 && this.#localSide().propose(machine)) return;
+      if (!this.#mayStart(call, machine, () => this.#runStep(call, machine))) return;
+      return this.runEffects(machine.step({ type: "commit", preparation, nowMs: this.#gateway.nowMs() }));
     }
     const { step } = call;
     const failure = this.#failure;
@@ -321,7 +385,7 @@ export class GatewayTransaction implements PlainTransaction {
         const discards = machine.undoWrites(step.written);
         if (discards === undefined)
           return this.#stepDone({ type: "rejected", why: "the position is not after the last savepoint" });
-        this.#runEffects(discards);
+        this.runEffects(discards);
         return this.#stepDone(DONE);
       }
       case "lease":
@@ -351,7 +415,7 @@ export class GatewayTransaction implements PlainTransaction {
       machine.release(savepoint);
     } else {
       this.#failure = undefined;
-      this.#runEffects(machine.rollBackTo(savepoint));
+      this.runEffects(machine.rollBackTo(savepoint));
     }
     this.#stepDone(DONE);
   }
@@ -363,7 +427,7 @@ export class GatewayTransaction implements PlainTransaction {
     const result = machine.runNow(statement, this.#gateway);
     if (result !== undefined) return this.#statementDone(result, machine);
     const id = ++this.#statements;
-    this.#runEffects(machine.step({ type: "statement", id, statement, nowMs: this.#gateway.nowMs() }));
+    this.runEffects(machine.step({ type: "statement", id, statement, nowMs: this.#gateway.nowMs() }));
   }
 
   /** The reads that the current call will probably send as soon as it has its timestamp. */
@@ -373,7 +437,7 @@ export class GatewayTransaction implements PlainTransaction {
     const { routing } = this.#gateway;
     return firstReads(
       call.step,
-      machine?.reader ?? { id: undefined, buffer: undefined, routing, options: this.#options },
+      machine?.state ?? { id: undefined, buffer: undefined, routing, options: this.#options },
     );
   }
 
@@ -384,7 +448,7 @@ export class GatewayTransaction implements PlainTransaction {
     const call = this.#call;
     const machine = this.#machine;
     if (machine !== undefined) {
-      this.#runEffects(machine.step({ type: "timestamp", at: first, nowMs: this.#gateway.nowMs() }));
+      this.runEffects(machine.step({ type: "timestamp", at: first, nowMs: this.#gateway.nowMs() }));
     } else if (call !== undefined) {
       this.#snapshot = first;
       if (call.type === "commit") this.#commitAt = timestamp(first + 1);
@@ -403,7 +467,7 @@ export class GatewayTransaction implements PlainTransaction {
     const isMalformed = response.type === "unavailable" && response.why.startsWith(MALFORMED) && !isCleanup(request);
     if (isMalformed) this.#malformed = malformed(response.why.slice(MALFORMED.length));
     const effects = this.#effectsOf(id, isMalformed ? FORBIDDEN : response);
-    if (effects !== undefined) this.#runEffects(effects);
+    if (effects !== undefined) this.runEffects(effects);
   }
 
   #effectsOf(id: number, response: TabletResponse): readonly TransactionEffect[] | undefined {
@@ -418,15 +482,15 @@ export class GatewayTransaction implements PlainTransaction {
       this.#oracleAtMs = Number.POSITIVE_INFINITY;
       this.#callOracle(1);
     }
-    if (this.#machine !== undefined) this.#runEffects(this.#machine.step(tick));
+    if (this.#machine !== undefined) this.runEffects(this.#machine.step(tick));
   }
 
   detected(event: Extract<TransactionEvent, { readonly type: "deadlock" | "stale-lock" }>): void {
-    if (this.#machine !== undefined) this.#runEffects(this.#machine.step(event));
+    if (this.#machine !== undefined) this.runEffects(this.#machine.step(event));
   }
 
   /** gateway-txn/effects-first */
-  #runEffects(effects: readonly TransactionEffect[]): void {
+  runEffects(effects: readonly TransactionEffect[]): void {
     const stack = this.#applyEffects(effects)?.reverse();
     if (stack === undefined) return;
     for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
@@ -469,6 +533,7 @@ export class GatewayTransaction implements PlainTransaction {
         case "outcome":
           this.#cancelLockRequests();
           this.#outcome = effect.outcome;
+          this.#local?.ended(effect.outcome);
           // If there is a result too, the writes that came with the commit have failed: `#statementDone` handles that.
           if (result === undefined && this.#call?.type === "commit") this.#commitDone(effect.outcome);
           break;
@@ -490,7 +555,7 @@ export class GatewayTransaction implements PlainTransaction {
     if (isCommit) this.#commitAt = undefined;
     else this.#snapshot = undefined;
     if (at === undefined) this.#callOracle(1);
-    else this.#runEffects(machine.step({ type: "timestamp", at, nowMs: this.#gateway.nowMs() }));
+    else this.runEffects(machine.step({ type: "timestamp", at, nowMs: this.#gateway.nowMs() }));
   }
 
   #callOracle(count: number): void {

@@ -448,10 +448,10 @@ describe("cleanup after a commit", () => {
     expect(types()).toBe("prepare prepare decide");
     const next = begin(gateway).commit([put("b", "1")]);
     await cluster.pass(0);
-    expect(types()).toBe("prepare prepare decide resolve resolve one-phase-commit");
+    expect(types()).toBe("prepare prepare decide resolve resolve");
     await cluster.until(next);
     await cluster.pass(100);
-    expect(types()).toBe("prepare prepare decide resolve resolve one-phase-commit");
+    expect(types()).toBe("prepare prepare decide resolve resolve");
     expect(gateway.open).toBe(0);
   });
 

@@ -19,11 +19,13 @@
  *     disk, so a large transaction would otherwise fill a follower's disk until it cannot even log the rollback.
  */
 
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage, type WaitCounts } from "../deadlock.ts";
+import type { LocalTablet } from "../local/local-tablet.ts";
 import type { SendEffect } from "../retried-request.ts";
 import { PreparedFinisher } from "../runs/finish-prepared.ts";
 import type { FreshRead, TabletLink } from "../tablet-link.ts";
@@ -122,6 +124,10 @@ export class Gateway implements TransactionService {
   /** Transactions that wait for their first timestamp, and so have no id yet. */
   #unregistered = 0;
   #counter = 0;
+  #lastOptions: { readonly requested: PlainTransactionOptions; readonly all: TransactionOptions } | undefined;
+  /** The last leader that was found in this process, and a key of its tablet. */
+  #lastTablet: LocalTablet | undefined;
+  #lastLocalKey: Uint8Array = EMPTY_BYTES;
   /** The newest timestamp from the oracle. */
   #newest: Timestamp = TIMESTAMP_ZERO;
   /** Time of the oracle's last response. */
@@ -183,6 +189,12 @@ export class Gateway implements TransactionService {
       readNow: (read) => (read.type === "read" && read.keys.length <= KEYS_NOW_MAX ? this.readNow(read) : undefined),
       lockNow: (key, request) => (this.#closing === undefined ? link.lockNow?.(key, request) : undefined),
       hasSeen: (at) => at <= this.#newest,
+      localTablet: (key) => this.#localTablet(key),
+      spendRows: (rows) => {
+        if (rows > 0) this.#countRows(rows);
+        return this.#rowsNow <= ITERATION_ROWS_MAX;
+      },
+      noteTimestamp: (at) => this.noteTimestamp(at),
     };
   }
 
@@ -208,15 +220,29 @@ export class Gateway implements TransactionService {
   }
 
   /** Fails with AlthingError CLOSED. */
-  begin({ level, lockMs, commitMs, readBefore }: PlainTransactionOptions): PlainTransaction {
+  begin(requested: PlainTransactionOptions): PlainTransaction {
     if (this.#closing !== undefined) throw closed();
+    if (this.#lastOptions?.requested !== requested) this.#lastOptions = { requested, all: this.#optionsOf(requested) };
+    return new GatewayTransaction(this.#gateway, this.#lastOptions.all);
+  }
+
+  #optionsOf({ level, lockMs, commitMs, readBefore }: PlainTransactionOptions): TransactionOptions {
     let options = this.#defaults[level];
     if (lockMs !== undefined) options = { ...options, lockMs, excludesLockWait: lockMs > options.statementMs };
     if (commitMs !== undefined) options = { ...options, commit: { ...options.commit, commitMs } };
     if (level === "read-committed" && options.excludesLockWait === true)
       options = { ...options, commit: { ...options.commit, isBlocking: true } };
-    if (readBefore !== undefined) options = { ...options, readBefore };
-    return new GatewayTransaction(this.#gateway, options);
+    return readBefore === undefined ? options : { ...options, readBefore };
+  }
+
+  #localTablet(key: Uint8Array | undefined): LocalTablet | undefined {
+    if (this.#closing !== undefined) return undefined;
+    if (key === undefined && this.#lastTablet?.isServing === true) return this.#lastTablet;
+    const tablet = this.#options.link.localTablet?.(key ?? this.#lastLocalKey);
+    if (tablet?.isServing !== true) return undefined;
+    this.#sendCleanups(); // gateway/delayed-cleanup
+    this.#lastLocalKey = key ?? this.#lastLocalKey;
+    return (this.#lastTablet = tablet);
   }
 
   readNow(read: PlainRead): ReadResponse | undefined {

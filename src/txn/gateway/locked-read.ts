@@ -158,7 +158,7 @@ function useKeptValue(key: Uint8Array, state: TransactionState): { readonly valu
 }
 
 /** locked-read/one-witness. An earlier witness of the key has the same grant (held-locks/first-grant). */
-function setWitness(lock: GrantedLock, isProved: boolean, { witnesses }: TransactionState): void {
+export function setWitness(lock: GrantedLock, isProved: boolean, { witnesses }: TransactionState): void {
   const known = witnesses.find((witness) => equalBytes(witness.lock.key, lock.key));
   if (known === undefined) witnesses.push({ lock, isProved });
   else known.isProved = isProved;

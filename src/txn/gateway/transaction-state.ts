@@ -224,6 +224,12 @@ export class TransactionState {
     }
   }
 
+  /** As `write`, for one write. */
+  put(write: Write, isNew: boolean): void {
+    if (isNew) this.#noteAbsent(write.key, this.buffer.position, false);
+    this.buffer.put(write);
+  }
+
   /** Skips keys whose version a lock guards, and keys that this transaction has deleted and inserts again. */
   #noteAbsent(key: Uint8Array, position: number, isInsert: boolean): void {
     const name = keyName(key);

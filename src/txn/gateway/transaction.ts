@@ -61,8 +61,8 @@ import {
   type CoordinatorEffect,
   type CoordinatorOptions,
   defaultCoordinatorOptions,
+  type SentCommit,
 } from "./coordinator.ts";
-import type { Reader } from "./first-reads.ts";
 import { LockTransfer } from "./lock-transfer.ts";
 import { statementError } from "./statement-check.ts";
 import type { StatementEffect } from "./statement-effects.ts";
@@ -131,12 +131,15 @@ type Phase =
   | Running
   /** Only a rollback to a savepoint can recover the transaction. */
   | { readonly type: "failed"; readonly outcome: TransactionOutcome }
+  /** Its local commit is in the log of a tablet. */
+  | { readonly type: "proposed" }
   | { readonly type: "committing"; readonly coordinator: Coordinator | RunCoordinator }
   | { readonly type: "ended"; readonly outcome: TransactionOutcome };
 
 const NOTHING: readonly TransactionEffect[] = [];
 const ENDED: readonly TransactionEffect[] = [{ type: "ended" }];
 const OPEN: Phase = { type: "open" };
+const PROPOSED: Phase = { type: "proposed" };
 
 export class Transaction implements OwnLocks {
   readonly id: TransactionId;
@@ -166,9 +169,14 @@ export class Transaction implements OwnLocks {
     return this.#phase.type === "ended" && this.#cleanupUntilMs === undefined;
   }
 
-  /** True while its coordinator runs, which is after the last flush. */
+  /** True after the last flush, until the end of the commit. */
   get isCommitting(): boolean {
-    return this.#phase.type === "committing";
+    return this.#phase.type === "committing" || this.#phase.type === "proposed";
+  }
+
+  /** Between statements, and not failed. */
+  get isOpen(): boolean {
+    return this.#phase.type === "open";
   }
 
   /** True once the transaction has begun to flush. */
@@ -182,7 +190,7 @@ export class Transaction implements OwnLocks {
     return phase.type === "committing" ? phase.coordinator.phase : phase.type;
   }
 
-  get reader(): Reader {
+  get state(): TransactionState {
     return this.#state;
   }
 
@@ -239,7 +247,7 @@ export class Transaction implements OwnLocks {
   /** deadlock/confirmed-edge. A commit also holds the keys that it writes. */
   conflict(key: Uint8Array, strength: LockStrength): "held" | "requested" | "none" {
     const phase = this.#phase;
-    if (phase.type === "committing" || phase.type === "ended" || this.#state.blocks(key, strength)) return "held";
+    if (this.isCommitting || phase.type === "ended" || this.#state.blocks(key, strength)) return "held";
     const pending = phase.type === "running" ? phase.run.pendingLocks : [];
     if (pending.some((other) => equalBytes(other, key))) return "requested";
     // The gateway does not know which keys its runs hold.
@@ -295,6 +303,7 @@ export class Transaction implements OwnLocks {
       case "cancel":
         return phase.type === "running" && phase.next !== "commit" ? this.#ran(phase, phase.run.cancel()) : NOTHING;
       case "abort":
+        if (phase.type === "proposed") return this.#end({ type: "unknown" });
         return phase.type === "committing" ? this.#coordinated(phase.coordinator.step(event)) : this.#rollback();
       case "timestamp":
         if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
@@ -447,7 +456,7 @@ export class Transaction implements OwnLocks {
 
   #startTransfer(): readonly TransactionEffect[] {
     const { type } = this.#phase;
-    if (type === "committing" || type === "ended" || this.#transfer !== undefined)
+    if (this.isCommitting || type === "ended" || this.#transfer !== undefined)
       return [{ type: "transferred", isGranted: type === "ended" }];
     this.#state.transferRead();
     this.#transfer = new LockTransfer(this.#state);
@@ -467,6 +476,49 @@ export class Transaction implements OwnLocks {
     if (keys === undefined) return NOTHING;
     this.#transfer = undefined;
     return [...this.#state.releaseLeased(keys), { type: "transferred", isGranted: this.isEnded }];
+  }
+
+  // A local commit (`../local/local-transaction.ts`)
+
+  /** True if the end of one entry leaves nothing to release. */
+  get mayPropose(): boolean {
+    return this.#phase.type === "open" && this.#transfer === undefined && !this.#state.hasSpareLocks;
+  }
+
+  get isProposed(): boolean {
+    return this.#phase.type === "proposed";
+  }
+
+  proposed(): void {
+    this.#phase = PROPOSED;
+  }
+
+  /** The tablet has released the locks. */
+  applied(at: Timestamp): readonly TransactionEffect[] {
+    const outcome = { type: "committed", at } as const;
+    this.#phase = { type: "ended", outcome };
+    return [{ type: "outcome", outcome }, { type: "ended" }];
+  }
+
+  /** The entry will never be applied. */
+  reopen(): void {
+    this.#phase = OPEN;
+  }
+
+  /** commit/probe-before-retry */
+  probe(sent: SentCommit, nowMs: number): readonly TransactionEffect[] {
+    const state = this.#state;
+    const coordinator = new Coordinator(state.commitWork(), state.routing, this.#options.commit, state.ids);
+    this.#phase = { type: "committing", coordinator };
+    return this.#coordinated(coordinator.step({ type: "start", nowMs, sent }));
+  }
+
+  /** Ends a transaction that has nothing in any log. */
+  fail(outcome: TransactionOutcome): readonly TransactionEffect[] {
+    const phase = this.#phase;
+    return phase.type === "ended"
+      ? NOTHING
+      : this.#end(outcome, phase.type === "running" ? phase.run.pendingLocks : []);
   }
 
   // Commit and rollback
@@ -517,7 +569,7 @@ export class Transaction implements OwnLocks {
 
   #rollback(): readonly TransactionEffect[] {
     const phase = this.#phase;
-    if (phase.type === "ended" || phase.type === "committing") return NOTHING;
+    if (phase.type === "ended" || this.isCommitting) return NOTHING;
     if (phase.type === "failed") return this.#end(phase.outcome);
     const requested = phase.type === "running" ? phase.run.pendingLocks : [];
     return this.#end({ type: "aborted", why: { type: "rollback" } }, requested);

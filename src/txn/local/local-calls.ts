@@ -7,6 +7,7 @@
  * Source  stored procedures that run to completion beside their data: Stonebraker et al. 2007, "The end of an
  *         architectural era", section 4.
  */
+import type { AlthingError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { DrawRequest, LockStrength, Tickets, Write } from "../tablet-protocol.ts";
@@ -24,9 +25,9 @@ export type LocalValue = Uint8Array | undefined | Stop;
 
 /**
  * `ready`: the caller continues. `general`: the statement was undone, as by `leave`. An outcome: the transaction has
- * ended.
+ * ended, or failed as after a step. An error: as from `PlainTransaction.run` and `commit`.
  */
-export type Resumption = "ready" | "general" | TransactionOutcome;
+export type Resumption = "ready" | "general" | TransactionOutcome | AlthingError;
 
 /** Never called synchronously by the method that it is passed to. */
 export type Resume = (resumption: Resumption) => void;
@@ -43,8 +44,8 @@ export interface LocalCalls {
   /** The first `limit` rows at the snapshot. Fewer: the range has no more. */
   scan(range: KeyRange, reverse: boolean, limit: number): readonly Row[] | Stop;
   /**
-   * Locks a row and returns its newest value, which is also that of the snapshot if there is one. A missing row is read
-   * and not locked.
+   * Locks a row and returns its newest value, which is also that of the snapshot if there is one, unless the strength
+   * is `key-share`. A missing row is read and not locked.
    */
   lockRow(key: Uint8Array, strength: LockStrength): LocalValue;
   /** Locks a key whether it has a value or not, and returns its newest value. */

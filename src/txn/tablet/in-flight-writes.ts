@@ -4,7 +4,8 @@
  * Source  the prewrites of two-phase commit in Bernstein & Goodman 1981, section 4: there they wait at a scheduler,
  *         here in a log.
  *
- * in-flight/one-writer. At most one entry in flight writes a key, and a transaction has at most one entry in flight.
+ * in-flight/one-writer. At most one entry in flight writes a key, unless all of them are local commits, which are then
+ *     in the order of their timestamps. A transaction has at most one entry in flight.
  * in-flight/until-applied. An entry stays in flight while it may still be applied. If its outcome is unknown, that ends
  *     when an entry that was proposed later is applied, because the entries of one leader are applied in the order of
  *     their proposals.
@@ -12,7 +13,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
-import { keyOfName } from "../key-name.ts";
+import type { LocalCommit } from "../local/local-commit.ts";
 import { lowerBound } from "../sorted-keys.ts";
 import type { TransactionId, Write } from "../tablet-protocol.ts";
 
@@ -20,6 +21,7 @@ export interface InFlightWrite {
   readonly key: Uint8Array;
   readonly name: string;
   readonly strength: Write["strength"];
+  readonly value: Uint8Array | undefined;
 }
 
 export interface InFlightEntry {
@@ -30,6 +32,14 @@ export interface InFlightEntry {
   readonly at: Timestamp;
   /** In key order. */
   readonly writes: readonly InFlightWrite[];
+  readonly local?: LocalCommit | undefined;
+}
+
+/** A write in flight, and the one of the same key before it. */
+export interface InFlightSlot {
+  readonly entry: InFlightEntry;
+  readonly write: InFlightWrite;
+  earlier: InFlightSlot | undefined;
 }
 
 interface Entry extends InFlightEntry {
@@ -38,7 +48,7 @@ interface Entry extends InFlightEntry {
 }
 
 export class InFlightWrites {
-  readonly #byName = new Map<string, Entry>();
+  readonly #byName = new Map<string, InFlightSlot>();
   /** In the order of proposals. */
   readonly #byTransaction = new Map<TransactionId, Entry>();
   #abandoned = 0;
@@ -56,14 +66,20 @@ export class InFlightWrites {
     return this.#byTransaction.get(transaction);
   }
 
+  /** The last entry that writes the key. */
   on(name: string): InFlightEntry | undefined {
+    return this.#byName.get(name)?.entry;
+  }
+
+  newest(name: string): InFlightSlot | undefined {
     return this.#byName.get(name);
   }
 
-  /** The strength of the write in flight of this key; undefined: there is none. */
+  /** The strength of the strongest write in flight of this key; undefined: there is none. */
   strengthOn(name: string): Write["strength"] | undefined {
-    const writes = this.#byName.get(name)?.writes;
-    return writes?.[lowerBound(writes, keyOfName(name))]?.strength;
+    let slot = this.#byName.get(name);
+    while (slot?.earlier !== undefined && slot.write.strength !== "update") slot = slot.earlier;
+    return slot?.write.strength;
   }
 
   /** Entries that write in `range`, in the order of proposals, each with the first such key. */
@@ -76,12 +92,14 @@ export class InFlightWrites {
 
   add(flight: InFlightEntry): void {
     assert(!this.#byTransaction.has(flight.transaction), "in-flight/one-writer: a transaction has one entry in flight");
-    const { sequence, transaction, type, at, writes } = flight;
-    const entry: Entry = { sequence, transaction, type, at, writes, isAbandoned: false };
+    const { sequence, transaction, type, at, writes, local } = flight;
+    const entry: Entry = { sequence, transaction, type, at, writes, local, isAbandoned: false };
     this.#byTransaction.set(flight.transaction, entry);
-    for (const { name } of flight.writes) {
-      assert(!this.#byName.has(name), "in-flight/one-writer: one entry in flight writes each key");
-      this.#byName.set(name, entry);
+    for (const write of writes) {
+      const earlier = this.#byName.get(write.name);
+      const follows = local !== undefined && earlier?.entry.local !== undefined && earlier.entry.at < at;
+      assert(earlier === undefined || follows, "in-flight/one-writer: one entry in flight writes each key");
+      this.#byName.set(write.name, { entry, write, earlier });
     }
   }
 
@@ -97,9 +115,18 @@ export class InFlightWrites {
     const entry = this.#byTransaction.get(transaction);
     if (entry === undefined) return undefined;
     this.#byTransaction.delete(transaction);
-    for (const { name } of entry.writes) this.#byName.delete(name);
+    for (const { name } of entry.writes) this.#unlink(name, entry);
     if (entry.isAbandoned) this.#abandoned--;
     return entry;
+  }
+
+  #unlink(name: string, entry: Entry): void {
+    let later: InFlightSlot | undefined;
+    let slot = this.#byName.get(name);
+    for (; slot !== undefined && slot.entry !== entry; slot = slot.earlier) later = slot;
+    if (later !== undefined) later.earlier = slot?.earlier;
+    else if (slot?.earlier === undefined) this.#byName.delete(name);
+    else this.#byName.set(name, slot.earlier);
   }
 
   /** in-flight/until-applied: entries of unknown outcome that can never be applied, now that `sequence` is. */

@@ -34,6 +34,15 @@ export type LeaderEvent =
   | { readonly type: "applied"; readonly command: TabletCommand; readonly result: TabletResult }
   /** How a proposal of this leader ended. `committed` comes after `applied`. */
   | { readonly type: "proposed"; readonly id: number; readonly outcome: ProposalOutcome; readonly nowMs: number }
+  /** How the proposal of a local commit ended. There is no `applied` for it. */
+  | {
+      readonly type: "committed-locally";
+      readonly transaction: TransactionId;
+      readonly sequence: number;
+      readonly outcome: ProposalOutcome;
+    }
+  /** local-commit/early-release */
+  | { readonly type: "release"; readonly transaction: TransactionId }
   /** Drives lock timeouts and watch expiry. */
   | { readonly type: "tick"; readonly nowMs: number }
   /** The response to this request is no longer needed. */

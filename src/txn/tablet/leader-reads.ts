@@ -14,6 +14,7 @@ import { runOf } from "../runs/run-records.ts";
 import type { RequestOf, TabletResponse, TabletWork, VersionedValue } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
 import type { DeletedRanges } from "./deleted-ranges.ts";
+import type { InFlightWrites } from "./in-flight-writes.ts";
 import { DONE, FORBIDDEN, responseFor, YES } from "./leader-responses.ts";
 import type { RowLocks } from "./row-locks.ts";
 import { type ScanPage, scanPage } from "./scan-page.ts";
@@ -39,6 +40,8 @@ export interface LeaderMemory {
   readonly timestampCache: TimestampCache;
   readonly conflicts: WriteConflicts;
   readonly deleted: DeletedRanges;
+  readonly inFlight: InFlightWrites;
+  readonly latin1: (bytes: Uint8Array) => string;
 }
 
 export function evaluateRead(memory: LeaderMemory, request: ReadOnlyRequest): Found {

@@ -45,6 +45,11 @@ export class LockGate {
     if (strength === "key-share" && waitMs === 0) closed.except.add(transaction);
   }
 
+  /** True if every transaction is admitted, whatever the time is. */
+  get isOpen(): boolean {
+    return this.#transfers === 0 && this.#closed === undefined;
+  }
+
   admits(transaction: TransactionId, nowMs: number): boolean {
     if (this.#transfers > 0) return false;
     const closed = this.#closed;

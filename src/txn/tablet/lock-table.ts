@@ -41,7 +41,7 @@ export interface LockTableOptions {
   readonly entriesMax: number;
   /** Hints are numbered from here: above all numbers of earlier lock tables. */
   readonly firstGrant?: number;
-  /** The holders of a key that the table does not store. When one of them ends, the caller calls `serveAll`. */
+  /** The holders of a key that the table does not store. When one ends, the caller calls `serve` or `serveAll`. */
   readonly runHolders?: RunHolders;
 }
 
@@ -184,12 +184,12 @@ export class LockTable {
       replaced.push(before.id);
       return "waiting";
     }
-    if (this.#isFull(request.transaction) && (own === undefined || own.hint < 0)) return "full";
+    if (this.isFull(request.transaction) && (own === undefined || own.hint < 0)) return "full";
     return this.#enqueue(lock ?? this.#lock(request.name), request, rank);
   }
 
   /** lock-table/reserve */
-  #isFull(transaction: TransactionId): boolean {
+  isFull(transaction: TransactionId): boolean {
     const [entries, max] = [this.entries, this.#entriesMax];
     if (entries < max) return false;
     const own = (this.#held.get(transaction)?.size ?? 0) + 1;
@@ -225,7 +225,7 @@ export class LockTable {
       own.epoch = Math.max(own.epoch, epoch);
       return true;
     }
-    if (this.#isFull(transaction)) return false;
+    if (this.isFull(transaction)) return false;
     if (lock !== undefined && (lock.waiters.some(isInLine) || !this.#isFree(lock, transaction, rank, 0))) return false;
     if (lock === undefined && this.#conflictingRuns(name, transaction, rank).length > 0) return false;
     this.#hold(lock ?? this.#lock(name), transaction, rank, epoch);
@@ -274,7 +274,7 @@ export class LockTable {
     const locks = this.#held.get(transaction);
     if (locks === undefined) return NONE;
     let granted: number[] | undefined;
-    for (const lock of [...locks]) {
+    for (const lock of this.#waiters.size === 0 ? locks : [...locks]) {
       this.#dropHint(lock, transaction);
       if (lock.waiters.length === 0) this.#serve(lock);
       else granted = (granted ?? []).concat(this.#serve(lock));
@@ -305,6 +305,27 @@ export class LockTable {
     own.pin = -1;
     this.#settle(lock, transaction, own);
     return this.#serve(lock);
+  }
+
+  /** A holder that the table does not store has released the key. Returns the requests that are granted by it. */
+  serve(name: string): readonly number[] {
+    const lock = this.#waiters.size === 0 ? undefined : this.#locks.get(name);
+    return lock === undefined ? NONE : this.#serve(lock);
+  }
+
+  /** Whether a request waits for a key that the transaction holds. */
+  isAwaited(transaction: TransactionId): boolean {
+    if (this.#waiters.size === 0) return false;
+    for (const { waiters } of this.#held.get(transaction) ?? []) if (waiters.length > 0) return true;
+    return false;
+  }
+
+  /** Whether the transaction has a hint that is at least this strong, and with `grant` has that number. */
+  covers(transaction: TransactionId, name: string, strength: LockStrength, grant?: number): boolean {
+    const holder = this.#locks.get(name)?.holders.get(transaction);
+    return (
+      holder !== undefined && rankCovers(holder.hint, rankOf(strength)) && (grant ?? holder.grant) === holder.grant
+    );
   }
 
   /** Runs have released keys. Returns the requests that are granted by it. */

@@ -42,7 +42,14 @@ import type { Decision, RequestOf, TransactionId } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import type { RightMerge } from "./merge-records.ts";
 import { applyHandover } from "./parked-locks.ts";
-import type { OnePhaseCommit, Prepare, StoredWrite, TabletCommand, TabletResult } from "./tablet-command.ts";
+import type {
+  CheckedCommit,
+  OnePhaseCommit,
+  Prepare,
+  StoredWrite,
+  TabletCommand,
+  TabletResult,
+} from "./tablet-command.ts";
 import { raiseHorizon, SEALED, TabletMerge } from "./tablet-merge.ts";
 import {
   ABORTED,
@@ -58,7 +65,7 @@ import {
   setRecord,
   setRejectedAttempt,
 } from "./transaction-records.ts";
-import { isWithin, lacksRecord, validateInSlices, wrongTablet, YES } from "./validation.ts";
+import { FORBIDDEN, isWithin, lacksRecord, validateInSlices, wrongTablet, YES } from "./validation.ts";
 
 /** What the store needs for a split. */
 export interface SplitPlan {
@@ -106,6 +113,7 @@ export class Participant {
 
   /** `term` is the term of the log entry. */
   apply(command: TabletCommand, term: Term): TabletResult {
+    if (command.type === "commit") return this.#commitChecked(command, term);
     return runToEnd(this.applyInSlices(command, term, unlimited));
   }
 
@@ -114,6 +122,8 @@ export class Participant {
     if ("merge" in command) return this.#merging.apply(command);
     if (this.#merging.phase !== "open") return this.#closedResult(command);
     switch (command.type) {
+      case "commit":
+        return this.#commitChecked(command, term);
       case "one-phase-commit":
         return yield* this.#commitInOnePhase(command, term, meter);
       case "prepare":
@@ -149,6 +159,24 @@ export class Participant {
   #closedResult(command: TabletCommand): TabletResult {
     if (command.type === "collect") return this.#collected(); // what was true when it was sealed stays true
     return this.phase === "sealed" ? SEALED : wrongTablet(this.#state, true);
+  }
+
+  /** local-tablet/validated-once */
+  #commitChecked(command: CheckedCommit<StoredWrite>, term: Term): TabletResult {
+    const state = this.#state;
+    const { at, writes, predecessors } = command;
+    if (this.#merging.phase !== "open") return this.#closedResult(command);
+    if (command.term !== term) return STALE_TERM; // participant/same-term
+    const { range, horizon } = state;
+    for (const { key } of writes) if (!containsKey(range, key)) return this.#wrongTablet();
+    if (at <= horizon) return FORBIDDEN;
+    // local-commit/follows-predecessors
+    for (const earlier of predecessors) {
+      if (!containsKey(range, earlier.key)) return this.#wrongTablet();
+      if (earlier.at <= horizon || state.get(earlier.key, earlier.at)?.timestamp !== earlier.at) return FORBIDDEN;
+    }
+    for (const { key, stored } of writes) state.putVersion(key, { timestamp: at, value: stored });
+    return YES;
   }
 
   *#commitInOnePhase(command: OnePhaseCommit<StoredWrite>, term: Term, meter: SliceMeter): Steps<TabletResult> {

@@ -92,7 +92,7 @@ const ATTEMPT = "attempts count from 1";
 const isPositive = (count: number): boolean => Number.isSafeInteger(count) && count >= 1;
 const isAttempt = isPositive;
 
-function workError({ writes, locks, absent, reads }: TabletWork, limits: TxnLimits): string | undefined {
+export function workError({ writes, locks, absent, reads }: TabletWork, limits: TxnLimits): string | undefined {
   const { keyBytesMax, valueBytesMax, transactionBytesMax } = limits;
   let bytes = 0;
   let before: Uint8Array | undefined;

@@ -7,7 +7,8 @@
  * Source  Gray, Lorie, Putzolu & Traiger 1976; timeouts: Gray & Reuter 1993, chapter 7.
  *
  * row-lock/intent-holds-key. A write in flight or an intent holds its key like a lock. The lock table checks for it
- *     whenever a lock on that key is requested. So a new leader misses no intent.
+ *     whenever a lock on that key is requested. So a new leader misses no intent. A local commit holds its keys against
+ *     all but the transactions that follow it (local-commit/early-release).
  * row-lock/one-response. Every request gets one response, also when the leader stops or the tablet loses the key.
  * row-lock/lost-lock. A lock is lost when its leader fails, and when its gateway is unresponsive. A planned change
  *     keeps it (`lock-handover.ts`). A transaction that relied on a lost lock cannot commit, except at SERIALIZABLE,
@@ -26,12 +27,15 @@ import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timest
 import { containsKey, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState, Version } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
+import { rankOf } from "../lock-strength.ts";
 import { sealedWriter } from "../runs/run-records.ts";
 import type { Span } from "../runs/run-rows.ts";
 import type {
   Guard,
   LockEpoch,
+  LockedKey,
   LockedReadRequest,
+  LockStrength,
   PartialUnlock,
   Rejection,
   RequestOf,
@@ -42,7 +46,14 @@ import type {
 } from "../tablet-protocol.ts";
 import { TOO_MANY_LOCKS, type TxnLimits } from "../txn-limits.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
-import { type HeldLock, type KeyFilter, LockTable, type RunHolders, type WaitEdge } from "./lock-table.ts";
+import {
+  type HeldLock,
+  type KeyFilter,
+  LockTable,
+  type RunHolder,
+  type RunHolders,
+  type WaitEdge,
+} from "./lock-table.ts";
 import { valueOf } from "./stored-value.ts";
 import { TransactionHeartbeats } from "./transaction-heartbeats.ts";
 import { intentOn, intentStrength } from "./transaction-records.ts";
@@ -88,6 +99,9 @@ export class RowLocks {
   readonly #heartbeats: TransactionHeartbeats;
   /** Requests that wait for their lock. */
   readonly #waiting = new Map<number, RowLockRequest>();
+  /** local-commit/early-release: the transactions whose waiting request follows local commits, and a calling one. */
+  readonly #following = new Set<TransactionId>();
+  #calling: TransactionId | undefined;
   /** Time of the next check for holders without heartbeats. */
   #nextCheckMs = 0;
   #tickedMs = Number.NEGATIVE_INFINITY;
@@ -97,9 +111,19 @@ export class RowLocks {
     this.#table = new LockTable({
       entriesMax: port.limits.locksMax,
       firstGrant: port.low + 1,
-      runHolders: port.runHolders,
+      runHolders: (name, except) => this.#otherHolders(name, except),
     });
     this.#heartbeats = new TransactionHeartbeats(port.limits.heartbeatsMax);
+  }
+
+  /** run/is-lock, row-lock/intent-holds-key */
+  #otherHolders(name: string, except: TransactionId | undefined): readonly RunHolder[] {
+    const { runHolders, inFlight } = this.#port;
+    const runs = runHolders(name, except);
+    const flight = inFlight.on(name);
+    if (flight?.local === undefined || except === undefined || flight.transaction === except) return runs;
+    if (!flight.local.isAbandoned && (except === this.#calling || this.#following.has(except))) return runs;
+    return [...runs, { transaction: flight.transaction, rank: rankOf(inFlight.strengthOn(name) ?? "update") }];
   }
 
   /** lock-table/grant-number: a neighbour has become a part of the tablet. It served its keys until before `at`. */
@@ -280,6 +304,62 @@ export class RowLocks {
     return undefined;
   }
 
+  // Local transactions
+
+  /** Grants the lock if that needs no wait, and returns its number. */
+  acquireLocally(
+    transaction: TransactionId,
+    key: Uint8Array,
+    name: string,
+    strength: LockStrength,
+    epoch: LockEpoch,
+  ): number | "locked" | "full" {
+    const table = this.#table;
+    this.#pinWriter(key, name);
+    this.#calling = transaction;
+    const isGranted = table.acquireIfFree(transaction, name, strength, epoch);
+    this.#calling = undefined;
+    const grant = isGranted ? table.grantOf(transaction, name) : undefined;
+    return grant ?? (table.isFull(transaction) ? "full" : "locked");
+  }
+
+  /** Another transaction that holds the key, apart from local commits that have released their locks. */
+  localConflict(
+    transaction: TransactionId,
+    key: Uint8Array,
+    name: string,
+    strength: LockStrength,
+  ): TransactionId | undefined {
+    this.#pinWriter(key, name);
+    this.#calling = transaction;
+    const holder = this.#table.conflict(transaction, name, strength);
+    this.#calling = undefined;
+    return holder;
+  }
+
+  setFollowing(transaction: TransactionId, follows: boolean): void {
+    if (follows) this.#following.add(transaction);
+    else this.#following.delete(transaction);
+  }
+
+  covers(transaction: TransactionId, name: string, strength: LockStrength): boolean {
+    return this.#table.covers(transaction, name, strength);
+  }
+
+  /** lock-table/grant-number: whether the transaction has held the lock continuously. */
+  isHeld(transaction: TransactionId, { key, strength, grant }: LockedKey): boolean {
+    return grant !== undefined && this.#table.covers(transaction, this.#port.latin1(key), strength, grant);
+  }
+
+  isAwaited(transaction: TransactionId): boolean {
+    return this.#table.isAwaited(transaction);
+  }
+
+  /** A local commit that wrote the key has ended. */
+  writerEnded(name: string): void {
+    this.#granted(this.#table.serve(name));
+  }
+
   // Writes
 
   /**
@@ -394,7 +474,7 @@ export class RowLocks {
   #pinWriter(key: Uint8Array, name: string): void {
     const { inFlight, state } = this.#port;
     const flight = inFlight.on(name);
-    const strength = flight === undefined ? undefined : inFlight.strengthOn(name);
+    const strength = flight === undefined || flight.local !== undefined ? undefined : inFlight.strengthOn(name);
     if (flight !== undefined && strength !== undefined) this.#table.pin(flight.transaction, name, strength);
     const intent = intentOn(state, key);
     if (intent !== undefined) this.#table.pin(intent.transaction, name, intentStrength(intent));

@@ -64,12 +64,18 @@ const commandTags = [
   "mark-prepared",
   "park",
   "unpark",
+  "commit",
 ] as const;
 
 export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
   const out = new ByteWriter(sizeOf(command));
   out.u8(commandTags.indexOf(command.type));
   switch (command.type) {
+    case "commit":
+      encodeWrites(out.varint(command.term).u53(command.at), command.writes);
+      out.varint(command.predecessors.length);
+      for (const { key, at } of command.predecessors) out.bytes(key).u53(at);
+      break;
     case "one-phase-commit":
       out.varint(command.term);
       encodeTransactionId(out, command.transaction);
@@ -166,6 +172,13 @@ function readCommand(input: ByteReader): TabletCommand {
   const type = commandTags[input.u8()];
   if (type === undefined) throw new BytesError("not a command of a tablet");
   switch (type) {
+    case "commit": {
+      const [leaderTerm, at, writes] = [term(input.varint()), readTimestamp(input), decodeWrites(input)];
+      const predecessors = [];
+      for (let left = input.varint(); left > 0; left--)
+        predecessors.push({ key: input.bytes(), at: readTimestamp(input) });
+      return { type, term: leaderTerm, at, writes, predecessors };
+    }
     case "one-phase-commit": {
       const leaderTerm = term(input.varint());
       const transaction = decodeTransactionId(input);
@@ -251,10 +264,7 @@ export function encodeAhead(work: TabletWork): void {
 }
 
 /** The strength of a write is the byte before its value, as in a version, so the log's bytes are stored unchanged. */
-function encodeWork(out: ByteWriter, work: TabletWork): void {
-  const ahead = encodedAhead.get(work);
-  if (ahead !== undefined) return void out.raw(ahead);
-  const { writes, locks, absent, reads, snapshot } = work;
+function encodeWrites(out: ByteWriter, writes: readonly Write[]): void {
   out.varint(writes.length);
   for (const write of writes) {
     out.bytes(write.key);
@@ -265,6 +275,13 @@ function encodeWork(out: ByteWriter, work: TabletWork): void {
         .u8(strengthByte(write))
         .raw(write.value);
   }
+}
+
+function encodeWork(out: ByteWriter, work: TabletWork): void {
+  const ahead = encodedAhead.get(work);
+  if (ahead !== undefined) return void out.raw(ahead);
+  const { writes, locks, absent, reads, snapshot } = work;
+  encodeWrites(out, writes);
   out.varint(locks.length);
   for (const { key, strength, seen } of locks) out.bytes(key).u8(rankOf(strength)).u53(seen);
   putKeys(out, absent);
@@ -274,7 +291,7 @@ function encodeWork(out: ByteWriter, work: TabletWork): void {
   for (const range of reads) encodeRange(out, range);
 }
 
-function decodeWork(input: ByteReader): Work<StoredWrite> {
+function decodeWrites(input: ByteReader): readonly StoredWrite[] {
   const writes: StoredWrite[] = [];
   for (let left = input.varint(); left > 0; left--) {
     const key = input.bytes();
@@ -282,6 +299,11 @@ function decodeWork(input: ByteReader): Work<StoredWrite> {
     const stored = length === 0 ? undefined : input.raw(length);
     writes.push({ key, strength: strengthOf(stored), stored });
   }
+  return writes;
+}
+
+function decodeWork(input: ByteReader): Work<StoredWrite> {
+  const writes = decodeWrites(input);
   const lockCount = input.varint();
   const locks: readonly LockedKey[] = lockCount === 0 ? NO_LOCKS : decodeLocks(input, lockCount);
   const absent = readKeys(input);
@@ -306,6 +328,7 @@ const NO_READS: readonly KeyRange[] = [];
 
 /** An initial buffer size that fits most commands, because growing a buffer copies it. */
 function sizeOf(command: TabletCommand<Write>): number {
+  if (command.type === "commit") return sizeOfWrites(command.writes) + 24 + 32 * command.predecessors.length;
   if (command.type === "split") return 64 + command.meta.length + command.at.length;
   if (command.type === "flush") return 128 + 2 * command.anchor.length + command.segment.length;
   if (command.type === "merge-part") return 32 + command.bytes.length;
@@ -314,7 +337,11 @@ function sizeOf(command: TabletCommand<Write>): number {
 }
 
 function sizeOfWork({ writes, locks, reads, absent }: TabletWork): number {
-  let size = 80 + 64 * (locks.length + reads.length + absent.length);
+  return 80 + 64 * (locks.length + reads.length + absent.length) + sizeOfWrites(writes);
+}
+
+function sizeOfWrites(writes: readonly Write[]): number {
+  let size = 0;
   for (const { key, value } of writes) size += key.length + 12 + (value?.length ?? 0);
   return size;
 }

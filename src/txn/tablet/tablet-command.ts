@@ -43,6 +43,16 @@ export interface OnePhaseCommit<W> {
   readonly work: Work<W>;
 }
 
+/** A one-phase commit that only the leader has validated (local-tablet/validated-once). */
+export interface CheckedCommit<W> {
+  readonly type: "commit";
+  readonly term: Term;
+  readonly at: Timestamp;
+  readonly writes: readonly W[];
+  /** local-commit/follows-predecessors: each has written the key at this timestamp. */
+  readonly predecessors: readonly { readonly key: Uint8Array; readonly at: Timestamp }[];
+}
+
 export interface Prepare<W> {
   readonly type: "prepare";
   readonly term: Term;
@@ -114,6 +124,7 @@ export type HandoverCommand =
 
 export type TabletCommand<W = StoredWrite> =
   | HandoverCommand
+  | CheckedCommit<W>
   | OnePhaseCommit<W>
   | Prepare<W>
   | RunCommand
@@ -171,6 +182,8 @@ export type TabletResult =
 /** False for what runs even on a full disk: deletions and GC free space, and a commit that has begun must end. */
 export function addsData(command: TabletCommand<Write>): boolean {
   switch (command.type) {
+    case "commit":
+      return !command.writes.every(freesSpace);
     case "one-phase-commit":
     case "prepare":
       return !command.work.writes.every(freesSpace);

@@ -46,6 +46,7 @@ import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timest
 import { containsKey, containsKeys, containsRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
+import type { LocalCommit } from "../local/local-commit.ts";
 import { LeaderRuns } from "../runs/leader-runs.ts";
 import { findPrepared } from "../runs/prepared-runs.ts";
 import { sealedWriter } from "../runs/run-records.ts";
@@ -69,7 +70,7 @@ import { transactionId } from "../transaction-id.ts";
 import { MALFORMED, STILL_READABLE, type TxnLimits } from "../txn-limits.ts";
 import { CommitPriority } from "./commit-priority.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
-import { type InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
+import { type InFlightEntry, type InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
 import { KeyWatches } from "./key-watches.ts";
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
 import {
@@ -130,6 +131,8 @@ const TOO_EARLY: TabletResponse = { type: "unavailable", why: STILL_READABLE };
 const YIELDING: TabletResponse = { type: "unavailable", why: "a commit that was overtaken by reads has priority" };
 
 export class TabletLeader {
+  /** Shared with `../local/local-tablet.ts`. */
+  readonly memory: LeaderMemory;
   readonly #state: TabletState;
   readonly #term: Term;
   readonly #limits: TxnLimits;
@@ -142,7 +145,6 @@ export class TabletLeader {
   readonly #inFlight = new InFlightWrites();
   readonly #conflicts: WriteConflicts;
   readonly #deleted: DeletedRanges;
-  readonly #memory: LeaderMemory;
   readonly #waiting = new TransactionWaitQueue<WaitingRequest>();
   /** The waiting reads that have a `wait`. The first tick sets `untilMs`. */
   readonly #limited = new Map<number, { waitMs: number; at: readonly Timestamp[]; untilMs?: number }>();
@@ -153,6 +155,12 @@ export class TabletLeader {
   readonly #endsInFlight = new Map<TransactionId, number>();
   readonly #priority = new CommitPriority();
   #proposals = 0;
+  #localProposals = 0;
+  /** local-tablet/validated-once: the numbers of the last `prepare-run`, and of the last proposal that was applied. */
+  #lastPrepareRun = 0;
+  #lastApplied = 0;
+  /** local-tablet/newest-timestamp */
+  #newestWrite: Timestamp;
   /** tablet-leader/sealed */
   #phase: RightMerge["type"];
   #effects: LeaderEffect[] = [];
@@ -171,6 +179,7 @@ export class TabletLeader {
     const { read } = metadataOf(state);
     // `low` may have been taken before a merge with a neighbour that had served reads up to `read`.
     const served = read > low ? read : low;
+    this.#newestWrite = served;
     this.#locks = new RowLocks({
       state,
       inFlight: this.#inFlight,
@@ -185,7 +194,7 @@ export class TabletLeader {
     const timestampCache = new TimestampCache(served, { slotsMax: limits.readSlotsMax, spansMax: limits.readSpansMax });
     this.#timestampCache = timestampCache;
     const [locks, conflicts, deleted] = [this.#locks, this.#conflicts, this.#deleted];
-    this.#memory = { state, limits, locks, timestampCache, conflicts, deleted };
+    this.memory = { state, limits, locks, timestampCache, conflicts, deleted, inFlight: this.#inFlight, latin1 };
   }
 
   get term(): Term {
@@ -204,7 +213,7 @@ export class TabletLeader {
   }
 
   get isProposing(): boolean {
-    return this.#pending.size > 0;
+    return this.#pending.size + this.#localProposals > 0;
   }
 
   heldLocks(): ReturnType<RowLocks["held"]> {
@@ -235,6 +244,12 @@ export class TabletLeader {
         break;
       case "proposed":
         this.#proposalEnded(event.id, event.outcome, event.nowMs);
+        break;
+      case "committed-locally":
+        this.#localProposalEnded(event);
+        break;
+      case "release":
+        this.#locks.free(event.transaction);
         break;
       case "tick":
         this.#locks.tick(event.nowMs);
@@ -331,13 +346,17 @@ export class TabletLeader {
 
   #evaluate(id: number, request: WaitingRequest): void {
     if (isCommit(request)) return this.#commit(id, request);
-    const found = evaluateRead(this.#memory, request);
+    const found = evaluateRead(this.memory, request);
     if (isBlocked(found)) this.#wait(id, request, request.transaction, found);
     else this.#respond(id, found);
   }
 
   get #isGranting(): boolean {
     return this.#phase === "open" && !this.#handover.isSuspended;
+  }
+
+  get servesLocally(): boolean {
+    return this.#isGranting && !this.#priority.isGranted;
   }
 
   /** Grants a free lock synchronously. undefined: the caller must send a request. */
@@ -367,7 +386,7 @@ export class TabletLeader {
   readNow(request: ReadRequest | RequestOf<"compute">): TabletResponse | undefined {
     if (this.#priority.isGranted) return undefined;
     if (this.#phase !== "open" || requestError(request, this.#limits) !== undefined) return undefined;
-    const found = evaluateRead(this.#memory, request);
+    const found = evaluateRead(this.memory, request);
     return isBlocked(found) ? undefined : found;
   }
 
@@ -378,7 +397,7 @@ export class TabletLeader {
       containsKey(state.range, key) && (to === undefined || containsRange(state.range, { from: key, to }));
     if (!keys.every(isHere)) return this.#respond(id, this.#wrongTablet());
     const hasChanged = ({ key, to, after }: WatchedKey): boolean => {
-      if (to !== undefined) return mayHaveNewKeys(this.#memory, { from: key, to }, after);
+      if (to !== undefined) return mayHaveNewKeys(this.memory, { from: key, to }, after);
       const newest = state.latest(key);
       if (newest !== undefined && newest.timestamp > after) return true;
       if (newest === undefined && after < state.horizon) return true; // its deletion may be garbage collected
@@ -426,7 +445,8 @@ export class TabletLeader {
     }
     const writes: InFlightWrite[] = [];
     for (const write of work.writes) {
-      writes.push({ key: write.key, name: this.#latin1(write.key), strength: strengthOfWrite(write) });
+      const { key, value } = write;
+      writes.push({ key, name: this.#latin1(key), strength: strengthOfWrite(write), value });
     }
     const conflict = this.#conflicts.findInFlight(request, writes);
     if (conflict !== undefined) {
@@ -456,10 +476,37 @@ export class TabletLeader {
     }
     recordReads(this.#timestampCache, work, at);
     const type = attempt === undefined ? "one-phase-commit" : "prepare";
-    this.#inFlight.add({ sequence: this.#proposals + 1, transaction, type, at, writes });
+    this.#accept({ sequence: this.#proposals + 1, transaction, type, at, writes });
     this.#locks.wrote(transaction, writes);
-    for (const { key } of writes) this.#deleted.willWrite(key);
     this.#propose(id, request, commandOf(request, this.#term));
+  }
+
+  #accept(flight: InFlightEntry): void {
+    this.#inFlight.add(flight);
+    if (flight.at > this.#newestWrite) this.#newestWrite = flight.at;
+    for (const { key } of flight.writes) this.#deleted.willWrite(key);
+  }
+
+  /** local-tablet/newest-timestamp. The locks of a `prepare-run` are known only once it is applied. */
+  mayCommitLocally(at: Timestamp): boolean {
+    return at > this.#newestWrite && this.#lastPrepareRun <= this.#lastApplied;
+  }
+
+  /** Returns the number of the proposal. The caller proposes it immediately, and reports `committed-locally`. */
+  acceptLocal(transaction: TransactionId, writes: readonly InFlightWrite[], local: LocalCommit): number {
+    const sequence = ++this.#proposals;
+    this.#localProposals++;
+    this.#accept({ sequence, transaction, type: "one-phase-commit", at: local.at, writes, local });
+    return sequence;
+  }
+
+  #localProposalEnded({ transaction, sequence, outcome }: Extract<LeaderEvent, { type: "committed-locally" }>): void {
+    this.#localProposals--;
+    this.#sequenceEnded(sequence, outcome);
+    if (outcome.type === "unknown") return this.#inFlight.abandon(transaction, sequence);
+    this.#removeInFlight(transaction);
+    if (outcome.type === "committed" && outcome.result.type === "yes") this.#locks.free(transaction);
+    this.#wake(transaction);
   }
 
   /** tablet-leader/short-waits: waits only for a transaction whose decision is in the log already. */
@@ -514,8 +561,9 @@ export class TabletLeader {
   #prepareRun(id: number, request: RequestOf<"prepare-run">): void {
     if (!containsRange(this.#state.range, request.range)) return this.#respond(id, this.#wrongTablet());
     const rejection = this.#runs.lockedRead(request, (own, span) => this.#locks.heldByOthers(own, span));
-    if (rejection === undefined) this.#propose(id, request, request);
-    else this.#respond(id, rejection);
+    if (rejection !== undefined) return this.#respond(id, rejection);
+    this.#propose(id, request, request);
+    this.#lastPrepareRun = this.#proposals;
   }
 
   // The log
@@ -563,6 +611,7 @@ export class TabletLeader {
       case "split":
         if (result.type === "done") this.#afterSplit();
         return;
+      case "commit":
       case "flush":
       case "prepare-run":
       case "mark-prepared":
@@ -591,7 +640,13 @@ export class TabletLeader {
   #removeInFlight(transaction: TransactionId): void {
     const flight = this.#inFlight.remove(transaction);
     if (flight === undefined) return;
-    for (const { key, name } of flight.writes) this.#unpin(transaction, key, name);
+    if (flight.local === undefined) {
+      for (const { key, name } of flight.writes) this.#unpin(transaction, key, name);
+      return;
+    }
+    for (const { name } of flight.writes) this.#locks.writerEnded(name);
+    // tablet-watch/no-missed-commit. The entry may have been applied even if its outcome is unknown.
+    if (this.#watches.size > 0) this.#notifyWatchers(flight.writes);
   }
 
   /** The entry will never be applied. */
@@ -649,11 +704,10 @@ export class TabletLeader {
     assert(pending !== undefined, "a proposal ends once", { id });
     this.#pending.delete(id);
     const { transaction, request, sequence } = pending;
-    if (this.#runs.proposalEnded(sequence, outcome.type)) this.#locks.runsReleased();
+    this.#sequenceEnded(sequence, outcome);
     if (isEnd(request)) this.#endApplied(transaction);
     switch (outcome.type) {
       case "committed":
-        for (const lost of this.#inFlight.overtaken(sequence)) this.#neverApplied(lost.transaction);
         if (outcome.result.type === "undecided" && request.type === "decide")
           return this.#respond(id, this.#recordResponse(transaction, request.anchor, nowMs));
         if (outcome.result.type === "undecided" && request.type === "mark-prepared")
@@ -671,6 +725,14 @@ export class TabletLeader {
         this.#inFlight.abandon(transaction, sequence);
         return this.#respond(id, UNKNOWN);
     }
+  }
+
+  /** in-flight/until-applied */
+  #sequenceEnded(sequence: number, { type }: ProposalOutcome): void {
+    if (this.#runs.proposalEnded(sequence, type)) this.#locks.runsReleased();
+    if (type !== "committed") return;
+    this.#lastApplied = sequence;
+    for (const lost of this.#inFlight.overtaken(sequence)) this.#neverApplied(lost.transaction);
   }
 
   /** tablet-leader/short-waits: waiting requests are evaluated again, however the entry has ended. */

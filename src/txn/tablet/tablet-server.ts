@@ -44,6 +44,7 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { BLOCKED_MS } from "../deadlock.ts";
 import { keyName, keyOfName } from "../key-name.ts";
+import { type LocalDriver, LocalTablet } from "../local/local-tablet.ts";
 import { RecoveryDriver } from "../recovery/recovery-driver.ts";
 import type { TabletLink } from "../tablet-link.ts";
 import type {
@@ -63,6 +64,7 @@ import { defaultTxnLimits, LEADER_DISK_FULL, MALFORMED, type TxnLimits } from ".
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
 import { type FreshTimestamps, LeaderLifecycle } from "./leader-lifecycle.ts";
 import { STOPPED, UNKNOWN } from "./leader-responses.ts";
+import type { LocalProofs } from "./local-proofs.ts";
 import { LockGate } from "./lock-gate.ts";
 import { LockHandover } from "./lock-handover.ts";
 import type { KeyFilter } from "./lock-table.ts";
@@ -91,6 +93,8 @@ export interface TabletServerOptions {
   readonly features?: FeatureGates;
   /** Shared by all tablets of the node. Default: this tablet has its own. */
   readonly recoveries?: RecoveryDriver;
+  /** For transactions in this process. `sample` gets each key that they use. Absent: they send requests. */
+  readonly local?: { readonly proofs: LocalProofs; sample(key: Uint8Array): void };
   /** Gets the errors of reads. Returns true if the replica is damaged and will be rebuilt. Otherwise they propagate. */
   readonly contains?: (error: unknown) => boolean;
 }
@@ -120,6 +124,10 @@ const LOCK_TICK_MS = 500;
 const IDLE_MS = 30_000;
 /** How often lock waits are reported to gateways. */
 const REPORT_MS = 100;
+
+/** After this time the outcome of a local commit is unknown, as that of a gateway's request would be. */
+const LOCAL_COMMIT: CallOptions = { urgent: false, timeoutMs: 2_000 };
+const URGENT_COMMIT: CallOptions = { ...LOCAL_COMMIT, urgent: true };
 
 const NOT_LEADING: TabletResponse = { type: "unavailable", why: "this node does not lead the tablet" };
 const CLOSED: TabletResponse = { type: "unavailable", why: "the tablet is closed on this node" };
@@ -155,7 +163,10 @@ export class TabletServer {
   #proved: { readonly term: number; readonly at: Timestamp } | undefined;
   /** tickets/one-leader. They outlast an idle leader, so that a pause skips no values of a sequence. */
   #tickets: { readonly term: Term; readonly counters: TicketCounters } | undefined;
+  #local: { readonly leader: TabletLeader; readonly tablet: LocalTablet } | undefined;
   #lastRequestMs = 0;
+  /** A local transaction has made a call since the last tick. */
+  #wasUsedLocally = false;
   #reportedMs = 0;
   #tick: { readonly timer: Timer; readonly atMs: number } | undefined;
   #isClosed = false;
@@ -206,6 +217,33 @@ export class TabletServer {
   /** The node that leads the tablet, as far as this replica knows. All others return `unavailable`. */
   get leader(): NodeId | undefined {
     return this.#options.group.leader;
+  }
+
+  /** As `TabletLink.localTablet`. */
+  get local(): LocalTablet | undefined {
+    const { leader } = this.#lifecycle;
+    const { local, features } = this.#options;
+    if (leader === undefined || local === undefined) return undefined;
+    if (this.#local?.leader !== leader && features?.isActive("safe-defaults") !== false)
+      this.#local = { leader, tablet: new LocalTablet(leader, this.#driverOf(leader, local)) };
+    return this.#local?.tablet;
+  }
+
+  #driverOf(leader: TabletLeader, local: NonNullable<TabletServerOptions["local"]>): LocalDriver {
+    const { clock } = this.#options;
+    return {
+      proofs: local.proofs,
+      isCurrent: () => this.#lifecycle.isCurrent(leader),
+      isFree: () => this.#behindLarge === undefined,
+      noteUse: (key) => {
+        this.#wasUsedLocally = true;
+        local.sample(key);
+      },
+      admits: (transaction) => this.lockGate.isOpen || this.lockGate.admits(transaction, clock.monotonicMs()),
+      step: (event) => this.#step(leader, event),
+      submit: (command, isUrgent, done) => this.#submit(command, isUrgent ? URGENT_COMMIT : LOCAL_COMMIT, done),
+      contain: (error) => this.#contain(error),
+    };
   }
 
   /** As `TabletLink.send`. After a call of the returned function, `done` is not called. */
@@ -569,22 +607,29 @@ export class TabletServer {
 
   /** tablet-server/own-proposals */
   #propose(leader: TabletLeader, { id, command, isUrgent }: Extract<LeaderEffect, { readonly type: "propose" }>): void {
-    const { group, clock } = this.#options;
     const call = this.#calls.get(id);
-    const ended = (outcome: Outcome<TabletResult>): void => {
-      const nowMs = clock.monotonicMs();
-      this.#proposalsInFlight--;
+    const options = { urgent: isUrgent, ...(call === undefined ? {} : { timeoutMs: call.timeoutMs }) };
+    this.#submit(command, options, (outcome) => {
       // The log has a copy. Left to V8, the segments of a bulk load would cause full collections.
       if (outcome.type === "committed") freeIfLarge(command);
       if (id === this.#fence) this.#fence = undefined;
-      if (outcome.type === "unknown") this.#tickWithin(BUSY_TICK_MS, nowMs);
-      this.#step(leader, { type: "proposed", id, outcome: endOf(outcome), nowMs });
+      this.#step(leader, { type: "proposed", id, outcome, nowMs: this.#options.clock.monotonicMs() });
+    });
+  }
+
+  #submit(command: Uint8Array, options: CallOptions, done: (outcome: ProposalOutcome) => void): void {
+    const { group, clock } = this.#options;
+    const ended = (outcome: Outcome<TabletResult>): void => {
+      this.#proposalsInFlight--;
+      if (outcome.type === "unknown") this.#tickWithin(BUSY_TICK_MS, clock.monotonicMs());
+      done(endOf(outcome));
     };
     this.#proposalsInFlight++;
-    group.submit(command, ended, { urgent: isUrgent, ...(call === undefined ? {} : { timeoutMs: call.timeoutMs }) });
+    group.submit(command, ended, options);
   }
 
   #applied(command: TabletCommand, result: TabletResult): void {
+    if (command.type === "commit") return; // its leader learns of it from the proposal
     const { leader } = this.#lifecycle;
     const isOurs = !("term" in command) || command.term === leader?.term; // tablet-server/own-proposals
     if (leader !== undefined && isOurs) this.#step(leader, { type: "applied", command, result });
@@ -641,6 +686,8 @@ export class TabletServer {
     this.#report(leader, nowMs);
     const { locks, waiting, abandoned } = leader.status();
     if (abandoned > 0) this.#proposeFence(leader, nowMs);
+    if (this.#wasUsedLocally) this.#lastRequestMs = nowMs;
+    this.#wasUsedLocally = false;
     const idleMs = nowMs - this.#lastRequestMs;
     if (waiting + abandoned > 0) this.#tickWithin(BUSY_TICK_MS, nowMs);
     else if (locks + this.#proposalsInFlight + this.#calls.size > 0 || this.#hasRuns)

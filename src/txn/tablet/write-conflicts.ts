@@ -51,9 +51,10 @@ export class WriteConflicts {
     }
     if (this.#state.runs.length > 0) this.#addSealed(blockers, singleKeyRange(key), at, transaction);
     if (this.#inFlight.size === 0) return;
-    const flight = this.#inFlight.on(this.#latin1(key));
-    if (flight !== undefined && flight.at <= at && flight.transaction !== transaction) {
-      blockers.push({ transaction: flight.transaction, key, anchor: undefined, at: flight.at });
+    for (let slot = this.#inFlight.newest(this.#latin1(key)); slot !== undefined; slot = slot.earlier) {
+      const flight = slot.entry;
+      if (flight.at <= at && flight.transaction !== transaction)
+        blockers.push({ transaction: flight.transaction, key, anchor: undefined, at: flight.at });
     }
   }
 
@@ -96,7 +97,7 @@ export class WriteConflicts {
 
   /** Finds an entry in flight that conflicts with a commit. Among several, it prefers a prepare. */
   findInFlight(
-    { transaction, at, work }: CommitRequest,
+    { transaction, at, work }: Pick<CommitRequest, "transaction" | "at" | "work">,
     writes: readonly InFlightWrite[],
   ): InFlightConflict | undefined {
     if (this.#inFlight.size === 0) return undefined;

@@ -118,6 +118,8 @@ export class Ledger {
   applied(command: TabletCommand, result: TabletResult, state: TabletState): void {
     if ("merge" in command) return;
     switch (command.type) {
+      case "commit":
+        return; // the gateways of this world have no local tablets
       case "one-phase-commit": {
         if (result.type !== "yes") return;
         const { transaction, at } = command;

@@ -17,6 +17,7 @@ import type { Clock } from "../../ports/clock.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { BLOCKED_MS, type DeadlockMessage } from "../deadlock.ts";
 import { keyName, keyOfName } from "../key-name.ts";
+import { LocalTablet } from "../local/local-tablet.ts";
 import type { Suspicion } from "../recovery/recovery.ts";
 import { defaultRecoveryQueueOptions, RecoveryQueue, type RecoveryQueueEvent } from "../recovery/recovery-queue.ts";
 import type { LeaderEffect } from "../tablet/leader-events.ts";
@@ -34,12 +35,15 @@ import type {
   TabletResponse,
   TransactionId,
 } from "../tablet-protocol.ts";
-import { processOf } from "../transaction-id.ts";
+import { processOf, transactionId } from "../transaction-id.ts";
 import { defaultTxnLimits } from "../txn-limits.ts";
 import { PlainRouting } from "./plain-routing.ts";
 
 /** A fault injected into a request. `lost-response`: the request is executed, and its response is lost. */
 export type InjectedFault = TabletResponse | "lost" | "lost-response" | undefined;
+
+/** `lost`: the entry is never applied, and its outcome is unknown. */
+export type LocalFault = "rejected" | "lost" | "lost-response" | undefined;
 
 /** The locks of a `lock` or `try-locks` request. */
 export const requestedLocks = (
@@ -53,6 +57,13 @@ const TERM = term(1);
 const TICK_MS = 50;
 const RECOVERY_TIMEOUT_MS = 2_000;
 const UNKNOWN: TabletResponse = { type: "unknown" };
+/** in-flight/until-applied */
+const FENCE: TabletRequest = {
+  type: "resolve",
+  transaction: transactionId({ start: timestamp(0), process: 0, counter: 0 }),
+  decision: { type: "aborted" },
+  keys: [],
+};
 const utf8 = new TextEncoder();
 
 export class MemoryLink implements TabletLink {
@@ -65,6 +76,11 @@ export class MemoryLink implements TabletLink {
   readsNow = true;
   /** False: a leader fails to prove its leadership for a locked read that requests it. */
   provesLockedReads = true;
+  /** False: a local transaction waits for a proof of leadership, which comes in a microtask. */
+  provesAtOnce = true;
+  /** Called for each local commit. It may delay the entry, or make the group report another outcome. */
+  onLocalCommit: () => LocalFault | Promise<LocalFault> = () => undefined;
+  localCommits = 0;
   /** Runs row programs. Without it no tablet does. */
   programs: ((program: Uint8Array, limit: number) => ProgramRun) | undefined;
   /** How often the oracle was called. */
@@ -83,7 +99,7 @@ export class MemoryLink implements TabletLink {
     this.routing = new PlainRouting(splits);
     for (const from of ["", ...splits]) {
       const { tablet, range } = this.routing.at(utf8.encode(from));
-      this.#tablets.set(tablet, new MemoryTablet(range, this.#next(), this.clock));
+      this.#tablets.set(tablet, new MemoryTablet(range, this.#next(), this));
     }
     this.#scheduleTick();
   }
@@ -132,6 +148,10 @@ export class MemoryLink implements TabletLink {
 
   readNow(key: Uint8Array, request: ReadRequest): TabletResponse | undefined {
     return this.readsNow ? this.#tablets.get(this.routing.at(key).tablet)?.leader.readNow(request) : undefined;
+  }
+
+  localTablet(key: Uint8Array): LocalTablet | undefined {
+    return this.readsNow ? this.#tablets.get(this.routing.at(key).tablet)?.local : undefined;
   }
 
   lockNow(key: Uint8Array, request: LockingRequest): TabletResponse | undefined {
@@ -261,19 +281,64 @@ export class MemoryLink implements TabletLink {
 
 class MemoryTablet {
   leader: TabletLeader;
+  local: LocalTablet;
   onSuspect: ((suspicion: Suspicion) => void) | undefined;
   readonly state: NaiveTablet;
   readonly #participant: Participant;
+  readonly #link: MemoryLink;
   readonly #clock: Clock;
+  /** The entries behind a delayed one. */
+  #delayed: Promise<void> | undefined;
   readonly #replies = new Map<number, (response: TabletResponse) => void>();
   #ids = 0;
 
-  constructor(range: KeyRange, low: Timestamp, clock: Clock) {
+  constructor(range: KeyRange, low: Timestamp, link: MemoryLink) {
     const state = new NaiveTablet(range);
     this.state = state;
-    this.#clock = clock;
+    this.#link = link;
+    this.#clock = link.clock;
     this.#participant = new Participant({ state, split: () => assert(false, "these tablets are not split") });
     this.leader = this.#newLeader(low);
+    this.local = this.#localOf(this.leader);
+  }
+
+  #localOf(leader: TabletLeader): LocalTablet {
+    const link = this.#link;
+    const isCurrent = (): boolean => leader === this.leader;
+    return new LocalTablet(leader, {
+      proofs: {
+        readTimestamp: () => link.takeNow(1),
+        commitTimestamp: () => link.takeNow(1),
+        moment: () => 0,
+        isConfirmed: () => link.provesAtOnce,
+        whenConfirmed: (_, done) => queueMicrotask(() => done(link.provesLockedReads)),
+      },
+      isCurrent,
+      isFree: () => link.readsNow,
+      noteUse: () => undefined,
+      admits: () => true,
+      step: (event) => this.#runEffects(leader.step(event)),
+      submit: (command, _, done) => {
+        const end = (fault: LocalFault): void => {
+          if (fault === "rejected" || !isCurrent()) return done({ type: "rejected", why: "the test has rejected it" });
+          if (fault === "lost") return done({ type: "unknown" });
+          const result = this.#participant.apply(decodeCommand(command), TERM);
+          done(fault === undefined ? { type: "committed", result } : { type: "unknown" });
+        };
+        link.localCommits++;
+        const fault = link.onLocalCommit();
+        if (!(fault instanceof Promise)) return this.#append(() => end(fault));
+        this.#delayed = (this.#delayed ?? Promise.resolve()).then(() => fault).then(end);
+      },
+      contain: (error) => {
+        throw error;
+      },
+    });
+  }
+
+  #append(apply: () => void): void {
+    if (this.#delayed === undefined) queueMicrotask(apply);
+    else this.#delayed = this.#delayed.then(apply);
   }
 
   #newLeader(low: Timestamp): TabletLeader {
@@ -286,6 +351,7 @@ class MemoryTablet {
 
   changeLeader(low: Timestamp): void {
     this.leader = this.#newLeader(low);
+    this.local = this.#localOf(this.leader);
     for (const reply of this.#replies.values()) reply(UNKNOWN);
     this.#replies.clear();
   }
@@ -301,6 +367,7 @@ class MemoryTablet {
 
   tick(nowMs: number): void {
     this.#runEffects(this.leader.step({ type: "tick", nowMs }));
+    if (this.leader.status().abandoned > 0) this.receive(FENCE, () => undefined);
   }
 
   #runEffects(effects: readonly LeaderEffect[]): void {
@@ -310,7 +377,7 @@ class MemoryTablet {
         this.#replies.delete(effect.id);
       } else if (effect.type === "propose") {
         const { id, command } = effect;
-        queueMicrotask(() => this.#apply(id, command));
+        this.#append(() => this.#apply(id, command));
       } else if (effect.type === "blocked") {
         for (const { transaction, key, anchor } of effect.by)
           if (anchor !== undefined) this.onSuspect?.({ transaction, anchor: anchor.slice(), keys: [key] });

@@ -1,0 +1,326 @@
+import { describe, expect, test } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
+import { Gateway } from "../gateway/gateway.ts";
+import { type LocalFault, MemoryLink } from "../testing/memory-link.ts";
+import type { IsolationLevel, PlainTransaction } from "../transaction-service.ts";
+import type { LocalCalls, LocalValue, Resumption, Stop } from "./local-calls.ts";
+
+const text = (bytes) => (bytes === undefined ? undefined : new TextDecoder().decode(bytes));
+const isStop = (value: unknown): value is Stop => typeof value === "string";
+
+function rig(splits: string[] = []) {
+  const link = new MemoryLink(splits);
+  link.servesProbes = true;
+  const gateway = new Gateway({ process: 1, link, timestamps: link, clock: link.clock });
+  link.listen(1, (message) => gateway.receive(message));
+  const begin = (level: IsolationLevel = "read-committed") => gateway.begin({ level, lockMs: 3_600_000 });
+  const set = (values: Record<string, number>) =>
+    link.until(begin().commit(Object.entries(values).map(([key, n]) => ({ key: utf8(key), value: utf8(`${n}`) }))));
+  const get = async (key: string) => {
+    const result = await link.until(begin().run([], { type: "read", keys: [utf8(key)] }));
+    return result.type === "values" ? text(result.values[0]) : result.type;
+  };
+  /** The next local commit stays in flight until the returned function is called. */
+  const delayNext = () => {
+    const { promise, resolve } = Promise.withResolvers<LocalFault>();
+    link.onLocalCommit = () => {
+      link.onLocalCommit = () => undefined;
+      return promise;
+    };
+    return resolve;
+  };
+  return { link, gateway, begin, set, get, delayNext };
+}
+
+function localOf(transaction: PlainTransaction): LocalCalls {
+  const { local } = transaction;
+  if (local?.begin() !== true) throw new Error("the statement is not local");
+  return local;
+}
+
+function add(local: LocalCalls, key: string, amount: number): number | Stop {
+  const old: LocalValue = local.lockRow(utf8(key), "no-key-update");
+  if (isStop(old)) return old;
+  const sum = Number(text(old)) + amount;
+  local.put(utf8(key), utf8(`${sum}`), "no-key-update");
+  return sum;
+}
+
+const commit = (local: LocalCalls) => new Promise<Resumption>((resolve) => local.commit(resolve));
+const wait = (local: LocalCalls, ms = 3_600_000) => new Promise<Resumption>((resolve) => local.wait(ms, resolve));
+const finish = (local: LocalCalls, shows: boolean) =>
+  new Promise<Resumption>((resolve) => local.finish(shows, resolve) && resolve("ready"));
+const state = async (link: MemoryLink, promise: Promise<unknown>) =>
+  await Promise.race([promise, link.clock.advance(5).then(() => "pending")]);
+
+describe("a local transaction", () => {
+  test("local-tablet/validated-once: it locks, writes and commits without a request", async () => {
+    const { link, begin, set, get } = rig();
+    await set({ a: 1 });
+    const local = localOf(begin());
+    expect(add(local, "a", 2)).toBe(3);
+    expect(text(local.read(utf8("a")))).toBe("3");
+    expect(await commit(local)).toMatchObject({ type: "committed" });
+    expect([link.sent, link.busy, await get("a")]).toEqual([[], 0, "3"]);
+  });
+
+  test("a scan sees the transaction's own writes, in both directions", async () => {
+    const { begin, set } = rig();
+    await set({ a: 1, b: 2, c: 3, e: 5 });
+    const local = localOf(begin());
+    local.put(utf8("a"), undefined, "update");
+    local.put(utf8("d"), utf8("4"), "update");
+    local.put(utf8("b"), utf8("20"), "update");
+    const values = (reverse, limit) =>
+      local.scan({ from: utf8("a"), to: utf8("z") }, reverse, limit).map(([, value]) => text(value));
+    expect([values(false, 2), values(true, 2), values(false, 9)]).toEqual([
+      ["20", "3"],
+      ["5", "4"],
+      ["20", "3", "4", "5"],
+    ]);
+  });
+
+  test("local-txn/no-trace: a statement that is left keeps neither writes nor locks", async () => {
+    const { link, begin, set, get } = rig();
+    await set({ a: 1, b: 1 });
+    const transaction = begin();
+    const local = localOf(transaction);
+    add(local, "a", 1);
+    await finish(local, false);
+    add(localOf(transaction), "b", 1);
+    local.leave();
+    await link.clock.advance(1);
+    expect(add(localOf(begin()), "b", 0)).toBe(1);
+    expect(await link.until(transaction.commit([]))).toMatchObject({ type: "committed" });
+    expect([await get("a"), await get("b")]).toEqual(["2", "1"]);
+  });
+
+  test("a wait ends with the lock, a timeout or a deadlock", async () => {
+    const { link, begin, set } = rig();
+    await set({ a: 1, b: 1 });
+    const [first, second] = [begin(), begin()];
+    add(localOf(first), "a", 1);
+    add(localOf(second), "b", 1);
+    await Promise.all([finish(first.local, false), finish(second.local, false)]);
+    const impatient = localOf(begin());
+    expect(add(impatient, "a", 1)).toBe("locked");
+    expect(await link.until(wait(impatient, 10))).toMatchObject({ why: { type: "lock-timeout" } });
+    expect([add(localOf(first), "b", 1), add(localOf(second), "a", 1)]).toEqual(["locked", "locked"]);
+    const ends = await link.until(Promise.all([wait(first.local), wait(second.local)]));
+    expect(ends).toMatchObject(["ready", { why: { type: "deadlock" } }]);
+    expect(add(first.local, "b", 1)).toBe(2);
+  });
+
+  test("local-txn/locked-snapshot: REPEATABLE READ does not lock a row that is newer than its snapshot", async () => {
+    const { begin, set } = rig();
+    await set({ a: 1 });
+    const transaction = begin("repeatable-read");
+    await finish(localOf(transaction), true);
+    await set({ a: 2 });
+    expect(text(localOf(transaction).read(utf8("a")))).toBe("1");
+    expect(add(transaction.local, "a", 1)).toBe("general");
+  });
+
+  test("SERIALIZABLE validates its local reads and scans", async () => {
+    for (const key of ["a", "ab"]) {
+      const { link, begin, set } = rig();
+      await set({ a: 1, b: 1 });
+      const local = localOf(begin("serializable"));
+      if (key === "a") local.read(utf8("a"));
+      else local.scan({ from: utf8("aa"), to: utf8("b") }, false, 5);
+      add(local, "b", 1);
+      await finish(local, true);
+      await set({ [key]: 2 });
+      expect(await link.until(commit(local))).toEqual({ type: "retry", why: "changed" });
+    }
+  });
+
+  test("local-tablet/held-locks: a lock that was lost with its leader fails the commit", async () => {
+    const { link, begin, set, get } = rig();
+    await set({ a: 1 });
+    const local = localOf(begin());
+    add(local, "a", 1);
+    await finish(local, false);
+    link.changeLeaders();
+    await set({ a: 10 });
+    expect(await link.until(commit(local))).toMatchObject({ type: "retry" });
+    expect(await get("a")).toBe("10");
+  });
+
+  test("a write without a lock respects another transaction's lock, and a generated key must be new", async () => {
+    const { link, begin, set } = rig();
+    await set({ a: 1, b: 1 });
+    add(localOf(begin()), "a", 1);
+    for (const [key, isNew] of [
+      ["a", false],
+      ["b", true],
+    ]) {
+      const local = localOf(begin());
+      local.put(utf8(key), utf8("7"), "update", isNew);
+      expect(await link.until(commit(local))).toMatchObject({ type: "retry" });
+    }
+  });
+});
+
+describe("local-txn/confirmed-before-visible", () => {
+  test("a statement whose leader cannot prove itself is undone, and a mere count needs no proof", async () => {
+    const { link, begin, set, get } = rig();
+    await set({ a: 1 });
+    link.provesAtOnce = link.provesLockedReads = false;
+    const reader = localOf(begin());
+    reader.read(utf8("a"));
+    expect(await finish(reader, false)).toBe("general");
+    const transaction = begin();
+    add(localOf(transaction), "a", 1);
+    expect(await finish(transaction.local, true)).toBe("general");
+    await link.clock.advance(1);
+    add(localOf(transaction), "a", 5);
+    expect(transaction.local.finish(false, () => undefined)).toBe(true);
+    await commit(transaction.local);
+    expect(await get("a")).toBe("6");
+  });
+
+  test("local-txn/witnesses: a general read of an own write first validates the local lock", async () => {
+    const { link, begin, set } = rig();
+    await set({ a: 1 });
+    link.provesAtOnce = false;
+    const transaction = begin();
+    add(localOf(transaction), "a", 1);
+    await finish(transaction.local, false);
+    link.changeLeaders();
+    const result = await link.until(transaction.run([], { type: "read", keys: [utf8("a")] }));
+    expect(result).toMatchObject({ type: "failed", outcome: { type: "retry" } });
+  });
+});
+
+describe("local-commit/early-release", () => {
+  async function chain() {
+    const all = rig();
+    await all.set({ a: 1 });
+    const release = all.delayNext();
+    const first = localOf(all.begin());
+    add(first, "a", 1);
+    const committed = commit(first);
+    const second = all.begin();
+    expect(add(localOf(second), "a", 1)).toBe(3);
+    return { ...all, release, committed, second };
+  }
+
+  test("the next holder commits behind an entry in flight, while readers and general locks wait", async () => {
+    const { link, begin, get, release, committed, second } = await chain();
+    const both = Promise.all([committed, commit(second.local)]);
+    const locking = begin().run([], { type: "read", keys: [utf8("a")], lock: "update" });
+    expect(localOf(begin()).read(utf8("a"))).toBe("written");
+    expect(await state(link, locking)).toBe("pending");
+    release(undefined);
+    expect(await both).toMatchObject([{ type: "committed" }, { type: "committed" }]);
+    expect([text((await link.until(locking)).values[0]), await get("a")]).toEqual(["3", "3"]);
+  });
+
+  test.each(["rejected", "lost"] as const)(
+    "local-commit/follows-predecessors, local-commit/no-second-attempt: both fail if the first entry is %s",
+    async (fault) => {
+      const { link, get, release, committed, second } = await chain();
+      const both = Promise.all([committed, commit(second.local)]);
+      release(fault);
+      expect(await link.until(both)).toMatchObject([{ type: "retry" }, { type: "retry" }]);
+      expect(await get("a")).toBe("1");
+    },
+  );
+
+  test.each([
+    [undefined, "ready"],
+    ["lost-response", "ready"],
+    ["rejected", { type: "retry", why: "unavailable" }],
+  ] as const)("a value of the predecessor is shown only after its commit (fault: %s)", async (fault, end) => {
+    const { link, release, second } = await chain();
+    const finished = finish(second.local, true);
+    expect(await state(link, finished)).toBe("pending");
+    release(fault);
+    expect(await link.until(finished)).toEqual(end);
+  });
+
+  test("a general step waits for the predecessor, and fails with it", async () => {
+    const { link, release, second } = await chain();
+    await finish(second.local, false);
+    const read = second.run([], { type: "read", keys: [utf8("a")] });
+    expect(await state(link, read)).toBe("pending");
+    release("rejected");
+    expect(await link.until(read)).toMatchObject({ type: "failed", outcome: { type: "retry" } });
+  });
+
+  test("a rejected commit that still has its locks is sent again", async () => {
+    const { link, begin, set, get, delayNext } = rig();
+    await set({ a: 1 });
+    delayNext()("rejected");
+    const local = localOf(begin());
+    add(local, "a", 1);
+    expect([(await link.until(commit(local))).type, await get("a")]).toEqual(["committed", "2"]);
+  });
+});
+
+test.each([1, 2, 3, 4, 5, 6])("counters equal the sum of the commits, under faults (seed %i)", async (seed) => {
+  const prng = new Prng(seed);
+  const { link, begin, set, get } = rig(seed % 3 === 0 ? ["c"] : []);
+  link.startRecovery();
+  const keys = ["a", "b", "c"];
+  await set({ a: 0, b: 0, c: 0 });
+  link.provesAtOnce = seed % 2 === 0;
+  const pause = (ms: number) => new Promise<void>((resolve) => link.clock.timer(ms, resolve));
+  const faults: LocalFault[] = ["rejected", "lost", "lost-response"];
+  link.onLocalCommit = () => pause(prng.below(4)).then(() => faults[prng.below(30)]);
+  const committed: Record<string, number[]> = { a: [], b: [], c: [] };
+  let localCommits = 0;
+
+  async function addGenerally(transaction: PlainTransaction, key: Uint8Array): Promise<number | undefined> {
+    const result = await transaction.run([], { type: "read", keys: [key], lock: "no-key-update" });
+    if (result.type !== "values") return undefined;
+    const sum = Number(text(result.values[0])) + 1;
+    const written = await transaction.run([], { type: "write", writes: [{ key, value: utf8(`${sum}`) }] });
+    return written.type === "written" ? sum : undefined;
+  }
+
+  async function addOne(transaction: PlainTransaction, key: string): Promise<number | undefined> {
+    const { local } = transaction;
+    const readsFirst = prng.below(4) === 0;
+    if (prng.below(6) === 0 || !local.begin()) return await addGenerally(transaction, utf8(key));
+    for (;;) {
+      const before = readsFirst ? local.read(utf8(key)) : undefined;
+      const sum = isStop(before) ? before : add(local, key, 1);
+      if (!isStop(sum) && readsFirst) expect(sum).toBe(Number(text(before)) + 1);
+      if (sum === "general") local.leave();
+      const end = sum === "general" ? sum : await (isStop(sum) ? wait(local) : finish(local, prng.below(4) === 0));
+      if (end === "general") return await addGenerally(transaction, utf8(key));
+      if (end !== "ready") return undefined;
+      if (!isStop(sum)) return sum;
+    }
+  }
+
+  async function client(): Promise<void> {
+    for (let i = 0; i < 25; i++) {
+      const levels: IsolationLevel[] = ["repeatable-read", "serializable"];
+      const transaction = begin(levels[prng.below(8)]);
+      const sums: [string, number | undefined][] = [];
+      for (const key of keys.filter(() => prng.below(2) === 0)) {
+        sums.push([key, await addOne(transaction, key)]);
+        if (prng.below(3) === 0) await pause(1);
+      }
+      const sent = link.sent.length;
+      const outcome = sums.some(([, sum]) => sum === undefined) ? transaction.abort() : transaction.commit([]);
+      if (outcome !== undefined && sums.length > 0 && link.sent.length === sent) localCommits++;
+      const type = (await outcome)?.type;
+      expect(type).not.toBe("unknown");
+      if (type === "committed") for (const [key, sum] of sums) committed[key].push(sum);
+    }
+  }
+
+  await link.until(Promise.all(Array.from({ length: 6 }, client)), 600_000);
+  for (const key of keys) {
+    const sums = committed[key].toSorted((a, b) => a - b);
+    expect(sums).toEqual(Array.from({ length: Number(await get(key)) }, (_, i) => i + 1));
+  }
+  expect(localCommits).toBeGreaterThan(10);
+  await link.clock.advance(200);
+  expect(link.busy).toBe(0);
+});
