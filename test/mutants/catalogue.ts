@@ -25,6 +25,7 @@ import { largeStatementMutants } from "./large-statements.ts";
 import { largeTransactionMutants } from "./large-transactions.ts";
 import { largeValueMutants } from "./large-values.ts";
 import { livenessMutants } from "./liveness.ts";
+import { localTransactionMutants } from "./local-transactions.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
@@ -74,6 +75,7 @@ export const mutants: readonly Mutant[] = [
   ...oracleMutants,
   ...txnMutants,
   ...largeTransactionMutants,
+  ...localTransactionMutants,
   ...preparedTransactionMutants,
   ...readMutants,
   ...lockAndBatchMutants,

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { Gateway } from "../gateway/gateway.ts";
@@ -148,6 +148,17 @@ describe("a local transaction", () => {
     expect(await get("a")).toBe("10");
   });
 
+  test("local-tablet/newest-timestamp: a timestamp below an accepted write is not used", async () => {
+    const { link, begin, set, get } = rig();
+    await set({ a: 1 });
+    const stale = link.takeNow(1);
+    await set({ a: 2 });
+    const local = localOf(begin());
+    local.put(utf8("a"), utf8("3"), "update");
+    vi.spyOn(link, "takeNow").mockReturnValueOnce(stale);
+    expect([(await link.until(commit(local))).type, await get("a")]).toEqual(["committed", "3"]);
+  });
+
   test("a write without a lock respects another transaction's lock, and a generated key must be new", async () => {
     const { link, begin, set } = rig();
     await set({ a: 1, b: 1 });
@@ -239,6 +250,15 @@ describe("local-commit/early-release", () => {
     expect(await state(link, finished)).toBe("pending");
     release(fault);
     expect(await link.until(finished)).toEqual(end);
+  });
+
+  test("a SERIALIZABLE commit that has lost its locks is not repeated after its probe", async () => {
+    const { link, begin, set, get, delayNext } = rig();
+    await set({ a: 1 });
+    delayNext()("lost");
+    const local = localOf(begin("serializable"));
+    add(local, "a", 1);
+    expect([(await link.until(commit(local))).type, await get("a")]).toEqual(["retry", "1"]);
   });
 
   test("a general step waits for the predecessor, and fails with it", async () => {

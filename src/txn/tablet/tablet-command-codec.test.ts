@@ -63,6 +63,13 @@ const decision: fc.Arbitrary<Decision> = fc.oneof(
 const group = fc.integer({ min: 1 }).map(groupId);
 const someTerm = fc.maxSafeNat().map(term);
 const command: fc.Arbitrary<TabletCommand<Write>> = fc.oneof(
+  fc.record({
+    type: fc.constant("commit" as const),
+    term: someTerm,
+    at,
+    writes: fc.array(write, { maxLength: 4 }),
+    predecessors: fc.array(fc.record({ key, at }), { maxLength: 3 }),
+  }),
   fc.record({ type: fc.constant("one-phase-commit" as const), term: someTerm, transaction: id, at, work }),
   fc.record({
     type: fc.constant("prepare" as const),
@@ -125,17 +132,18 @@ const result: fc.Arbitrary<TabletResult> = fc.oneof(
 
 /** A command as it comes out of the log, with the values as they went in. */
 function plain(decoded: TabletCommand): unknown {
+  const plainWrite = ({ key: name, stored, strength }) => ({ key: name, value: stored && valueOf(stored), strength });
+  if (decoded.type === "commit") return { ...decoded, writes: decoded.writes.map(plainWrite) };
   if (!("work" in decoded)) return decoded;
-  const writes = decoded.work.writes.map(({ key: name, stored, strength }) => {
-    return { key: name, value: stored === undefined ? undefined : valueOf(stored), strength };
-  });
-  return { ...decoded, work: { ...decoded.work, writes } };
+  return { ...decoded, work: { ...decoded.work, writes: decoded.work.writes.map(plainWrite) } };
 }
 
 /** Not encoded: the strength of a deletion, and the snapshot of work without reads. */
 function normal(given: TabletCommand<Write>): unknown {
+  const normalWrite = (each: Write) => ({ ...each, strength: strengthOfWrite(each) });
+  if (given.type === "commit") return { ...given, writes: given.writes.map(normalWrite) };
   if (!("work" in given)) return given;
-  const writes = given.work.writes.map((each) => ({ ...each, strength: strengthOfWrite(each) }));
+  const writes = given.work.writes.map(normalWrite);
   const snapshot = given.work.reads.length === 0 ? TIMESTAMP_ZERO : given.work.snapshot;
   return { ...given, work: { ...given.work, writes, snapshot } };
 }
