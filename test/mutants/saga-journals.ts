@@ -92,8 +92,8 @@ export const sagaJournalMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/gateway/gateway.ts",
-        find: "if (readBefore !== undefined) options = { ...options, readBefore };",
-        replace: "",
+        find: "readBefore === undefined ? options : { ...options, readBefore };",
+        replace: "options;",
       },
     ],
     why: "a process that was fenced while it was suspended writes into runs that belong to others now",

@@ -55,7 +55,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/tablet/tablet-leader.ts",
-        find: "for (const { key } of writes) this.#deleted.willWrite(key);",
+        find: "for (const { key } of flight.writes) this.#deleted.willWrite(key);",
         replace: "",
       },
     ],

@@ -42,8 +42,8 @@ export const txnMutants: readonly Mutant[] = [
     edits: [
       {
         file: others,
-        find: "if (flight !== undefined && flight.at <= at && flight.transaction !== transaction) {",
-        replace: "if (flight !== undefined && flight.at < 0) {",
+        find: "if (flight.at <= at && flight.transaction !== transaction)",
+        replace: "if (flight.at < 0)",
       },
       {
         file: others,

@@ -194,7 +194,7 @@ describe("reads", () => {
 
 describe("changes that arrive together", () => {
   const commits = ({ cluster }: ObjectWorld): number =>
-    cluster.link.sent.filter(({ type }) => type === "one-phase-commit").length;
+    cluster.link.localCommits + cluster.link.sent.filter(({ type }) => type === "one-phase-commit").length;
 
   test("share one transaction, and each has its own result", async () => {
     const world = await worldWith("there");

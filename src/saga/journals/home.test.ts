@@ -46,6 +46,7 @@ describe("entries in a home", () => {
     for (const change of [first("r"), step("r", 1)]) await write("one", change); // each reads its fence once
     await cluster.pass(1_000);
     const { link } = cluster;
+    link.commitsLocally = false;
     const requests: string[] = [];
     const send = link.send.bind(link);
     link.send = (key, request, ...rest) => {

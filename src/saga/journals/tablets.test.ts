@@ -24,6 +24,7 @@ async function requestsOf(program: AnySaga, boundaries: readonly Key[]): Promise
   const first = (key: Key): string => Buffer.from(encodeKey("split", key, 1_000)).toString("latin1");
   const cluster = new MemoryCluster(boundaries.map(first));
   const { link } = cluster;
+  link.commitsLocally = false;
   const journal = new DatabaseJournal(cluster.db);
   const settings = { sagas: [program], maxRuns: 10, retentionMs: 1_000_000, onEvent: () => undefined };
   const engine = new SagaEngine({ journal, clock: link.clock, random: fakeRandom(1) }, settings);

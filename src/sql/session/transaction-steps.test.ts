@@ -37,7 +37,7 @@ test("without a lease, a transaction of TPC-B sends one request a statement, and
   await session.run(TPCB_TABLES);
   const text = TPCB;
   await stepsOf(server, session, text);
-  expect(await stepsOf(server, session, text)).toEqual({ oracle: 0, "one-phase-commit": 1 });
+  expect(await stepsOf(server, session, text)).toEqual({ oracle: 0 });
   server.cluster.link.readsNow = false; // as if another node led the tablet
   await stepsOf(server, session, text); // the id of the next one has the timestamp of this commit
   const steps = await stepsOf(server, session, text);

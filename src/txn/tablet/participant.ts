@@ -113,7 +113,7 @@ export class Participant {
 
   /** `term` is the term of the log entry. */
   apply(command: TabletCommand, term: Term): TabletResult {
-    if (command.type === "commit") return this.#commitChecked(command, term);
+    if (command.type === "commit" && this.phase === "open") return this.#commitChecked(command, term);
     return runToEnd(this.applyInSlices(command, term, unlimited));
   }
 
@@ -165,8 +165,7 @@ export class Participant {
   #commitChecked(command: CheckedCommit<StoredWrite>, term: Term): TabletResult {
     const state = this.#state;
     const { at, writes, predecessors } = command;
-    if (this.#merging.phase !== "open") return this.#closedResult(command);
-    if (command.term !== term) return STALE_TERM; // participant/same-term
+    if (term !== command.term) return STALE_TERM; // participant/same-term
     const { range, horizon } = state;
     for (const { key } of writes) if (!containsKey(range, key)) return this.#wrongTablet();
     if (at <= horizon) return FORBIDDEN;

@@ -81,6 +81,8 @@ export class MemoryLink implements TabletLink {
   /** Called for each local commit. It may delay the entry, or make the group report another outcome. */
   onLocalCommit: () => LocalFault | Promise<LocalFault> = () => undefined;
   localCommits = 0;
+  /** False: every commit is a request, as on a cluster whose oracle is on another node. */
+  commitsLocally = true;
   /** Runs row programs. Without it no tablet does. */
   programs: ((program: Uint8Array, limit: number) => ProgramRun) | undefined;
   /** How often the oracle was called. */
@@ -308,7 +310,7 @@ class MemoryTablet {
     return new LocalTablet(leader, {
       proofs: {
         readTimestamp: () => link.takeNow(1),
-        commitTimestamp: () => link.takeNow(1),
+        commitTimestamp: () => (link.commitsLocally ? link.takeNow(1) : undefined),
         moment: () => 0,
         isConfirmed: () => link.provesAtOnce,
         whenConfirmed: (_, done) => queueMicrotask(() => done(link.provesLockedReads)),

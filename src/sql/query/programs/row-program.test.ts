@@ -116,6 +116,7 @@ test("tablet-leader/read-waits: a program waits for an earlier write in flight; 
   const { link } = rig.server.cluster;
   const send = link.send.bind(link);
   let late: (() => void) | undefined;
+  link.commitsLocally = false;
   link.send = (key, request, timeoutMs, done) => {
     if (request.type !== "one-phase-commit" || late !== undefined) return send(key, request, timeoutMs, done);
     late = () => void send(key, request, timeoutMs, done);
